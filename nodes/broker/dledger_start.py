@@ -104,6 +104,7 @@ def join_group(
             store_host=core.store_host,
             sync=config.flush_disk_type is FlushDiskType.SYNC_FLUSH,
             raft=raft_settings(config),
+            probes_leader=config.heart_beat_time_interval_ms is None,
         ),
         core.store,
         files,

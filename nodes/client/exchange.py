@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from typing import Final
 
 from nodes.client.outcomes import LocalCode
 from nodes.client.timer_wheel import TimerWheel
@@ -12,6 +13,9 @@ from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection
 
 __all__ = ["CallEnded", "Exchange"]
+
+_REPEATS: Final = 3
+"""How much more often a slow call asks for the route again: an election may end just after the first query."""
 
 
 class CallEnded(Exception):
@@ -61,7 +65,7 @@ class _PendingCall:
             return None
         if now_s < self.deadline_s:
             self.exchange.on_slow(self.broker_name, self.topic)
-            return min(now_s + self.slow_after_s, self.deadline_s)
+            return min(now_s + self.slow_after_s / _REPEATS, self.deadline_s)
         if self.connection is None:
             self.end(LocalCode.CONNECT_FAILED, "no connection within the time given; nothing was sent")
         else:
@@ -81,7 +85,7 @@ class Exchange:
     """The outstanding calls of one client.
 
     `on_slow(broker name, topic)` is called when an answer is outstanding for longer than the call's `slow_after_s`, and
-    again after each further `slow_after_s`; `on_connection_failed(broker name, topic)` when a connection could not be
+    again after each further third of it; `on_connection_failed(broker name, topic)` when a connection could not be
     opened or was lost.
 
     When a call times out and nothing was received over its connection since it was sent, the connection is closed: the

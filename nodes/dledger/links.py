@@ -10,13 +10,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Protocol, cast
+from typing import NamedTuple, Protocol, cast
 
 from nodes.dledger.wire import Decoder, Envelope, Hello, WireError, encode_hello
 from nodes.log import EventLog
 from nodes.remoting.server import ListenError
 
-__all__ = ["Links", "Listener"]
+__all__ = ["Handshake", "Links", "Listener"]
 
 CONNECT_TIMEOUT_S = 1.0
 RETRY_FIRST_S = 0.05
@@ -31,6 +31,13 @@ ACCEPTED_MAX = 64
 HELLO_TIMEOUT_S = 5.0
 UNFINISHED_MAX = 256 * 1024 * 1024
 """Bytes of frames that have arrived in part, of all callers together; past it, the connection with most is closed."""
+
+
+class Handshake(NamedTuple):
+    """Where a connection to a member was made, as IP address and port, and how long that took."""
+
+    address: tuple[str, int]
+    seconds: float
 
 
 class Listener(Protocol):
@@ -113,6 +120,11 @@ class Links:
         dialler = self._dialled.get(name)
         return dialler is not None and dialler.link is not None
 
+    def handshake_with(self, name: str) -> Handshake | None:
+        """That of the connection to this member; None if there is no connection."""
+        dialler = self._dialled.get(name)
+        return dialler.handshake if dialler is not None and dialler.link is not None else None
+
     # What connections tell.
 
     def hello_to(self, name: str) -> bytes:
@@ -194,6 +206,7 @@ class _Dialler:
         self.name = name
         self.address = address
         self.link: _Dialled | None = None
+        self.handshake: Handshake | None = None
         self._links = links
         self._retry_now = asyncio.Event()
         self._down = False
@@ -221,6 +234,7 @@ class _Dialler:
         host, _, port = self.address.rpartition(":")
         while True:
             self._retry_now.clear()
+            dialled_at = loop.time()
             try:
                 async with asyncio.timeout(CONNECT_TIMEOUT_S):
                     _, link = await loop.create_connection(lambda: _Dialled(self._links, self.name), host, int(port))
@@ -233,6 +247,8 @@ class _Dialler:
             else:
                 self._down = False
                 self.link = link
+                peer = link.transport.get_extra_info("peername")  # None if the connection has ended already
+                self.handshake = Handshake((peer[0], peer[1]), loop.time() - dialled_at) if peer else None
                 self._links.listener.reached(self.name)
                 began = loop.time()
                 by_peer = await link.lost

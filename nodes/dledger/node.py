@@ -20,6 +20,7 @@ import msgspec
 from nodes.dledger.addresses import AddressBook
 from nodes.dledger.entries import check_batch, read_entries
 from nodes.dledger.events import logged
+from nodes.dledger.leader_probe import LeaderProbe
 from nodes.dledger.links import Links
 from nodes.dledger.records import (
     SYSTEM_TOPIC,
@@ -104,6 +105,7 @@ class GroupNode:
         self._to_save: HardState | None = None
         self._saving: asyncio.Task[None] | None = None
         self._syncing: asyncio.Task[None] | None = None
+        self._probing: asyncio.Task[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._tick_at = float("inf")
         self._committed = self._told_committed = recovered.restored.committed
@@ -150,16 +152,21 @@ class GroupNode:
         port = await self._links.start(self.settings.host, self.settings.port)
         self._changed()
         self._schedule_tick()
+        if self.settings.probes_leader:
+            probe = LeaderProbe(self.raft, self._links, self.settings.raft.timing, self._leader_unreachable)
+            self._probing = self._loop.create_task(probe.run())
         return port
 
     async def stop(self) -> None:
         """Say nothing more; wait for disk work under way."""
         self._stopped = True
         self._cancel_tick()
+        if self._probing is not None:
+            self._probing.cancel()
         self.waiting.forget("this node stops")
         await self._links.stop()
         self._store.on_flushed = None
-        await asyncio.gather(*filter(None, (self._syncing, self._saving)), return_exceptions=True)
+        await asyncio.gather(*filter(None, (self._syncing, self._saving, self._probing)), return_exceptions=True)
 
     # A leader's records
 
@@ -251,6 +258,10 @@ class GroupNode:
         if not self._stopped and self.failed is None:
             self.settle()
             self.call_core(self.raft.peer_lost, peer, self._loop.time())
+
+    def _leader_unreachable(self, leader: str) -> None:
+        self._log.event("leader-unreachable", leader=leader, term=self.raft.term)
+        self.closed_by(leader)
 
     def reached(self, peer: str) -> None:
         """A connection to this member stands."""

@@ -29,3 +29,5 @@ class GroupSettings:
     store_host: Host
     sync: bool
     raft: Settings
+    probes_leader: bool = False
+    """Whether a follower that misses a heartbeat asks the leader's host (`leader_probe`)."""

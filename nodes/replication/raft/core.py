@@ -86,6 +86,11 @@ class Raft:
         return self._state.leader
 
     @property
+    def leader_heard(self) -> float:
+        """When the last message of a leader arrived."""
+        return self._state.heard
+
+    @property
     def accepts(self) -> bool:
         """A client's record may be appended now: this node leads, its no-op entry is written, and it is not
         transferring the lead.
@@ -312,7 +317,7 @@ class Raft:
         return self._state.take()
 
     def peer_lost(self, peer: str, now: float) -> Ready:
-        """The connection to or from `peer` was closed or refused (not: silent)."""
+        """The connection to or from `peer` was closed or refused, or its host does not answer."""
         if self._state.role is Role.LEADER:
             self._leading.peer_lost(peer, now)
         elif self._state.role is Role.FOLLOWER and peer == self.leader:

@@ -79,6 +79,6 @@ def test_stalls_that_cause_no_election(stalled: str, stall_s: float) -> None:
 
 
 def test_timers_for_a_faster_recovery_depose_leaders_that_only_stall() -> None:
-    """Followers cannot tell a leader that stalls from one that is gone, so the usual timers are no shorter."""
+    """By silence alone followers cannot tell a leader that stalls from one that is gone; see `leader_probe`."""
     assert at(0.5, times("blackhole", 3, 20, HASTY)) < 0.4 < at(0.5, times("blackhole", 3, 20))
     assert elections_by_stalls(HASTY, "leader", 0.39) >= 10
