@@ -4,14 +4,13 @@ SHELL := /bin/sh
 BIN := .venv/bin
 # each of the processes that run tests would compile all of them anew, were they not kept
 PYTEST := PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m pytest
-# the tests that need the compiled nodes
-CLUSTERS := tests/live tests/interop tests/unit/nodes/test_compiled.py
+CLUSTERS := tests/live tests/interop
 # clusters are judged by their times, so what only computes makes way for them
 LOW_PRIORITY := nice -n 19
 # the three parts of `make test` run at the same time; each prints its output when it ends
 ALL_PARTS := --no-print-directory --jobs=3 --output-sync=target test-clusters lint test-others
 
-.PHONY: help tools install demo test test-clusters test-others unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared reference rocketmq nats valkey kafka test-interop wheels clean
+.PHONY: help tools install demo test test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared reference rocketmq nats valkey kafka test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
@@ -35,14 +34,18 @@ unit: install ## the tests that need no namespaces and no Java
 test: tools ## everything: lint, unit, random, live in namespaces, planted flaws, Java clients
 	@$(MAKE) $(ALL_PARTS)
 
-test-clusters: install
+test-clusters: tools
 	$(PYTEST) -n 4 $(CLUSTERS)
 
 test-others: tools
-	$(LOW_PRIORITY) env $(PYTEST) -n 3 $(addprefix --ignore=,$(CLUSTERS))
+	$(LOW_PRIORITY) env $(PYTEST) -n 2 $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
 
-test-all: tools ## the same with more examples, seeds and runs for each behaviour: for a night, or before a release
+test-compiled: install ## compile the nodes, and test that they behave like their sources
+	$(PYTEST) tests/compiled
+
+test-all: install ## both, with more examples, seeds and runs for each behaviour: for a night, or before a release
 	@BROKERLAB_THOROUGH=1 $(MAKE) $(ALL_PARTS)
+	@BROKERLAB_THOROUGH=1 $(MAKE) --no-print-directory test-compiled
 
 test-partition: install ## the partition matrix alone: each shape, ASYNC_MASTER and SYNC_MASTER
 	BROKERLAB_THOROUGH=1 $(PYTEST) -m partition

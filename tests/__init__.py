@@ -1,6 +1,6 @@
 """Tests replace parts of the nodes by doubles, which compiled modules do not allow: in the process of the tests the
-sources of the nodes run, whereas the nodes of live tests are processes of their own and run as users run them.
-`tests/unit/nodes/test_compiled.py` holds the two against each other.
+sources of the nodes run, whereas the nodes of live tests are processes of their own, and compiled if `make install` has
+compiled them. `tests/compiled` holds the two against each other.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""Compiled modules are used only while they match the sources, and behave like them."""
+"""Compiled modules are used only while they match the sources."""
 
 from __future__ import annotations
 
@@ -12,57 +12,8 @@ from types import ModuleType
 import pytest
 
 from nodes import compiled
-from tests import COMPILED
-from tests.examples import THOROUGH, examples
 
 ROOT = Path(compiled.__file__).parents[1]
-WITHOUT_DOUBLES = (
-    "test_broker_acknowledgement",
-    "test_broker_golden",
-    "test_broker_power_loss",
-    "test_broker_pull",
-    "test_broker_roles",
-    "test_broker_send",
-    "test_client_timer_wheel",
-    "test_client_cluster",
-    "test_client_not_master",
-    "test_client_push",
-    "test_client_send",
-    "test_message",
-    "test_raft_node_cluster",
-    "test_raft_node_power_loss",
-    "test_remoting_fastjson",
-    "test_remoting_frames",
-    "test_remoting_golden",
-    "test_remoting_sockets",
-    "test_replication_durability",
-    "test_replication_frames",
-    "test_replication_live",
-    "test_replication_random",
-    "test_replication_scripts",
-    "test_replication_stores",
-    "test_store_committed",
-    "test_store_damage",
-    "test_store_durability",
-    "test_store_filling",
-    "test_store_kill",
-    "test_store_messages",
-    "test_store_model",
-    "test_store_recovery",
-    "test_store_replica",
-    "test_store_retention",
-)
-"""Files of tests, of the modules that are compiled, that put nothing in the place of their parts."""
-USUAL = (
-    "test_broker_golden",
-    "test_broker_send",
-    "test_remoting_golden",
-    "test_replication_scripts",
-    "test_store_recovery",
-)
-"""Those of them that `make test` runs a second time. Its live tests run compiled nodes, too."""
-ONCE = "not (Keep.NOTHING or Keep.EVERYTHING or Keep.PREFIX or Keep.ZEROS)"
-"""What a disk keeps of a crash is decided by the tests' own disk: one way shows what is compiled."""
 
 
 def state_of_a_new_process(**environment: str) -> str:
@@ -140,29 +91,3 @@ def test_nodes_that_cannot_be_compiled_are_tried_once(compiling: ModuleType, mon
     with pytest.raises(SystemExit, match="has failed before"):
         compiling.compile_clone()
     assert len(tries) == 1
-
-
-def test_compiled_modules_pass_the_tests_of_their_sources() -> None:
-    description = compiled.describe_modules()
-    if description != compiled.COMPILED and not os.environ.get("CI"):
-        pytest.skip(f"compiled-nodes: {description}")
-    assert description == compiled.COMPILED
-    assert state_of_a_new_process().split()[0].endswith(".so")
-    files = [str(Path(__file__).with_name(f"{name}.py")) for name in (WITHOUT_DOUBLES if THOROUGH else USUAL)]
-    argv = [
-        sys.executable,
-        "-m",
-        "pytest",
-        "-q",
-        "-n",
-        str(examples(0, 3)),
-        "-p",
-        "no:cacheprovider",
-        "-k",
-        ONCE,
-        *files,
-    ]
-    finished = subprocess.run(
-        argv, env={**os.environ, COMPILED: "compiled"}, capture_output=True, text=True, check=False
-    )
-    assert finished.returncode == 0, finished.stdout[-4000:]
