@@ -132,7 +132,7 @@ def _runs(session: Session) -> Iterator[Figure]:
         messages = result.verdict.summary.acknowledged or 1
         sizes.append(f"{20 * factor} clients, {messages:,} messages, {result.verdict.valid.word}")
         room.append(sum(path.stat().st_size for path in files) / messages / 1000)
-        warnings += sum(path.read_bytes().count(b"two-brokers-of-one-id") for path in files if path.suffix == ".log")
+        warnings += sum(path.read_bytes().count(b"two-brokers-of-one-id") for path in files if path.name == "log.jsonl")
     yield from _rows("run folder for each message", "kB", sizes, room)
     yield Figure("warnings about two brokers of one id in these elections", warnings, "", 0)
 

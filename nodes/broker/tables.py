@@ -20,7 +20,7 @@ from nodes.broker.subscription_groups import GroupsDocument, GroupTable
 from nodes.broker.topics import TopicsDocument, TopicTable
 from nodes.flaws import Flaw
 from nodes.log import EventLog
-from nodes.replication.frames import Progress, TableKind
+from nodes.replication.frame_types import Progress, TableKind
 from nodes.store.disk import Disk
 from nodes.time_slices import Steps, run_at_once, run_in_slices
 
@@ -42,6 +42,8 @@ _FILES = {
     TableKind.CONSUMER_OFFSETS: TableFile.CONSUMER_OFFSETS,
     TableKind.DELAY_OFFSETS: TableFile.DELAY_OFFSETS,
 }
+_INDENTED_BYTES = 16 << 10
+"""A larger table is saved without indentation, which would cost more than all other work for a new topic."""
 _PROGRESS = (TableKind.CONSUMER_OFFSETS, TableKind.DELAY_OFFSETS)
 _MODELS: dict[TableKind, type[msgspec.Struct]] = {
     TableKind.TOPICS: TopicsDocument,
@@ -79,6 +81,8 @@ class BrokerTables:
         self._log = log
         self._end_of = end_of
         self._saved: dict[TableKind, int] = {}
+        self._topics_json = -1, b""
+        """The newest encoding of the topics with their `changes`, for both the file and the replicas."""
         self._saving = False
         self._is_saving_later = False
         self._blocking_saves = 0
@@ -188,7 +192,8 @@ class BrokerTables:
         if kind is TableKind.CONSUMER_OFFSETS:
             return (yield from self.offsets.encode(indented=True)) + b"\n"
         yield
-        return msgspec.json.format(self.snapshot(kind), indent=1) + b"\n"
+        content = self.snapshot(kind)
+        return (content if len(content) > _INDENTED_BYTES else msgspec.json.format(content, indent=1)) + b"\n"
 
     # Called by replication
 
@@ -208,7 +213,9 @@ class BrokerTables:
         """Return the complete table as JSON."""
         match kind:
             case TableKind.TOPICS:
-                return msgspec.json.encode(self.topics.document())
+                if self._topics_json[0] != self.topics.changes:
+                    self._topics_json = self.topics.changes, msgspec.json.encode(self.topics.document())
+                return self._topics_json[1]
             case TableKind.GROUPS:
                 return msgspec.json.encode(self.groups.document())
             case TableKind.CONSUMER_OFFSETS:
@@ -229,6 +236,8 @@ class BrokerTables:
     def install(self, kind: TableKind, payload: bytes, progress: Progress) -> None:
         """Replace a table by the master's in one step. Offsets in `progress` that are larger stay in force."""
         self._load_document(kind, msgspec.json.decode(payload, type=_MODELS[kind]))
+        if kind is TableKind.TOPICS:
+            self._topics_json = self.topics.changes, payload
         for key, queues in progress.items():
             topic, _, group = key.partition("@")
             for queue_id, offset in queues.items():
