@@ -56,14 +56,16 @@ class Rule:
         return not self.flush and self.copies <= 1 and not self.quorum
 
 
-@dataclass(frozen=True, slots=True)
 class Positions:
     """How far the log has come: log offsets, in bytes."""
 
-    flushed: int
-    """Everything below is synced on this node."""
-    replicated: int
-    """Everything below is held by as many nodes as the rule asks for."""
+    __slots__ = ("flushed", "replicated")
+
+    def __init__(self, flushed: int, replicated: int) -> None:
+        self.flushed = flushed
+        """Everything below is synced on this node."""
+        self.replicated = replicated
+        """Everything below is held by as many nodes as the rule asks for."""
 
 
 def copies_promised(role: BrokerRole, in_sync_replicas: int | None) -> int:
@@ -116,7 +118,10 @@ class PendingReplies(Generic[Payload]):
         it has confirmed."""
 
     def __len__(self) -> int:
-        return len(self._replica) + sum(map(len, self._replica_statuses.values()))
+        count = len(self._replica)
+        for queue in self._replica_statuses.values():
+            count += len(queue)
+        return count
 
     def add(self, end: int, payload: Payload, now: float, *, replicas_usable: bool) -> None:
         """Hold the reply to a message that ends at log offset `end`, until `take` returns it."""

@@ -24,7 +24,7 @@ from nodes.remoting.codes import ResponseCode
 from nodes.remoting.command import Command, request
 from nodes.remoting.connection import CallRefused, Connection
 from nodes.remoting.message import parse_offset_message_id
-from nodes.replication.frames import TableKind
+from nodes.replication.frame_types import TableKind
 
 __all__ = ["GroupAdmin"]
 

@@ -14,7 +14,7 @@ from nodes.broker.topics import TopicConfig
 from nodes.remoting.codes import ResponseCode
 from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection
-from nodes.replication.frames import TableKind
+from nodes.replication.frame_types import TableKind
 from nodes.store.errors import StoreFailed, StoreRefused
 from nodes.time_slices import Steps
 

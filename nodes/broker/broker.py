@@ -196,6 +196,7 @@ class Broker:
             self.roles = join_group(core, tables, self._disk, self.delivery, f"{config.broker_ip1}:{self.port}")
         else:
             self.roles = MasterSlaveRoles(core, self._disk, self.delivery, self._config_path)
+            self.server.handle_in_bursts(core.pipeline.flush_early)  # a DLedger group gains more from large batches
         self.admin = BrokerAdmin(core, self._disk, self._config_path, self.roles.renew_promise)
         self.registrar = Registrar(
             core, Addresses(f"{config.broker_ip1}:{self.port}", lambda: self.roles.own_ha_address)
@@ -366,7 +367,7 @@ class Broker:
                 return command.reply(ResponseCode.SERVICE_NOT_AVAILABLE.value, "the broker is starting")
             return unsupported(command)
         try:
-            if command.code not in _SERVED_OUTSIDE_GROUP:
+            if self.core.serving.outside and command.code not in _SERVED_OUTSIDE_GROUP:
                 self.core.check_group_membership()
             return handler(connection, command)
         except RequestError as error:
@@ -379,7 +380,8 @@ class Broker:
             self.delivery.levels.arrived(queue_id, store_timestamp)
         elif topic in self._waiting_pops.topics:
             self._waiting_pops.arrived(topic, queue_id)
-        self.pulls.arrived(topic, queue_id, next_offset, tags_code)
+        if (topic, queue_id) in self.pulls.waiting_queues:
+            self.pulls.arrived(topic, queue_id, next_offset, tags_code)
 
     def _store_failed(self, reason: str) -> None:
         """Unregister because the store has failed, but keep running, so that clients and operators learn the reason."""

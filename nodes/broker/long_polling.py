@@ -5,7 +5,7 @@ Source: RocketMQ classes PullRequestHoldService, ManyPullRequest.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, KeysView
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
@@ -42,6 +42,10 @@ class ParkedPulls(Generic[Payload]):
 
     def __len__(self) -> int:
         return self._count
+
+    def queues(self) -> KeysView[tuple[str, int]]:
+        """Return a view of the queues in which pulls wait."""
+        return self._by_queue.keys()
 
     def park(self, topic: str, queue_id: int, pull: ParkedPull[Payload]) -> bool:
         """Add a waiting pull. Returns False if the table is full; the caller then answers it at once."""

@@ -14,7 +14,7 @@ from nodes.broker.topics import TopicConfig
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import Command, request
 from nodes.remoting.connection import Connection
-from nodes.replication.frames import TableKind
+from nodes.replication.frame_types import TableKind
 
 __all__ = ["OffsetProcessor"]
 

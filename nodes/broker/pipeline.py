@@ -1,10 +1,10 @@
 """Writes, syncs and acknowledges the messages of one store, many at a time.
 
 Request handlers append a message to the store's buffer and submit the reply for its producer. At the end of the event
-loop's iteration the pipeline writes everything in the buffer with one call and tells replication about it. At most one
-sync runs at a time, and it covers all messages written before it began (group commit). `acknowledgement` decides which
-status a reply gets and when it may leave; this module supplies the log positions and the time. No message gets a task
-or a future of its own.
+loop's iteration, or earlier (`flush_early`), the pipeline writes everything in the buffer with one call and tells
+replication about it. At most one sync runs at a time, and it covers all messages written before it began (group
+commit). `acknowledgement` decides which status a reply gets and when it may leave; this module supplies the log
+positions and the time. No message gets a task or a future of its own.
 """
 
 from __future__ import annotations
@@ -13,22 +13,22 @@ import asyncio
 from collections.abc import Callable
 from functools import partial
 from struct import Struct
-from typing import NamedTuple, Protocol
+from typing import Final, Protocol
 
 from nodes.broker.acknowledgement import PendingReplies, Positions, QuorumReplies, Rule, Status
 from nodes.log import EventLog
 from nodes.remoting.codes import ResponseCode
 from nodes.remoting.command import VERSION, Command
-from nodes.remoting.connection import Connection
+from nodes.remoting.connection import BURST, Connection
 from nodes.remoting.frame import encode
 from nodes.store.errors import StoreFailed
 from nodes.store.store import MessageStore
 
 __all__ = ["Pipeline", "ReplicationProgress", "Reply", "answer_frame"]
 
-_LENGTHS = Struct(">II").pack
-_TAIL = b',"serializeTypeCurrentRPC":"JSON","version":%d}' % VERSION
-_REMARKS = {
+_LENGTHS: Final = Struct(">II").pack
+_TAIL: Final = b',"serializeTypeCurrentRPC":"JSON","version":%d}' % VERSION
+_REMARKS: Final = {
     Status.UNRESOLVED: b"the group did not confirm in time; it is unknown whether it keeps the message",
     Status.FLUSH_DISK_TIMEOUT: b"the disk did not confirm in time",
     Status.SLAVE_NOT_AVAILABLE: b"too few replicas are connected",
@@ -36,20 +36,31 @@ _REMARKS = {
 }
 
 
-class Reply(NamedTuple):
+class Reply:
     """A reply that waits for its promise: the connection and request that it answers, and its header fields as JSON."""
 
-    connection: Connection
-    opaque: int
-    fields: bytes
-    strict: bool = False
-    """Any status weaker than SEND_OK is sent as an error. Set for retry messages: the consumer then keeps the message
-    and gives it back again later."""
-    response: Command | None = None
-    """The complete response to a request other than a send; `fields` is ignored then."""
-    postpone: Callable[[Callable[[], None]], None] | None = None
-    """Delays `response` until a second condition holds: called with a function that sends the response, it calls that
-    function once its condition is true."""
+    __slots__ = ("connection", "fields", "opaque", "postpone", "response", "strict")
+
+    def __init__(
+        self,
+        connection: Connection,
+        opaque: int,
+        fields: bytes,
+        strict: bool = False,
+        response: Command | None = None,
+        postpone: Callable[[Callable[[], None]], None] | None = None,
+    ) -> None:
+        self.connection = connection
+        self.opaque = opaque
+        self.fields = fields
+        self.strict = strict
+        """Any status weaker than SEND_OK is sent as an error. Set for retry messages: the consumer then keeps the
+        message and gives it back again later."""
+        self.response = response
+        """The complete response to a request other than a send; `fields` is ignored then."""
+        self.postpone = postpone
+        """Delays `response` until a second condition holds: called with a function that sends the response, it calls
+        that function once its condition is true."""
 
 
 class ReplicationProgress(Protocol):
@@ -102,7 +113,9 @@ class Pipeline:
         self._submitted: list[tuple[int, Reply, bool]] = []
         self._flush_scheduled = False
         self._failed = False
-        self._sync: asyncio.Task[None] | None = None
+        self._flush_needed = False
+        self._flushed_early = False
+        self._syncing = False
         self._deadline: asyncio.TimerHandle | None = None
         self._deadline_at = 0.0
         self._emptied: asyncio.Future[None] | None = None
@@ -133,7 +146,7 @@ class Pipeline:
 
         Each waiting reply is sent with the weaker status that its message has reached.
         """
-        if self._flush_scheduled:
+        if self._flush_needed:
             self.flush()
         for reply, status in self._pending.abandon(self._positions()):
             self._send_reply(reply, status)
@@ -147,9 +160,7 @@ class Pipeline:
         false).
         """
         self._submitted.append((end, reply, wait))
-        if not self._flush_scheduled:
-            self._flush_scheduled = True
-            self._loop.call_soon(self.flush)
+        self.flush_soon()
 
     def replica_log_written(self) -> None:
         """Called on a replica after it wrote more of its master's log. With SYNC_FLUSH it syncs at once."""
@@ -158,13 +169,28 @@ class Pipeline:
 
     def flush_soon(self) -> None:
         """Schedule a write for appended data that has no reply, such as one-way sends."""
+        self._flush_needed = True
         if not self._flush_scheduled:
             self._flush_scheduled = True
-            self._loop.call_soon(self.flush)
+            self._loop.call_soon(self._flush_after_iteration)
+
+    def flush_early(self) -> None:
+        """Flush now if that is the first time in this iteration of the loop, or if a full burst of messages waits.
+
+        A lone send then needs no further iteration, and those of many connections are still written together.
+        """
+        if self._submitted and (not self._flushed_early or len(self._submitted) >= BURST):
+            self._flushed_early = True
+            self.flush()
+
+    def _flush_after_iteration(self) -> None:
+        self._flush_scheduled = self._flushed_early = False
+        if self._flush_needed:
+            self.flush()
 
     def flush(self) -> None:
         """Write the buffered messages, notify replication, and send the replies whose rule holds."""
-        self._flush_scheduled = False
+        self._flush_needed = False
         arrived = self._submitted
         self._submitted = []
         if self._failed:
@@ -176,13 +202,17 @@ class Pipeline:
             self._refuse([reply for _, reply, _ in arrived], f"the write failed: {error}")
             self.fail(str(error))
             return
+        pending = self._pending
+        if pending.rule.flush:
+            self._start_sync()  # first, since the disk takes longest
         replication = self._replication
         if replication is not None:
             replication.notify()
-        pending = self._pending
         if pending.rule.immediate:
             for _, reply, _ in arrived:
                 self._send_reply(reply, Status.SEND_OK)
+            for _, reply, _ in arrived:
+                reply.connection.flush()
             self._signal_if_empty()
             return
         now = self._loop.time()
@@ -193,16 +223,18 @@ class Pipeline:
                 pending.add(end, reply, now, replicas_usable=replicas_usable)
             else:
                 self._send_reply(reply, Status.SEND_OK)
-        if pending.rule.flush:
-            self._start_sync()
         self.advance()
 
     def advance(self) -> None:
         """Send the replies that may leave now. Called whenever a log position or the time has moved."""
         if self._failed or not self._pending:
             return
+        answered: list[Connection] = []
         for reply, status in self._pending.take(self._positions(), self._loop.time()):
             self._send_reply(reply, status)
+            answered.append(reply.connection)
+        for connection in answered:
+            connection.flush()
         self.full = len(self._pending) >= self._waiting_max
         self._set_deadline()
         self._signal_if_empty()
@@ -233,8 +265,7 @@ class Pipeline:
             if timer is not None:
                 timer.cancel()
         self._background = self._deadline = None
-        if self._sync is not None:
-            await asyncio.gather(self._sync, return_exceptions=True)
+        await self._store.wait_for_sync()
 
     def _signal_if_empty(self) -> None:
         if self._emptied is not None and not self.waiting and not self._emptied.done():
@@ -275,24 +306,19 @@ class Pipeline:
             reply.connection.send_bytes(answer_frame(code, reply.fields, reply.opaque, remark))
 
     def _start_sync(self) -> None:
-        if self._sync is None and self._store.flushed_end < self._store.written_end:
-            self._sync = self._loop.create_task(self._sync_all())
+        if not self._syncing and self._store.flushed_end < self._store.written_end:
+            self._syncing = True
+            self._store.begin_sync(self._sync_ended)
 
-    async def _sync_all(self) -> None:
-        """Sync until everything written is synced.
-
-        Each round covers what was written during the one before (group commit).
-        """
-        try:
-            while self._store.flushed_end < self._store.written_end:
-                await self._store.sync()
-                self.advance()
-                if not self._store.config.sync_flush:
-                    break
-        except StoreFailed as error:
-            self.fail(str(error))
-        finally:
-            self._sync = None
+    def _sync_ended(self) -> None:
+        """Send the replies that waited for the sync, and sync what was written meanwhile (group commit)."""
+        self._syncing = False
+        if self._store.failed is not None:
+            self.fail(self._store.failed)
+            return
+        self.advance()
+        if self._store.config.sync_flush and not self._failed and self._background is not None:
+            self._start_sync()
 
     def _sync_periodically(self) -> None:
         self._background = self._loop.call_later(self._flush_interval_s, self._sync_periodically)

@@ -67,6 +67,8 @@ class PullProcessor:
     def __init__(self, core: BrokerCore) -> None:
         self._core = core
         self._parked: ParkedPulls[_Pull] = ParkedPulls()
+        self.waiting_queues = self._parked.queues()
+        """The queues in which pulls wait; always up to date."""
         self._parked_by: set[Connection] = set()
         self._timer = core.loop.call_later(_SWEEP_S, self._sweep)
         self._pulls = 0

@@ -25,7 +25,7 @@ from nodes.dledger.records import SYSTEM_TOPIC, Lane
 from nodes.flaws import Flaw
 from nodes.log import EventLog
 from nodes.remoting.message import RecordError, decode_record
-from nodes.replication.frames import TableKind
+from nodes.replication.frame_types import TableKind
 from nodes.store.checksum import with_checksum, without_checksum
 from nodes.store.disk import Disk
 from nodes.store.errors import StoreFailed, StoreRefused

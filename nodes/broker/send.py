@@ -6,7 +6,7 @@ is refused here, nothing was stored.
 
 from __future__ import annotations
 
-from typing import NoReturn
+from typing import Final, NoReturn
 
 import msgspec
 
@@ -38,16 +38,16 @@ from nodes.store.results import MessageIn, Place
 
 __all__ = ["SendProcessor"]
 
-_RARE_FLAGS = layout.SYS_TRANSACTION_MASK | layout.SYS_NEED_UNWRAP | layout.SYS_INNER_BATCH
-_IDENTITIES = (layout.UNIQ_KEY, layout.ORIGIN_MESSAGE_ID)
-_WAIT_FALSE = "WAIT\x01false"
-_LIGHT_QUEUES = "INNER_MULTI_DISPATCH"
-_BATCH_MAX = 65_536
-_INT64_LIMIT = 2**63
-_FLAW_PERIOD = 211
+_RARE_FLAGS: Final = layout.SYS_TRANSACTION_MASK | layout.SYS_NEED_UNWRAP | layout.SYS_INNER_BATCH
+_IDENTITIES: Final = (layout.UNIQ_KEY, layout.ORIGIN_MESSAGE_ID)
+_WAIT_FALSE: Final = "WAIT\x01false"
+_LIGHT_QUEUES: Final = "INNER_MULTI_DISPATCH"
+_BATCH_MAX: Final = 65_536
+_INT64_LIMIT: Final = 2**63
+_FLAW_PERIOD: Final = 211
 """The planted flaw `drop-acked` affects every message whose number is a multiple of this."""
 
-_REFUSALS = {
+_REFUSALS: Final = {
     Refusal.BODY_TOO_LARGE: ResponseCode.MESSAGE_ILLEGAL,
     Refusal.TOPIC_TOO_LONG: ResponseCode.MESSAGE_ILLEGAL,
     Refusal.PROPERTIES_TOO_LONG: ResponseCode.MESSAGE_ILLEGAL,
@@ -429,9 +429,9 @@ class SendProcessor:
         self._hosts.pop(connection, None)
 
 
-_KEPT_FLAGS = ~(layout.SYS_BORN_HOST_V6 | layout.SYS_STORE_HOST_V6)
+_KEPT_FLAGS: Final = ~(layout.SYS_BORN_HOST_V6 | layout.SYS_STORE_HOST_V6)
 """Mask for a producer's flags. The bits that say whether hosts are IPv6 are left to the store."""
-_LONG_NAMES = (
+_LONG_NAMES: Final = (
     "producerGroup",
     "topic",
     "defaultTopic",

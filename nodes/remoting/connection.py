@@ -1,7 +1,7 @@
 """A TCP connection that carries requests in both directions, and the state that all connections of a server or client
 share.
 
-The event loop calls `data_received`, which handles every complete command synchronously. Frames to send are queued, and
+The event loop calls `data_received`, which handles the complete commands synchronously. Frames to send are queued, and
 written once per iteration of the loop, so that many answers cost one system call for each connection.
 """
 
@@ -47,7 +47,10 @@ _SMALL: Final = 16 * 1024
 """An incomplete command up to this many bytes is not added up with those of other connections: CONNECTIONS_MAX limits
 their memory."""
 
-_OPAQUE_MASK = 0x7FFFFFFF
+BURST: Final = 16
+"""Commands of one connection that are handled in one iteration of the loop, if the endpoint has `after_burst`."""
+
+_OPAQUE_MASK: Final = 0x7FFFFFFF
 
 
 class CallError(Exception):
@@ -100,6 +103,7 @@ class Endpoint:
         "_unfinished",
         "_unfinished_bytes",
         "_unfinished_scans",
+        "after_burst",
         "closing",
         "connections",
         "frame_max",
@@ -141,6 +145,9 @@ class Endpoint:
         """Connections whose peers read slowly."""
         self.connections: dict[Connection, None] = {}
         self.closing = False
+        self.after_burst: Callable[[], None] | None = None
+        """If set, many commands that arrive together are handled in bursts, and this is called after each. Disks,
+        replicas and the peer can then work on the first commands while the later ones are handled."""
         self.loop: asyncio.AbstractEventLoop | None = None
         self._dirty: list[Connection] = []
         self._flush_due = False
@@ -256,6 +263,9 @@ class Connection(asyncio.Protocol):
         self._decoder = FrameDecoder(endpoint.frame_max)
         self._transport: asyncio.Transport | None = None
         self._out: list[bytes] = []
+        self._backlog: list[Command] = []
+        """Commands that wait for their burst; at most those of one read."""
+        self._burst_due = False
         self._pending: dict[int, asyncio.Future[Command]] = {}
         self._opaque = 0
         self._close_callbacks: list[Callable[[Connection], None]] = []
@@ -277,6 +287,8 @@ class Connection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Handle every command that these bytes complete."""
         self.idle_scans = 0
+        if self._backlog:
+            self._handle_backlog(len(self._backlog))
         try:
             commands = self._decoder.feed(data)
         except FrameError as error:
@@ -284,8 +296,12 @@ class Connection(asyncio.Protocol):
                 self._handle_command(command)
             self._drop(error.reason)
             return
-        for command in commands:
-            self._handle_command(command)
+        if self._endpoint.after_burst is None:
+            for command in commands:
+                self._handle_command(command)
+        elif commands:
+            self._backlog = commands
+            self._handle_backlog(BURST)
         pending = self._decoder.pending
         if pending > _SMALL or self.unfinished:
             self._endpoint.count_unfinished(self, pending if pending > _SMALL else 0, is_new_frame=len(commands) > 0)
@@ -300,7 +316,9 @@ class Connection(asyncio.Protocol):
         self._endpoint.slow_connections.pop(self, None)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Fail the outstanding calls, and run the callbacks of `on_close`."""
+        """Handle the commands that have arrived, fail the outstanding calls, and run the callbacks of `on_close`."""
+        if self._backlog:
+            self._handle_backlog(len(self._backlog))
         self.closed = True
         self._endpoint.connections.pop(self, None)
         self._endpoint.slow_connections.pop(self, None)
@@ -465,6 +483,23 @@ class Connection(asyncio.Protocol):
         out.append(frame)
         if len(out) == 1:
             self._endpoint.mark_dirty(self)
+
+    def _handle_backlog(self, count: int) -> None:
+        """Handle the oldest `count` commands, and schedule a burst for the others."""
+        commands, self._backlog = self._backlog[:count], self._backlog[count:]
+        for command in commands:
+            self._handle_command(command)
+        after_burst, loop = self._endpoint.after_burst, self._endpoint.loop
+        if after_burst is not None:
+            after_burst()
+        if self._backlog and not self._burst_due and loop is not None:
+            self._burst_due = True
+            loop.call_soon(self._next_burst)
+
+    def _next_burst(self) -> None:
+        self._burst_due = False
+        if self._backlog:
+            self._handle_backlog(BURST)
 
     def _handle_command(self, command: Command) -> None:
         if command.flag & FLAG_RESPONSE:

@@ -26,10 +26,10 @@ from nodes.remoting.header import (
 
 __all__ = ["FrameDecoder", "FrameError", "decode", "encode"]
 
-_WORDS = struct.Struct(">II")
-_WORD = struct.Struct(">I")
-_HEADER_MAX = 0xFFFFFF
-_TLS_HANDSHAKE = 0x16
+_WORDS: Final = struct.Struct(">II")
+_WORD: Final = struct.Struct(">I")
+_HEADER_MAX: Final = 0xFFFFFF
+_TLS_HANDSHAKE: Final = 0x16
 _CHUNK_BYTES: Final = 48
 """Bytes of memory for each received piece of a frame, in addition to its content."""
 

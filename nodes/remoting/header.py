@@ -8,7 +8,7 @@ among the header fields, numbers as text, an unknown language, nulls.
 from __future__ import annotations
 
 import struct
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -23,25 +23,26 @@ __all__ = [
     "encode_json",
 ]
 
-BINARY_CODE_MAX = 32_767
+BINARY_CODE_MAX: Final = 32_767
 """The largest code the binary header can carry: it has 16 bits, signed."""
 
-_VERSION_FROM_END = -24
-_LANGUAGE_FROM_END = -112
+_LANGUAGE_FROM_END: Final = -112
 _INT32_MIN, _INT32_MAX = -(2**31), 2**31 - 1
-_LANGUAGES = tuple(Language)
-_LANGUAGE_CODE = {language: number for number, language in enumerate(_LANGUAGES)}
-_LANGUAGE_NAME = {language.value: language for language in _LANGUAGES}
+_PYTHON: Final = Language.PYTHON  # looking up a member of an enum takes longer than decoding a number
+_JSON: Final = Serialize.JSON
+_LANGUAGES: Final = tuple(Language)
+_LANGUAGE_CODE: Final = {language: number for number, language in enumerate(_LANGUAGES)}
+_LANGUAGE_NAME: Final = {language.value: language for language in _LANGUAGES}
 
-_json_encode = msgspec.json.Encoder().encode
-_json_decode = msgspec.json.Decoder(Command).decode
-_json_decode_any = msgspec.json.Decoder().decode
+_json_encode: Final = msgspec.json.Encoder().encode
+_json_decode: Final = msgspec.json.Decoder(Command).decode
+_json_decode_any: Final = msgspec.json.Decoder().decode
 
-_BINARY_FIXED = struct.Struct(">hBhiii")  # code, language, version, opaque, flag, remark length
-_INT = struct.Struct(">i")
-_SHORT = struct.Struct(">H")
+_BINARY_FIXED: Final = struct.Struct(">hBhiii")  # code, language, version, opaque, flag, remark length
+_INT: Final = struct.Struct(">i")
+_SHORT: Final = struct.Struct(">H")
 
-_OWN_TAIL = b',"serializeTypeCurrentRPC":"JSON","version":%d}' % VERSION
+_OWN_TAIL: Final = b',"serializeTypeCurrentRPC":"JSON","version":%d}' % VERSION
 
 
 class HeaderError(ValueError):
@@ -52,7 +53,7 @@ def encode_json(command: Command) -> bytes:
     """The JSON header. Keys are sorted as Java writes them; `extFields` is always present."""
     opaque = command.opaque
     remark = command.remark
-    if command.language is Language.PYTHON:
+    if command.language is _PYTHON:
         head = b'{"code":%d,"extFields":%b,"flag":%d,"language":"PYTHON","opaque":%d' % (
             command.code,
             _json_encode(command.ext),
@@ -83,16 +84,16 @@ def decode_json(header: bytes) -> Command:
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise HeaderError(f"header is not JSON: {error}") from None
     # The defaults of `Command` are those of this project's nodes. If a peer leaves the keys out, they mean 0 and JAVA.
-    # Both keys are near the end of a header with sorted keys, so the search begins there.
-    if header.find(b'"version"', _VERSION_FROM_END) < 0 and b'"version"' not in header:
+    # Both keys are near the end of a header with sorted keys, so that is looked at first.
+    if command.version == VERSION and not header.endswith(_OWN_TAIL) and b'"version"' not in header:
         command.version = 0
     if (
-        command.language is Language.PYTHON
+        command.language is _PYTHON
         and header.find(b'"language"', _LANGUAGE_FROM_END) < 0
         and b'"language"' not in header
     ):
         command.language = Language.JAVA
-    command.serialize = Serialize.JSON
+    command.serialize = _JSON
     return command
 
 

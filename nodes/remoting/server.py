@@ -87,6 +87,10 @@ class RemotingServer:
         """The open connections, oldest first."""
         return tuple(self._endpoint.connections)
 
+    def handle_in_bursts(self, after_burst: Callable[[], None]) -> None:
+        """Handle requests that arrive together a few at a time, and call `after_burst` after each few."""
+        self._endpoint.after_burst = after_burst
+
     async def start(self, host: str, port: int) -> int:
         """Listen; returns the real port, which differs from `port` if that is 0. Raises ListenError."""
         loop = self._endpoint.open()

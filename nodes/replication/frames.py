@@ -18,163 +18,40 @@ from __future__ import annotations
 
 import struct
 import zlib
-from dataclasses import dataclass
-from enum import IntEnum
-from typing import TypeAlias
+from typing import Final
 
 import msgspec
 
 from nodes.replication.epochs import Epoch, EpochError, EpochTable
+from nodes.replication.frame_types import (
+    Ack,
+    Agree,
+    Data,
+    Frame,
+    Hello,
+    Merged,
+    Meta,
+    OffsetsBack,
+    Ping,
+    Progress,
+    Refusal,
+    Refuse,
+    Reset,
+    TableKind,
+)
 from nodes.replication.limits import EPOCHS_MAX, FRAME_MAX, HELLO_MAX, TEXT_MAX
 
-__all__ = [
-    "VERSION",
-    "Ack",
-    "Agree",
-    "Data",
-    "Decoder",
-    "Frame",
-    "FrameError",
-    "Hello",
-    "Merged",
-    "Meta",
-    "OffsetsBack",
-    "Ping",
-    "Progress",
-    "Refusal",
-    "Refuse",
-    "Reset",
-    "TableKind",
-    "encode",
-]
+__all__ = ["VERSION", "Decoder", "FrameError", "encode"]
 
-VERSION = 1
-MAGIC = b"BLHA"
-
-Progress: TypeAlias = dict[str, dict[int, int]]
-"""Committed offsets: `topic@group` to queue to offset (the shape of RocketMQ's consumerOffset.json)."""
+VERSION: Final = 1
+MAGIC: Final = b"BLHA"
 
 
 class FrameError(Exception):
     """Bytes that are no frame of this protocol. Only the connection they came from is closed."""
 
 
-class TableKind(IntEnum):
-    """The tables a replica keeps a copy of, in the order in which they are sent."""
-
-    TOPICS = 1
-    GROUPS = 2
-    CONSUMER_OFFSETS = 3
-    DELAY_OFFSETS = 4
-
-
-class Refusal(IntEnum):
-    """Why a primary does not accept a replica."""
-
-    OTHER_GROUP = 1
-    OWN_STORE = 2
-    SUPERSEDED = 3
-    NOT_SERVING = 4
-
-
-@dataclass(frozen=True, slots=True)
-class Hello:
-    """`begin`, `end`: the replica's log. `table`: its epochs. `highest`: the largest epoch number it has heard of.
-    `followed`: (number, id) of the newest epoch it accepted from a primary; number 0 if none."""
-
-    group: str
-    store_id: str
-    broker_id: int
-    begin: int
-    end: int
-    highest: int
-    followed: tuple[int, str]
-    table: EpochTable
-
-
-@dataclass(frozen=True, slots=True)
-class Agree:
-    """`start`: cut the log here and go on; with `full_resync` drop it whole and begin an empty one at `start`.
-    `begin`, `end`: the primary's log, with which the replica checks the decision."""
-
-    store_id: str
-    start: int
-    full_resync: bool
-    begin: int
-    end: int
-    highest: int
-    table: EpochTable
-
-
-@dataclass(frozen=True, slots=True)
-class Refuse:
-    """The primary closes after this. `number`: the primary's epoch."""
-
-    reason: Refusal
-    number: int
-    text: str
-
-
-@dataclass(frozen=True, slots=True)
-class Data:
-    """Log bytes at `offset`, whole records, sent in epoch `number`."""
-
-    number: int
-    offset: int
-    data: bytes
-
-
-@dataclass(frozen=True, slots=True)
-class Ack:
-    """All bytes below `end` are in the replica's log file, as agreed in epoch `number`."""
-
-    number: int
-    end: int
-
-
-@dataclass(frozen=True, slots=True)
-class Meta:
-    """The whole content of one table; versions of a kind grow within a connection."""
-
-    kind: TableKind
-    version: int
-    payload: bytes
-
-
-@dataclass(frozen=True, slots=True)
-class OffsetsBack:
-    """Progress of consumers on the replica. `resets_seen`: the last Reset of this connection it knew of."""
-
-    sequence: int
-    resets_seen: int
-    progress: Progress
-
-
-@dataclass(frozen=True, slots=True)
-class Merged:
-    """The consumer offsets sent after this contain what counts of OffsetsBack number `sequence`."""
-
-    sequence: int
-
-
-@dataclass(frozen=True, slots=True)
-class Reset:
-    """Offsets set by an operator: progress made before this does not count for them."""
-
-    sequence: int
-    progress: Progress
-
-
-@dataclass(frozen=True, slots=True)
-class Ping:
-    """`end`: the sender's log end, for the eyes of operators."""
-
-    end: int
-
-
-Frame: TypeAlias = Hello | Agree | Refuse | Data | Ack | Meta | OffsetsBack | Merged | Reset | Ping
-
-_HEAD = struct.Struct(">IBB")
+_HEAD: Final = struct.Struct(">IBB")
 _KINDS: dict[type, int] = {
     Hello: 1,
     Agree: 2,
@@ -187,18 +64,18 @@ _KINDS: dict[type, int] = {
     Reset: 9,
     Ping: 10,
 }
-_LENGTH_SIZE = 4
-_COVERED = _HEAD.size - _LENGTH_SIZE
-_ENDS = struct.Struct(">QQ")
-_DATA = struct.Struct(">QQI")
-_META = struct.Struct(">BQ")
-_EPOCH = struct.Struct(">QQQ")
-_COUNT = struct.Struct(">I")
-_TEXT = struct.Struct(">H")
-_NUMBER = struct.Struct(">Q")
-_HELLO = struct.Struct(">QQQQQQ")
-_AGREE = struct.Struct(">QBQQQ")
-_REFUSE = struct.Struct(">BQ")
+_LENGTH_SIZE: Final = 4
+_COVERED: Final = _HEAD.size - _LENGTH_SIZE
+_ENDS: Final = struct.Struct(">QQ")
+_DATA: Final = struct.Struct(">QQI")
+_META: Final = struct.Struct(">BQ")
+_EPOCH: Final = struct.Struct(">QQQ")
+_COUNT: Final = struct.Struct(">I")
+_TEXT: Final = struct.Struct(">H")
+_NUMBER: Final = struct.Struct(">Q")
+_HELLO: Final = struct.Struct(">QQQQQQ")
+_AGREE: Final = struct.Struct(">QBQQQ")
+_REFUSE: Final = struct.Struct(">BQ")
 _progress_decoder = msgspec.json.Decoder(Progress)
 
 

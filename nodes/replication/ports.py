@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Protocol
 
-from nodes.replication.frames import Progress, TableKind
+from nodes.replication.frame_types import Progress, TableKind
 from nodes.replication.limits import BATCH_MAX
 
 __all__ = ["Identity", "PrimaryTables", "ReplicaLog", "ReplicaState", "ReplicaTables", "SourceLog", "Timing"]

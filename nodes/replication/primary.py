@@ -12,16 +12,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TypeAlias
+from typing import Final
 
 from nodes.flaws import Flaw
 from nodes.replication.epochs import Epoch, EpochTable, compare
-from nodes.replication.frames import (
+from nodes.replication.frame_types import (
     Ack,
     Agree,
     Data,
     Frame,
-    FrameError,
     Hello,
     Merged,
     Meta,
@@ -32,8 +31,8 @@ from nodes.replication.frames import (
     Refuse,
     Reset,
     TableKind,
-    encode,
 )
+from nodes.replication.frames import FrameError, encode
 from nodes.replication.limits import (
     FRAME_MAX,
     HELLO_TIMEOUT_S,
@@ -45,68 +44,12 @@ from nodes.replication.limits import (
 )
 from nodes.replication.master_epochs import MasterEpoch, is_superseded, promotion_count, render_epoch
 from nodes.replication.ports import Identity, PrimaryTables, ReplicaState, SourceLog, Timing
+from nodes.replication.primary_actions import Acked, Action, Close, EpochNumberSeen, LogEvent, Send, Superseded
 
-__all__ = [
-    "Acked",
-    "Action",
-    "Close",
-    "EpochNumberSeen",
-    "LogEvent",
-    "PrimaryMachine",
-    "Send",
-    "Superseded",
-    "whole_records",
-]
+__all__ = ["PrimaryMachine", "whole_records"]
 
-_SIZE_BYTES = 4
-_URGENT = (TableKind.TOPICS, TableKind.GROUPS)
-
-
-@dataclass(frozen=True, slots=True)
-class Send:
-    """Write these bytes to the connection."""
-
-    session: int
-    data: bytes
-
-
-@dataclass(frozen=True, slots=True)
-class Close:
-    """Close the connection after what was sent before; log the reason."""
-
-    session: int
-    reason: str
-
-
-@dataclass(frozen=True, slots=True)
-class Acked:
-    """A replica has acknowledged more, or has gone: `PrimaryMachine.acked` may give another offset."""
-
-
-@dataclass(frozen=True, slots=True)
-class EpochNumberSeen:
-    """A replica knows a larger epoch number: the epoch history has to remember it, durably."""
-
-    number: int
-
-
-@dataclass(frozen=True, slots=True)
-class LogEvent:
-    """To be logged."""
-
-    name: str
-    fields: dict[str, object]
-
-
-@dataclass(frozen=True, slots=True)
-class Superseded:
-    """The replica `peer` knows a master that was promoted after this one: this node has to follow that master."""
-
-    by: MasterEpoch
-    peer: str
-
-
-Action: TypeAlias = Send | Close | Acked | EpochNumberSeen | Superseded | LogEvent
+_SIZE_BYTES: Final = 4
+_URGENT: Final = (TableKind.TOPICS, TableKind.GROUPS)
 
 
 @dataclass(slots=True)

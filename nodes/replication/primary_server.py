@@ -7,17 +7,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import cast
+from typing import Any, cast
 
 from nodes.flaws import Flaw
 from nodes.log import EventLog
 from nodes.replication.epoch_history import EpochHistory
 from nodes.replication.epochs import Epoch
-from nodes.replication.frames import Decoder, Frame, FrameError, Progress
+from nodes.replication.frame_types import Frame, Progress
+from nodes.replication.frames import Decoder, FrameError
 from nodes.replication.limits import OFFSETS_INTERVAL_S, UNWRITTEN_MAX
 from nodes.replication.master_epochs import MasterEpoch
 from nodes.replication.ports import Identity, PrimaryTables, ReplicaState, SourceLog, Timing
-from nodes.replication.primary import Acked, Action, Close, EpochNumberSeen, LogEvent, PrimaryMachine, Send, Superseded
+from nodes.replication.primary import PrimaryMachine
+from nodes.replication.primary_actions import Acked, Action, Close, EpochNumberSeen, LogEvent, Send, Superseded
 
 __all__ = ["Primary"]
 
@@ -89,7 +91,8 @@ class Primary:
         """Listen (haListenPort; 0 chooses one). Returns the port. Raises OSError if it is taken."""
         loop = asyncio.get_running_loop()
         self._server = await loop.create_server(lambda: _PrimaryLink(self), host, port)
-        port = int(self._server.sockets[0].getsockname()[1])
+        listening: Any = self._server  # uvloop's has a list of sockets where asyncio's has a tuple
+        port = int(listening.sockets[0].getsockname()[1])
         self._timer = loop.call_later(OFFSETS_INTERVAL_S, self._tick)
         self._log.event("replication-listening", host=host, port=port, epoch=self.epoch.number, id=self.epoch.id)
         return port

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from nodes.replication.frames import Progress
+from nodes.replication.frame_types import Progress
 from nodes.replication.limits import MARKS_MAX, MERGED_KEPT_S
 
 __all__ = ["Marks", "merge_by_maximum", "overlay"]

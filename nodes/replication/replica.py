@@ -8,13 +8,11 @@ them out.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from enum import Enum
-from typing import TypeAlias
 
 from nodes.flaws import Flaw
 from nodes.replication.epochs import Comparison, EpochTable, agreement, compare, own_bytes_start
-from nodes.replication.frames import (
+from nodes.replication.frame_types import (
     Ack,
     Agree,
     Data,
@@ -24,128 +22,30 @@ from nodes.replication.frames import (
     Meta,
     OffsetsBack,
     Ping,
-    Progress,
     Refuse,
     Reset,
     TableKind,
-    encode,
 )
+from nodes.replication.frames import encode
 from nodes.replication.limits import HELLO_TIMEOUT_S
 from nodes.replication.ports import Identity, Timing
 from nodes.replication.progress import Marks
-
-__all__ = [
-    "AdoptEpochTable",
-    "AppendRecords",
-    "ClearEpochTable",
-    "CloseConnection",
-    "GiveUp",
-    "InstallTable",
-    "LogEvent",
-    "Phase",
-    "ReplicaAction",
-    "ReplicaMachine",
-    "RestartLog",
-    "SaveLostTail",
-    "SendBytes",
-    "TruncateLog",
-]
-
-
-@dataclass(frozen=True, slots=True)
-class SendBytes:
-    """Write these bytes to the connection."""
-
-    data: bytes
-
-
-@dataclass(frozen=True, slots=True)
-class CloseConnection:
-    """Close the connection; log the reason."""
-
-    reason: str
-
-
-@dataclass(frozen=True, slots=True)
-class GiveUp:
-    """Never follow again: an operator has to decide."""
-
-    reason: str
-
-
-@dataclass(frozen=True, slots=True)
-class SaveLostTail:
-    """Put these bytes aside, durably, before the log loses them: the primary does not have them."""
-
-    begin: int
-    end: int
-
-
-@dataclass(frozen=True, slots=True)
-class TruncateLog:
-    """Truncate the log to this offset, durably."""
-
-    offset: int
-
-
-@dataclass(frozen=True, slots=True)
-class ClearEpochTable:
-    """Claim no bytes any more, durably."""
-
-
-@dataclass(frozen=True, slots=True)
-class RestartLog:
-    """Throw the log away and begin an empty one at this offset, durably."""
-
-    offset: int
-
-
-@dataclass(frozen=True, slots=True)
-class AdoptEpochTable:
-    """Take over this table of epochs, durably, before any byte that comes after it."""
-
-    table: EpochTable
-    highest: int
-
-
-@dataclass(frozen=True, slots=True)
-class AppendRecords:
-    """Append these whole records at the end of the log."""
-
-    offset: int
-    data: bytes
-
-
-@dataclass(frozen=True, slots=True)
-class InstallTable:
-    """Replace a table by the primary's; `progress` stays in force where it is larger."""
-
-    kind: TableKind
-    payload: bytes
-    progress: Progress
-
-
-@dataclass(frozen=True, slots=True)
-class LogEvent:
-    """To be logged."""
-
-    name: str
-    fields: dict[str, object]
-
-
-ReplicaAction: TypeAlias = (
-    SendBytes
-    | CloseConnection
-    | GiveUp
-    | SaveLostTail
-    | TruncateLog
-    | ClearEpochTable
-    | RestartLog
-    | AdoptEpochTable
-    | AppendRecords
-    | InstallTable
-    | LogEvent
+from nodes.replication.replica_actions import (
+    AdoptEpochTable,
+    AppendRecords,
+    ClearEpochTable,
+    CloseConnection,
+    GiveUp,
+    InstallTable,
+    LogEvent,
+    ReplicaAction,
+    RestartLog,
+    SaveLostTail,
+    SendBytes,
+    TruncateLog,
 )
+
+__all__ = ["Phase", "ReplicaMachine"]
 
 
 class Phase(Enum):

@@ -13,7 +13,8 @@ from typing import cast
 from nodes.flaws import Flaw
 from nodes.log import EventLog
 from nodes.replication.epoch_history import EpochDisk, EpochHistory
-from nodes.replication.frames import Decoder, Frame, FrameError
+from nodes.replication.frame_types import Frame
+from nodes.replication.frames import Decoder, FrameError
 from nodes.replication.limits import (
     CONNECT_TIMEOUT_S,
     FUTILE_MAX_S,
@@ -24,7 +25,8 @@ from nodes.replication.limits import (
 )
 from nodes.replication.ports import Identity, ReplicaLog, ReplicaTables, Timing
 from nodes.replication.progress import Marks
-from nodes.replication.replica import CloseConnection, Phase, ReplicaAction, ReplicaMachine
+from nodes.replication.replica import Phase, ReplicaMachine
+from nodes.replication.replica_actions import CloseConnection, ReplicaAction
 from nodes.replication.replica_executor import execute
 from nodes.store.errors import Refusal, StoreRefused
 

@@ -7,7 +7,7 @@ from typing import Protocol
 
 from nodes.replication.epoch_history import EpochHistory
 from nodes.replication.ports import ReplicaLog, ReplicaTables
-from nodes.replication.replica import (
+from nodes.replication.replica_actions import (
     AdoptEpochTable,
     AppendRecords,
     ClearEpochTable,

@@ -18,7 +18,7 @@ import asyncio
 import errno
 import fcntl
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol, TypeVar
 
@@ -93,8 +93,9 @@ class Disk(Protocol):
     async def replace_atomically_async(self, path: str, data: bytes) -> None:
         """`replace_atomically` without blocking the event loop; calls for one path must not overlap."""
 
-    async def sync_async(self, files: Sequence[File], folders: Sequence[str]) -> None:
-        """Sync these open files in order, then these folders, without blocking the event loop."""
+    def sync_async(self, files: Sequence[File], folders: Sequence[str]) -> Awaitable[None]:
+        """Sync these open files in order, then these folders, without blocking the event loop. The sync may begin
+        before the result is awaited."""
 
     async def sync_paths_async(self, paths: Sequence[str], folders: Sequence[str]) -> None:
         """`sync_async` for files that need not be open; files that were deleted meanwhile are skipped."""
@@ -266,12 +267,12 @@ class RealDisk:
     async def replace_atomically_async(self, path: str, data: bytes) -> None:
         await self.off_thread(lambda: self.replace_atomically(path, data), slow=True)
 
-    async def sync_async(self, files: Sequence[File], folders: Sequence[str]) -> None:
+    def sync_async(self, files: Sequence[File], folders: Sequence[str]) -> Awaitable[None]:
         if len(files) == 1 and not folders:
             (file,) = files
             kernel_sync = self._begin_kernel_sync(file) if isinstance(file, RealFile) else None
-            await (self.off_thread(file.fsync) if kernel_sync is None else kernel_sync)
-            return
+            if kernel_sync is not None:
+                return kernel_sync
 
         def work() -> None:
             for file in files:
@@ -279,7 +280,7 @@ class RealDisk:
             for folder in folders:
                 self.fsync_dir(folder)
 
-        await self.off_thread(work)
+        return self.off_thread(work)
 
     def _begin_kernel_sync(self, file: RealFile) -> asyncio.Future[None] | None:
         """Start an asynchronous sync by the kernel; None if the kernel does not support it here. Raises OSError."""

@@ -12,19 +12,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from nodes.clock import Clock
 from nodes.flaws import Flaw
 from nodes.log import EventLog
 from nodes.store import opening
-from nodes.store.commit_log import CommitLog, Segment
+from nodes.store.commit_log import CommitLog
 from nodes.store.consume_queue import ConsumeQueue, FileCache
 from nodes.store.disk import Disk
 from nodes.store.errors import RecordDamaged, Refusal, StoreFailed, StoreRefused
 from nodes.store.flush_mark import FlushMark
 from nodes.store.key_index import KeyIndex
+from nodes.store.log_sync import LogSync
 from nodes.store.message_reader import MessageReader
 from nodes.store.queue_set import SPILLS_PER_STEP, QueueSet
 from nodes.store.results import Recovery
@@ -115,8 +117,8 @@ class DurableStore:
         )  # generation of the log, up to where its records were read again, and the round's end
         self._suspected = (0, -1)  # generation of the log, and the start of the record to verify next
         self._damage_noted = False
-        self._syncing: tuple[list[Segment], list[str]] | None = None
-        self._sync_lock: asyncio.Lock | None = None
+        self._syncing: LogSync | None = None
+        self._sync_future: asyncio.Future[None] | None = None
         self._checkpoint_lock: asyncio.Lock | None = None
 
     # ---- life ------------------------------------------------------------------------------------------------------
@@ -289,38 +291,98 @@ class DurableStore:
 
         Raises StoreFailed; from then on `flushed_end` does not move any more.
         """
-        target = self.written_end
-        if self._sync_lock is None:
-            self._sync_lock = asyncio.Lock()
-        async with self._sync_lock:
-            self._refuse_if_failed()
-            segments, folders = self._log.take_dirty()
-            if not segments and not folders:
+        target, generation = self.written_end, self._generation
+        while self._syncing is not None:
+            await self.wait_for_sync()
+            if generation == self._generation and self.flushed_end >= target:
+                self._refuse_if_failed()
                 return self.flushed_end
-            target = self.written_end
-            generation = self._generation
-            self._syncing = (segments, folders)
+        self._refuse_if_failed()
+        sync = self._new_sync()
+        if sync is not None:
             try:
-                await self._disk.sync_async([s.file for s in segments if s.file is not None], folders)
+                await self._sync_files(sync)
             except OSError as error:
-                if not self._open:
-                    return self.flushed_end  # `close` has synced these bytes itself
-                if Flaw.IGNORE_FSYNC_ERROR not in self._flaws:  # planted: IGNORE_FSYNC_ERROR
-                    raise self._fail("sync", error) from error
+                self._end_sync(sync, error)
             except BaseException:
-                self._log.put_back_dirty(segments, folders)
+                self._abandon_sync(sync)
                 raise
-            finally:
-                self._log.synced(segments)
-                self._syncing = None
+            else:
+                self._end_sync(sync, None)
             self._refuse_if_failed()
-            # otherwise `truncate_to` or `close` has set `flushed_end` meanwhile
-            if generation == self._generation and self._open:
-                try:
-                    self._flushed(target)
-                except OSError as error:
-                    raise self._fail("write", error) from error
-            return self.flushed_end
+        return self.flushed_end
+
+    def begin_sync(self, ended: Callable[[], None]) -> None:
+        """`sync` without a task, for the path of acknowledgements: the disk begins before this returns.
+
+        `ended` is called in a later callback of the event loop. `failed` then tells whether the sync has failed.
+        """
+        if self._syncing is not None:
+            self._syncing.waiters.append(partial(self.begin_sync, ended))
+            return
+        sync = self._new_sync() if self.failed is None else None
+        if sync is None:
+            asyncio.get_running_loop().call_soon(ended)
+            return
+        sync.waiters.append(ended)
+        try:
+            running = self._sync_files(sync)
+        except OSError as error:
+            asyncio.get_running_loop().call_soon(self._end_sync, sync, error)
+        else:
+            self._sync_future = asyncio.ensure_future(running)
+            self._sync_future.add_done_callback(self._sync_done)
+
+    async def wait_for_sync(self) -> None:
+        """Wait for the end of the sync that is running, if there is one."""
+        if self._syncing is not None:
+            ended = asyncio.Event()
+            self._syncing.waiters.append(ended.set)
+            await ended.wait()
+
+    def _new_sync(self) -> LogSync | None:
+        """Note that a sync of everything written begins. Returns None if there is nothing to sync."""
+        segments, folders = self._log.take_dirty()
+        if segments or folders:
+            self._syncing = LogSync(segments, folders, self.written_end, self._generation)
+        return self._syncing
+
+    def _sync_files(self, sync: LogSync) -> Awaitable[None]:
+        return self._disk.sync_async([s.file for s in sync.segments if s.file is not None], sync.folders)
+
+    def _sync_done(self, future: asyncio.Future[None]) -> None:
+        sync, self._sync_future = self._syncing, None
+        assert sync is not None, "only its own end removes a sync"
+        if future.cancelled():  # the event loop ends
+            sync.waiters.clear()
+            self._abandon_sync(sync)
+            return
+        error = future.exception()
+        self._end_sync(sync, error if error is None or isinstance(error, OSError) else OSError(repr(error)))
+
+    def _end_sync(self, sync: LogSync, error: OSError | None) -> None:
+        """Move `flushed_end`, or fail the store; then call the waiters."""
+        self._log.synced(sync.segments)
+        self._syncing = None
+        try:
+            if not self._open:
+                pass  # `close` has synced these bytes itself
+            elif error is not None and Flaw.IGNORE_FSYNC_ERROR not in self._flaws:  # planted: IGNORE_FSYNC_ERROR
+                self._fail("sync", error)
+            elif self.failed is None and sync.generation == self._generation:  # else `truncate_to` has set it
+                self._flushed(sync.end)
+        except OSError as write_error:
+            self._fail("write", write_error)
+        finally:
+            for waiter in sync.waiters:
+                waiter()
+
+    def _abandon_sync(self, sync: LogSync) -> None:
+        """Mark the bytes of a sync whose result is unknown for another one."""
+        self._log.put_back_dirty(sync.segments, sync.folders)
+        self._syncing = None
+        for waiter in sync.waiters:
+            waiter()
 
     def sync_now(self) -> None:
         """`sync`, blocking. Raises StoreFailed."""
@@ -352,7 +414,7 @@ class DurableStore:
         """
         self._disk.settle()
         if self._syncing is not None:
-            self._log.put_back_dirty(*self._syncing)
+            self._log.put_back_dirty(self._syncing.segments, self._syncing.folders)
             self._log.rewrite(max(self.flushed_end, self._log.begin))
 
     def _flushed(self, end: int) -> None:

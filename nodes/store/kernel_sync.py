@@ -27,6 +27,7 @@ _FDSYNC: Final = 3
 _RESFD: Final = 1
 _MOST: Final = 16
 """Syncs in flight; a store has one, and a process a few stores."""
+_COUNTS: Final = tuple(map(ctypes.c_long, range(_MOST + 1)))
 
 
 class KernelSyncUnavailable(OSError):
@@ -85,6 +86,9 @@ class KernelSync:
             os.close(eventfd)
             raise KernelSyncUnavailable(code, f"io_setup: {os.strerror(code)}")
         self._eventfd = eventfd
+        self._request = _Request(opcode=_FDSYNC, flags=_RESFD, eventfd=eventfd)  # io_submit copies it
+        self._requests = ctypes.byref(ctypes.pointer(self._request))
+        self._events_address = ctypes.byref(self._events)
         loop.add_reader(self._eventfd, self._completed)
 
     def fdatasync(self, file: int) -> asyncio.Future[None]:
@@ -94,9 +98,8 @@ class KernelSync:
         if len(self._waiting) >= _MOST:
             raise KernelSyncUnavailable(errno.EAGAIN, f"{_MOST} syncs are in flight")
         self._number += 1
-        request = _Request(data=self._number, opcode=_FDSYNC, file=file, flags=_RESFD, eventfd=self._eventfd)
-        pointer = ctypes.pointer(request)
-        if self._syscall(self._submit, self._context, ctypes.c_long(1), ctypes.byref(pointer)) != 1:
+        self._request.data, self._request.file = self._number, file
+        if self._syscall(self._submit, self._context, _COUNTS[1], self._requests) != 1:
             code = ctypes.get_errno()
             if code == errno.EBADF:
                 raise OSError(code, os.strerror(code))
@@ -132,7 +135,7 @@ class KernelSync:
         """Resolve the futures of completed syncs; blocks until at least `least` syncs have completed."""
         events = self._events
         count = self._syscall(
-            self._getevents, self._context, ctypes.c_long(least), ctypes.c_long(_MOST), ctypes.byref(events), None
+            self._getevents, self._context, _COUNTS[least], _COUNTS[_MOST], self._events_address, None
         )
         if count < 0 and (code := ctypes.get_errno()) != errno.EINTR:
             raise OSError(code, f"io_getevents: {os.strerror(code)}")

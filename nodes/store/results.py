@@ -10,9 +10,9 @@ from typing import NamedTuple
 from nodes.remoting.message import Host
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, init=False)
 class MessageIn:
-    """A message to be stored."""
+    """A message to be stored. mypyc compiles only an `__init__` that is written out."""
 
     topic: str
     queue_id: int
@@ -23,7 +23,29 @@ class MessageIn:
     sys_flag: int
     born_timestamp: int
     born_host: Host
-    reconsume_times: int = 0
+    reconsume_times: int
+
+    def __init__(
+        self,
+        topic: str,
+        queue_id: int,
+        body: bytes,
+        properties: str,
+        flag: int,
+        sys_flag: int,
+        born_timestamp: int,
+        born_host: Host,
+        reconsume_times: int = 0,
+    ) -> None:
+        self.topic = topic
+        self.queue_id = queue_id
+        self.body = body
+        self.properties = properties
+        self.flag = flag
+        self.sys_flag = sys_flag
+        self.born_timestamp = born_timestamp
+        self.born_host = born_host
+        self.reconsume_times = reconsume_times
 
 
 class Place(NamedTuple):
@@ -34,7 +56,7 @@ class Place(NamedTuple):
     offset_queue: int
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, init=False)
 class Appended:
     """The positions that `append` assigned. The messages are written by `write_pending` and durable after `sync`."""
 
@@ -43,6 +65,11 @@ class Appended:
     """Log offset behind the last message. The send is acknowledged when `written_end` or `flushed_end` has reached
     it."""
     store_timestamp: int
+
+    def __init__(self, places: list[Place], end: int, store_timestamp: int) -> None:
+        self.places = places
+        self.end = end
+        self.store_timestamp = store_timestamp
 
 
 class ReadStatus(StrEnum):

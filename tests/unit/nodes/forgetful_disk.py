@@ -19,7 +19,7 @@ import random
 from collections.abc import Callable, Sequence
 from enum import Enum
 
-from nodes.store.disk import DiskLocked, File
+from nodes.store.disk import Disk, DiskLocked, File
 from tests.examples import THOROUGH
 
 SECTOR = 64
@@ -475,3 +475,12 @@ class ForgetfulDisk:
 
 def _parts(path: str) -> list[str]:
     return [part for part in path.split("/") if part]
+
+
+def sync_in_new_loop(disk: Disk, file: File) -> None:
+    """Sync one file of any disk asynchronously."""
+
+    async def sync() -> None:
+        await disk.sync_async([file], [])
+
+    asyncio.run(sync())

@@ -207,6 +207,9 @@ class Asker:
     def send_bytes(self, frame: bytes) -> None:
         self.answers.extend(FrameDecoder().feed(frame))
 
+    def flush(self) -> None:
+        """It queues nothing."""
+
     def reply(self, asked: Command, answer: Command) -> None:
         self.answers.append(answer)
 
@@ -243,8 +246,7 @@ async def crash(node: Node) -> None:
     if member is not None:
         await member.stop()
     core.pipeline._failed = True
-    if core.pipeline._sync is not None:
-        await asyncio.gather(core.pipeline._sync, return_exceptions=True)
+    await core.store.wait_for_sync()
     for timer in (core.pipeline._background, core.pipeline._deadline):
         if timer is not None:
             timer.cancel()

@@ -18,17 +18,11 @@ from nodes.replication.epoch_history import EpochHistory
 from nodes.replication.epochs import Epoch
 from nodes.replication.frames import Decoder
 from nodes.replication.ports import Identity
-from nodes.replication.primary import Close, EpochNumberSeen, PrimaryMachine, Send
+from nodes.replication.primary import PrimaryMachine
+from nodes.replication.primary_actions import Close, EpochNumberSeen, Send
 from nodes.replication.progress import Marks
-from nodes.replication.replica import (
-    AdoptEpochTable,
-    ClearEpochTable,
-    Phase,
-    ReplicaAction,
-    ReplicaMachine,
-    RestartLog,
-    TruncateLog,
-)
+from nodes.replication.replica import Phase, ReplicaMachine
+from nodes.replication.replica_actions import AdoptEpochTable, ClearEpochTable, ReplicaAction, RestartLog, TruncateLog
 from nodes.replication.replica_executor import execute
 from nodes.store.store import MessageStore
 from tests.unit.nodes.forgetful_disk import Crash, ForgetfulDisk, Keep, crash_points

@@ -10,14 +10,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nodes.replication.epochs import Epoch, EpochTable
-from nodes.replication.frames import (
-    VERSION,
+from nodes.replication.frame_types import (
     Ack,
     Agree,
     Data,
-    Decoder,
     Frame,
-    FrameError,
     Hello,
     Merged,
     Meta,
@@ -27,8 +24,8 @@ from nodes.replication.frames import (
     Refuse,
     Reset,
     TableKind,
-    encode,
 )
+from nodes.replication.frames import VERSION, Decoder, FrameError, encode
 from nodes.replication.limits import EPOCHS_MAX, FRAME_MAX, HELLO_MAX, TEXT_MAX
 from tests.examples import examples
 

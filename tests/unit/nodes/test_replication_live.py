@@ -17,7 +17,8 @@ from nodes.log import EventLog
 from nodes.replication.driver import Primary, Replica
 from nodes.replication.epoch_history import EpochHistory
 from nodes.replication.epochs import EpochTable
-from nodes.replication.frames import Ack, Data, Hello, TableKind, encode
+from nodes.replication.frame_types import Ack, Data, Hello, TableKind
+from nodes.replication.frames import encode
 from nodes.replication.limits import SESSIONS_MAX
 from nodes.replication.ports import Identity, Timing
 from tests.unit.nodes.replication_world import MemoryDisk, MemoryLog, MemoryTables, record

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from nodes.replication.frames import TableKind
+from nodes.replication.frame_types import TableKind
 from nodes.replication.limits import MARKS_MAX, MERGED_KEPT_S
 from nodes.replication.progress import Marks, merge_by_maximum, overlay
 from tests.examples import examples

@@ -10,7 +10,7 @@ import pytest
 
 from nodes.store import commit_log
 from nodes.store.disk import Disk, DiskLocked, RealDisk
-from tests.unit.nodes.forgetful_disk import Crash, ForgetfulDisk, Keep
+from tests.unit.nodes.forgetful_disk import Crash, ForgetfulDisk, Keep, sync_in_new_loop
 
 
 @pytest.fixture(params=["real", "forgetful"])
@@ -56,7 +56,7 @@ def test_writes_may_leave_gaps_of_zeros_and_reads_stop_at_the_end(disk_at: tuple
     file.truncate(8)
     assert file.pread(0, 8) == b"\0\0\0\0dA\0\0"
     file.fsync()
-    asyncio.run(disk.sync_async([file], []))
+    sync_in_new_loop(disk, file)
     file.close()
 
 

@@ -17,6 +17,7 @@ import pytest
 from nodes.store import kernel_sync
 from nodes.store.disk import RealDisk, RealFile
 from nodes.store.kernel_sync import KernelSync, KernelSyncUnavailable
+from tests.unit.nodes.forgetful_disk import sync_in_new_loop
 
 
 @pytest.fixture
@@ -115,7 +116,7 @@ def test_a_disk_serves_one_loop_after_another_and_gives_everything_back(written:
     gc.collect()  # what earlier tests left open is not to be closed meanwhile
     before = len(os.listdir("/proc/self/fd"))
     for _ in range(3):
-        asyncio.run(disk.sync_async([written], []))
+        sync_in_new_loop(disk, written)
     disk.settle()
     disk.close()
     assert len(os.listdir("/proc/self/fd")) == before
@@ -128,7 +129,7 @@ def test_the_kernel_and_no_thread_syncs_a_lone_file(written: RealFile, monkeypat
     on_kernel(work)  # or this machine has no such syncs
     monkeypatch.setattr(os, "fdatasync", lambda _: pytest.fail("a thread synced the file"))
     disk = RealDisk()
-    asyncio.run(disk.sync_async([written], []))
+    sync_in_new_loop(disk, written)
     disk.close()
 
 
@@ -139,7 +140,7 @@ def test_a_disk_goes_on_with_a_thread_where_the_kernel_offers_nothing(
     synced: list[int] = []
     monkeypatch.setattr(os, "fdatasync", synced.append)
     disk = RealDisk()
-    asyncio.run(disk.sync_async([written], []))
+    sync_in_new_loop(disk, written)
     assert synced == [written.fileno()]
     disk.close()
 
