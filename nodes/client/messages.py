@@ -118,8 +118,8 @@ def _decompress(body: bytes, sys_flag: int) -> tuple[bytes, str]:
 
         try:
             return zstandard.ZstdDecompressor().decompress(body, max_output_size=BODY_MAX), ""
-        except zstandard.ZstdError as error:
-            return body, f"zstd body cannot be read: {error}"
+        except zstandard.ZstdError as zstd_error:
+            return body, f"zstd body cannot be read: {zstd_error}"
     if compression == SYS_COMPRESSION_LZ4:
         return body, "LZ4 bodies are not supported"
     return body, f"unknown compression 0x{compression:x}"

@@ -180,13 +180,13 @@ class RemotingClient:
                     sock = None
         except TimeoutError:
             raise ConnectFailed(address, f"no connection after {self._connect_timeout_s:g} s") from None
-        except socket.gaierror as error:
-            raise ConnectFailed(address, f"{UNRESOLVED}: {error.strerror or error}") from None
+        except socket.gaierror as name_error:
+            raise ConnectFailed(address, f"{UNRESOLVED}: {name_error.strerror or name_error}") from None
         except OSError as error:
             reason = os.strerror(error.errno) if error.errno and error.errno > 0 else str(error)
             raise ConnectFailed(address, reason) from None
-        except ValueError as error:
-            raise ConnectFailed(address, str(error)) from None
+        except ValueError as address_error:
+            raise ConnectFailed(address, str(address_error)) from None
         finally:
             if sock is not None:
                 sock.close()

@@ -150,9 +150,9 @@ class MessageReader:
             ):
                 return
             missing, reason = f"no record of {size} bytes", "it has another size"
-        except UnexpectedMessage as error:
+        except UnexpectedMessage as unexpected:
             assert expected_message is not None
-            missing, reason = f"no message {expected_message[2]} of the queue that leads there", str(error)
+            missing, reason = f"no message {expected_message[2]} of the queue that leads there", str(unexpected)
         except RecordError as error:
             missing, reason = f"no record of {size} bytes", str(error)
         raise self._damage(offset_log, missing, reason, expected_message)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import subprocess
 import sys
@@ -91,3 +92,16 @@ def test_nodes_that_cannot_be_compiled_are_tried_once(compiling: ModuleType, mon
     with pytest.raises(SystemExit, match="has failed before"):
         compiling.compile_clone()
     assert len(tries) == 1
+
+
+def test_no_compiled_function_gives_one_name_to_errors_of_two_types() -> None:
+    """mypyc keeps the first type for the name, and raises TypeError in the handler of the second."""
+    clashes = []
+    for module in compiled.MODULES:
+        tree = ast.parse((ROOT / f"{module.replace('.', '/')}.py").read_text())
+        for function in (node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)):
+            handlers = [node for node in ast.walk(function) if isinstance(node, ast.ExceptHandler) and node.name]
+            names = [name for name, _ in {(handler.name, ast.unparse(handler.type)) for handler in handlers}]
+            if len(names) > len(set(names)):
+                clashes.append(f"{module}.{function.name}")
+    assert clashes == []
