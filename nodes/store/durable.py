@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
@@ -26,7 +26,7 @@ from nodes.store.disk import Disk
 from nodes.store.errors import RecordDamaged, Refusal, StoreFailed, StoreRefused
 from nodes.store.flush_mark import FlushMark
 from nodes.store.key_index import KeyIndex
-from nodes.store.log_sync import LogSync
+from nodes.store.log_sync import LogSync, LogSyncer
 from nodes.store.message_reader import MessageReader
 from nodes.store.queue_set import SPILLS_PER_STEP, QueueSet
 from nodes.store.results import Recovery
@@ -117,8 +117,7 @@ class DurableStore:
         )  # generation of the log, up to where its records were read again, and the round's end
         self._suspected = (0, -1)  # generation of the log, and the start of the record to verify next
         self._damage_noted = False
-        self._syncing: LogSync | None = None
-        self._sync_future: asyncio.Future[None] | None = None
+        self._syncer = LogSyncer(disk, self._log, self._sync_ended)
         self._checkpoint_lock: asyncio.Lock | None = None
 
     # ---- life ------------------------------------------------------------------------------------------------------
@@ -292,97 +291,43 @@ class DurableStore:
         Raises StoreFailed; from then on `flushed_end` does not move any more.
         """
         target, generation = self.written_end, self._generation
-        while self._syncing is not None:
-            await self.wait_for_sync()
+        while self._syncer.running is not None:
+            await self._syncer.wait()
             if generation == self._generation and self.flushed_end >= target:
-                self._refuse_if_failed()
-                return self.flushed_end
-        self._refuse_if_failed()
-        sync = self._new_sync()
-        if sync is not None:
-            try:
-                await self._sync_files(sync)
-            except OSError as error:
-                self._end_sync(sync, error)
-            except BaseException:
-                self._abandon_sync(sync)
-                raise
-            else:
-                self._end_sync(sync, None)
+                break
+        else:
             self._refuse_if_failed()
+            await self._syncer.run(self.written_end, self._generation)
+        self._refuse_if_failed()
         return self.flushed_end
 
     def begin_sync(self, ended: Callable[[], None]) -> None:
-        """`sync` without a task, for the path of acknowledgements: the disk begins before this returns.
+        """`sync` without a task, for the path of acknowledgements.
 
         `ended` is called in a later callback of the event loop. `failed` then tells whether the sync has failed.
         """
-        if self._syncing is not None:
-            self._syncing.waiters.append(partial(self.begin_sync, ended))
-            return
-        sync = self._new_sync() if self.failed is None else None
-        if sync is None:
+        if self._syncer.running is not None:
+            self._syncer.running.waiters.append(partial(self.begin_sync, ended))
+        elif self.failed is not None:
             asyncio.get_running_loop().call_soon(ended)
-            return
-        sync.waiters.append(ended)
-        try:
-            running = self._sync_files(sync)
-        except OSError as error:
-            asyncio.get_running_loop().call_soon(self._end_sync, sync, error)
         else:
-            self._sync_future = asyncio.ensure_future(running)
-            self._sync_future.add_done_callback(self._sync_done)
+            self._syncer.begin(self.written_end, self._generation, ended)
 
     async def wait_for_sync(self) -> None:
         """Wait for the end of the sync that is running, if there is one."""
-        if self._syncing is not None:
-            ended = asyncio.Event()
-            self._syncing.waiters.append(ended.set)
-            await ended.wait()
+        await self._syncer.wait()
 
-    def _new_sync(self) -> LogSync | None:
-        """Note that a sync of everything written begins. Returns None if there is nothing to sync."""
-        segments, folders = self._log.take_dirty()
-        if segments or folders:
-            self._syncing = LogSync(segments, folders, self.written_end, self._generation)
-        return self._syncing
-
-    def _sync_files(self, sync: LogSync) -> Awaitable[None]:
-        return self._disk.sync_async([s.file for s in sync.segments if s.file is not None], sync.folders)
-
-    def _sync_done(self, future: asyncio.Future[None]) -> None:
-        sync, self._sync_future = self._syncing, None
-        assert sync is not None, "only its own end removes a sync"
-        if future.cancelled():  # the event loop ends
-            sync.waiters.clear()
-            self._abandon_sync(sync)
-            return
-        error = future.exception()
-        self._end_sync(sync, error if error is None or isinstance(error, OSError) else OSError(repr(error)))
-
-    def _end_sync(self, sync: LogSync, error: OSError | None) -> None:
-        """Move `flushed_end`, or fail the store; then call the waiters."""
-        self._log.synced(sync.segments)
-        self._syncing = None
-        try:
-            if not self._open:
-                pass  # `close` has synced these bytes itself
-            elif error is not None and Flaw.IGNORE_FSYNC_ERROR not in self._flaws:  # planted: IGNORE_FSYNC_ERROR
-                self._fail("sync", error)
-            elif self.failed is None and sync.generation == self._generation:  # else `truncate_to` has set it
+    def _sync_ended(self, sync: LogSync, error: OSError | None) -> None:
+        """Move `flushed_end`, or fail the store."""
+        if not self._open:
+            return  # `close` has synced these bytes itself
+        if error is not None and Flaw.IGNORE_FSYNC_ERROR not in self._flaws:  # planted: IGNORE_FSYNC_ERROR
+            self._fail("sync", error)
+        elif self.failed is None and sync.generation == self._generation:  # otherwise `truncate_to` has set it
+            try:
                 self._flushed(sync.end)
-        except OSError as write_error:
-            self._fail("write", write_error)
-        finally:
-            for waiter in sync.waiters:
-                waiter()
-
-    def _abandon_sync(self, sync: LogSync) -> None:
-        """Mark the bytes of a sync whose result is unknown for another one."""
-        self._log.put_back_dirty(sync.segments, sync.folders)
-        self._syncing = None
-        for waiter in sync.waiters:
-            waiter()
+            except OSError as write_error:
+                self._fail("write", write_error)
 
     def sync_now(self) -> None:
         """`sync`, blocking. Raises StoreFailed."""
@@ -413,8 +358,9 @@ class DurableStore:
         Raises OSError.
         """
         self._disk.settle()
-        if self._syncing is not None:
-            self._log.put_back_dirty(self._syncing.segments, self._syncing.folders)
+        running = self._syncer.running
+        if running is not None:
+            self._log.put_back_dirty(running.segments, running.folders)
             self._log.rewrite(max(self.flushed_end, self._log.begin))
 
     def _flushed(self, end: int) -> None:
