@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path
+from typing import Final
 
 from lab.generator.faults import FaultPlan
 from lab.recording.event import NEMESIS, encode_line
@@ -14,6 +15,11 @@ from nemesis.world import World
 
 MakeFault = Callable[[FaultPlan], Fault]
 Permanent = Callable[[Record], Awaitable[None]]
+
+MEMBER_CHANGES: Final = ("add", "remove")
+RESTARTING: Final = ("kill", "power", "disk")
+"""The faults whose healing may start nodes again."""
+NEED_RUNNING_NODES: Final = (*RESTARTING, "pause", "clock", "starve", "transfer", *MEMBER_CHANGES)
 
 
 class FaultRecorder:
@@ -64,7 +70,9 @@ class FaultScheduler:
         self._after_permanent = after_permanent
         self._say = say or (lambda _: None)
         self._open: list[FaultRun] = []
-        self._member_changes = {fault: asyncio.Event() for fault in faults if fault.kind in ("add", "remove")}
+        self._injected: set[str] = set()
+        self._unfinished = {fault: asyncio.Event() for fault in faults}
+        """The faults of the plan that are not over yet, each with the event of its end."""
 
     @property
     def open(self) -> tuple[str, ...]:
@@ -115,25 +123,29 @@ class FaultScheduler:
 
     async def _carry_out(self, fault: FaultPlan, load_clock: LoadClock) -> None:
         try:
-            if await load_clock.until(fault.at_ns) and await self._await_member_changes(fault, load_clock):
+            if await load_clock.until(fault.at_ns) and await self._await_overdue(fault, load_clock):
                 await self._inject_and_heal(fault, load_clock)
         finally:
-            if fault in self._member_changes:
-                self._member_changes[fault].set()
+            self._unfinished.pop(fault).set()
 
-    async def _await_member_changes(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
-        """Wait for the changes of members that were to be undone before this fault; return whether the load goes on.
+    async def _await_overdue(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
+        """Wait for the faults that were to be healed before this one and may still have taken its target away; return
+        whether the load goes on.
 
-        Such a change takes seconds, so it may end later than planned. The fault would then meet a group of another
-        size, which may not have its target: two brokers have no minority.
+        Proofs, restarts and changes of members take time, so a fault may end later than planned. The next one would
+        then meet a node that is not running, or a group of another size: two brokers have no minority.
         """
-        for change, is_over in self._member_changes.items():
-            if change is not fault and change.heal_ns is not None and change.at_ns < change.heal_ns <= fault.at_ns:
+        for earlier, is_over in list(self._unfinished.items()):
+            if earlier is fault or earlier.heal_ns is None or not earlier.at_ns < earlier.heal_ns <= fault.at_ns:
+                continue
+            ends_nodes = earlier.kind in RESTARTING and earlier.id in self._injected
+            if earlier.kind in MEMBER_CHANGES or (ends_nodes and fault.kind in NEED_RUNNING_NODES):
                 await is_over.wait()
         return not load_clock.stopped.is_set()
 
     async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
         record = await self.inject_now(fault)
+        self._injected.add(fault.id)
         if fault.heal_ns is None:
             return
         # A fault that had to wait for its condition lasts as long as planned, too; a shorter one would show nothing.

@@ -15,6 +15,7 @@ from lab.commands.options import RunOptions
 from lab.commands.result_screen import result_text
 from lab.commands.run_and_judge import plan_of
 from lab.commands.scenarios import read_scenarios, select_cells
+from lab.commands.search_run import SearchOptions, run_search
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
 from lab.plans.shipped_plans import SHIPPED
@@ -72,6 +73,30 @@ def test_a_fault_waits_until_a_removed_member_is_back():
     ]
     verdict = judge_simulated(build_plan({**SMALL, "simulated": True, "fault": faults}, "test"))
     assert verdict, verdict.why
+
+
+def test_a_fault_waits_until_a_killed_node_runs_again():
+    """Found with seeds 155 and 218 of search-dledger: the second fault met a node that was not running."""
+    faults = [{"kind": "power:leader", "at": "2s", "for": "1s"}, {"kind": "kill:all", "at": "3s", "for": "1s"}]
+    verdict = judge_simulated(build_plan({**SMALL, "simulated": True, "fault": faults}, "test"))
+    assert verdict, verdict.why
+
+
+def test_a_fault_that_waited_until_the_load_had_ended_is_not_survived():
+    faults = [
+        {"kind": "power:follower", "at": "8s", "for": "1990ms"},
+        {"kind": "kill:all", "at": "9990ms", "for": "10ms"},
+    ]
+    verdict = judge_simulated(build_plan({**SMALL, "simulated": True, "fault": faults}, "test"))
+    assert verdict.valid.word == "unknown"
+    assert "kill" in " ".join(verdict.summary.why)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", [155, 218])
+def test_seeds_of_search_dledger_that_were_unknown(seed, tmp_path):
+    options = SearchOptions(seeds=1, first=seed, jobs=1)
+    assert run_search(Path("search-dledger"), RunOptions(simulated=True), options, tmp_path).verdicts == {"valid": 1}
 
 
 @pytest.mark.thorough
