@@ -5,6 +5,7 @@ BIN := .venv/bin
 # each of the processes that run tests would compile all of them anew, were they not kept
 PYTEST := PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m pytest
 CLUSTERS := tests/live tests/interop
+OTHERS := $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
 # clusters are judged by their times, so what only computes makes way for them
 LOW_PRIORITY := nice -n 19
 # the three parts of `make test` run at the same time; each prints its output when it ends
@@ -37,8 +38,10 @@ test: tools ## everything: lint, unit, random, live in namespaces, planted flaws
 test-clusters: tools
 	$(PYTEST) -n 4 $(CLUSTERS)
 
+# collecting first writes the bytecode of the tests, which each process would otherwise make for itself
 test-others: tools
-	$(LOW_PRIORITY) env $(PYTEST) -n 2 $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
+	@$(LOW_PRIORITY) env $(PYTEST) --collect-only -qqq $(OTHERS) >/dev/null || true
+	$(LOW_PRIORITY) env $(PYTEST) -n 4 $(OTHERS)
 
 test-compiled: install ## compile the nodes, and test that they behave like their sources
 	$(PYTEST) tests/compiled

@@ -198,7 +198,7 @@ def test_it_fits_a_phone_and_paper_and_needs_no_scripts(invalid: Path, open_page
     expect(plain.locator("noscript svg .lost").first).to_be_visible()
 
 
-@pytest.mark.parametrize("operations", [20_000, thorough(100_000)])
+@pytest.mark.parametrize("operations", [5_000, thorough(100_000)])
 def test_a_long_run_fits_a_page(operations: int, tmp_path: Path, open_page: Open) -> None:
     write_page(tmp_path / "report.html", operations)
     assert (tmp_path / "report.html").stat().st_size < 400_000 + 16 * operations

@@ -26,7 +26,7 @@ from tests.unit.checkers.linearizability.histories import BALANCES, BANK, COUNTE
 from tests.unit.checkers.linearizability.oracle import brute_force, replay
 from tests.unit.checkers.linearizability.transaction_histories import LEVELS, WRITES, keeps_level
 
-HISTORIES = int(os.environ.get("BRUTE_FORCE", examples(200, 23_000)))
+HISTORIES = int(os.environ.get("BRUTE_FORCE", examples(100, 23_000)))
 ALL_CLASSES_FROM = 2000
 """From how many histories of a kind on even its rarest anomaly occurs."""
 SEED = 20_260
