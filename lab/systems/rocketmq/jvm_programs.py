@@ -16,8 +16,9 @@ MAIN: Final[Mapping[str, str]] = {
     "proxy": "org.apache.rocketmq.proxy.ProxyStartup",
 }
 # Megabytes of heap and of direct memory: three name servers and five brokers fit on a machine with 8 GiB. The
-# releases' own scripts use 4 and 8 GiB of heap for each.
-MEMORY: Final[Mapping[str, tuple[int, int]]] = {"namesrv": (128, 64), "broker": (512, 256), "proxy": (256, 256)}
+# releases' own scripts use 4 and 8 GiB of heap for each. Direct memory is taken only when needed: each thread of a
+# broker that stores or reads back a message takes 4 MB, and POP, transactions and timers use more than 64 threads.
+MEMORY: Final[Mapping[str, tuple[int, int]]] = {"namesrv": (128, 64), "broker": (512, 2048), "proxy": (256, 256)}
 # 4.x and 5.x use internals of the JDK to free mapped files. Java 8 ignores this variable and does not need it.
 OPENED: Final = tuple(
     f"--add-{verb} java.base/{package}=ALL-UNNAMED"
