@@ -26,7 +26,7 @@ from lab.run.roles import Roles
 from lab.run.startup import ClusterStartup
 from lab.systems import system_of
 from lab.systems.elections import ElectionFeed
-from lab.systems.proxies import prepare_proxy
+from lab.systems.proxies import APACHE_STARTS, await_proxy, prepare_proxy
 from lab.systems.system import MemberCalls, ReadsStores, SystemUnderTest
 from nemesis.active_faults import ActiveFaults
 from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
@@ -76,6 +76,7 @@ class TestCluster:
         masters."""
         self.operator = Operator(self, self.roles, self.guarantees, self.members)
         self._rng: random.Random = random_stream(checked.seed, "nemesis")
+        self._starting_proxies: set[str] = set()
         self._closed = False
 
     # --- parts
@@ -167,7 +168,7 @@ class TestCluster:
             await ClusterStartup(self, self.roles).begin(self.clock.monotonic() + limit)
             if needs_brokers:
                 await self._spawn_proxies()
-            await asyncio.gather(*(processes.ready(node, limit) for node in self.topology.proxies))
+            await self._await_proxies(limit, APACHE_STARTS if needs_brokers else 1)
             await infrastructure.settle()
         except (NodeNotReadyError, LeverError, OSError) as error:
             raise SetupError(str(error)) from None
@@ -193,7 +194,18 @@ class TestCluster:
         name_servers = [f"{address(node)}:{NAMESRV_PORT}" for node in self.topology.namesrvs]
         for node in self.topology.proxies:
             spec = prepare_proxy(self.plan, node, self.folder.node(node), address(node), name_servers)
+            self._starting_proxies.add(node)
             await self.supervisor.spawn(spec)
+
+    async def _await_proxies(self, timeout_s: float, starts: int) -> None:
+        """Wait until all proxies answer. An exit before that is not passed to ``on_exit``, where it would count as a
+        crash: either the proxy is started again, or the cluster's start fails."""
+
+        async def await_one(node: str) -> None:
+            await await_proxy(self.supervisor, node, timeout_s, starts)
+            self._starting_proxies.remove(node)
+
+        await asyncio.gather(*map(await_one, self.topology.proxies))
 
     def _sample_extras(self, node: str) -> Mapping[str, object]:
         """Return the values in a node's samples that are not measured at its process."""
@@ -205,7 +217,7 @@ class TestCluster:
         return self.infrastructure.store_of(node) or self.folder.node(node) / "store"
 
     def _exited(self, ended: NodeExit) -> None:
-        if self.on_exit is not None:
+        if self.on_exit is not None and ended.node not in self._starting_proxies:
             self.on_exit(ended)
 
     def _make_members(self) -> Members | None:

@@ -6,16 +6,20 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.infrastructure import NodeSpec
+from lab.infrastructure import NodeNotReadyError, NodeProcesses, NodeSpec
 from lab.interpreter import python_command
 from lab.plans.plan import ROCKETMQ, Plan
 from lab.plans.topology import PROXY_PORT, property_text
 from lab.systems.python import CLUSTER
+from nemesis.world import NodeState
 
 PROXY_OWN: Final = ("namesrvAddr", "grpcServerPort", "bindAddress", "rocketMQClusterName", "proxyMode")
 """Settings that the lab gives to each proxy, so a plan must not."""
 HTTP2_PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes((0, 0, 0, 4, 0, 0, 0, 0, 0))
 """The first bytes of an HTTP/2 client, with an empty SETTINGS frame. A running gRPC server answers them."""
+APACHE_STARTS: Final = 3
+"""How often Apache's proxy is started before the lab gives up. It exits if one of its first calls to a name server or
+broker times out, which happens on a busy machine."""
 
 
 def proxy_settings(plan: Plan, name_servers: Sequence[str]) -> dict[str, str]:
@@ -48,3 +52,15 @@ def prepare_proxy(plan: Plan, node: str, folder: Path, address: str, name_server
     return NodeSpec(
         node, node, argv, PROXY_PORT, folder, HTTP2_PREFACE, ping_s=ping_s, store=folder / "store", env=env, cwd=folder
     )
+
+
+async def await_proxy(processes: NodeProcesses, node: str, timeout_s: float, starts: int) -> None:
+    """Wait until a started proxy answers, and start it again if it exits before that, up to ``starts`` starts in all.
+    Raises NodeNotReadyError, LeverError."""
+    while True:
+        try:
+            return await processes.ready(node, timeout_s)
+        except NodeNotReadyError:
+            if processes.state(node) is not NodeState.DEAD or processes.incarnation(node) >= starts:
+                raise
+        await processes.start(node)

@@ -55,6 +55,11 @@ STATUS_S: Final = 4.0  # for all requests of a status: checkers count 5 s withou
 # (TimerWheel.flush), which takes three quarters of a core in every broker with the first compiler's code.
 QUICK_START: Final[Mapping[int, tuple[str, ...]]] = {4: ("-XX:TieredStopAtLevel=1",), 5: ()}
 FIRST_REPORT: Final = re.compile(r"slave\[/([\d.]+):\d+\] request offset")
+TYPED_TOPICS_NOT_COPIED: Final = ("5.3.2", "5.3.3")  # SlaveSynchronize fails at the first topic that has an attribute
+TYPED_TOPICS_HINT: Final = (
+    "slaves of this release fail to copy topics if one has a message type; "
+    "set cluster.replicas = 1 or cluster.topic_on_slaves = false"
+)
 READY_S: Final = 240.0  # eight JVMs that start at once on two busy cores
 
 
@@ -239,7 +244,9 @@ class RocketMQSystem(PythonSystem):
         without_topic = [slave for slave in other_nodes if not await self._knows(slave, topic)]
         if without_topic:
             await asyncio.sleep(METADATA_POLL_S)
-        return f"{', '.join(without_topic)} did not copy the topic from the master yet" if without_topic else ""
+        is_known_defect = self._plan.cluster.topic_types and self.release.version in TYPED_TOPICS_NOT_COPIED
+        hint = f" ({TYPED_TOPICS_HINT})" if is_known_defect else ""
+        return f"{', '.join(without_topic)} did not copy the topic from the master yet{hint}" if without_topic else ""
 
     async def held_back(self, master: NodeStatus) -> list[str]:
         """Count open transactions and timers, too. A broker reads its queue of half messages in order and appends the
