@@ -1,5 +1,7 @@
 """The official gRPC clients send and receive every type of message through a change of master, on our nodes and on
-Apache's. Each program prints the same lines: `sent BODY`, `received BODY MILLISECONDS` and `round NUMBER`."""
+Apache's; so does the official Go client of the remoting protocol.
+
+Each program prints the same lines: `sent BODY`, `received BODY MILLISECONDS` and `round NUMBER`."""
 
 import os
 import re
@@ -14,12 +16,15 @@ import pytest
 import brokerlab
 from lab.cluster import abilities
 from lab.systems.rocketmq.release import COPY_GOAL, ReleaseMissing, cache_folder, resolve
+from tests.interop.golang import go_for
 
 SOURCES = Path(__file__).with_name("grpc_clients")
 BUILT = cache_folder().parent / "grpc-clients"
 RELEASE = "5.3.3"
 TYPES = {"normal": "NORMAL", "ordered": "FIFO", "delayed": "DELAY", "transactional": "TRANSACTION"}
 SOON_ASKED = {"transactionTimeOut": 2000, "transactionCheckInterval": 1000}
+ORDERED_GROUP = "ordered-readers"
+MQADMIN = Path(sys.executable).with_name("mqadmin")
 PATIENCE_S = 240
 thorough = pytest.mark.thorough
 
@@ -49,22 +54,49 @@ def node():
     return ["node", built("node", "npm", "install", "--ignore-scripts", "--no-audit") / "rounds.js"]
 
 
+def rust():
+    return [built("rust", "cargo", "build", "--quiet") / "target" / "debug" / "rounds"]
+
+
+def go_remoting():
+    source, program = SOURCES.with_name("go"), BUILT / "go" / "rounds"
+    subprocess.run([go_for(source), "build", "-o", program, "./rounds"], cwd=source, check=True)
+    return [program]
+
+
 def our_nodes():
     """A group of three that elects its next leader."""
-    return {"settings": SOON_ASKED}, ["kill:leader"]
+    return {"settings": SOON_ASKED}, lambda cluster: cluster.fault("kill:leader")
 
 
 def apaches():
-    """A synchronous master, whose slave is promoted. The proxy learns of that sooner than it does by default."""
+    """A synchronous master, whose slave is promoted. The proxy learns of that sooner than it does by default.
+
+    The proxy announces its producers to the new master only every 20 s, and the broker counts the checks that reach
+    nobody meanwhile. With a check each second, the default limit of 15 would discard open transactions.
+    """
     try:
         for part in ("server", "proxy"):
             resolve(RELEASE, part)
     except ReleaseMissing as missing:
         pytest.skip(f"this machine lacks {missing}")
     settings = {"brokerRole": "SYNC_MASTER", "inSyncReplicas": 2, "topicRouteServiceCacheRefreshSeconds": 2}
-    settings |= {"defaultInvisibleTimeMills": 15000, **SOON_ASKED}
+    settings |= {"defaultInvisibleTimeMills": 15000, "transactionCheckMax": 1000, **SOON_ASKED}
     cluster = {"system": "rocketmq", "version": RELEASE, "proxies": 1, "promote_by": "restart", "settings": settings}
-    return cluster, ["kill:master", "promote:slave"]
+    return {**cluster, "topic_on_slaves": False}, replace_apaches_master
+
+
+def replace_apaches_master(cluster):
+    """Promote the slave, and create the ordered group and the topics on it. A slave of 5.3.3 deletes its topics once a
+    minute, and fails to copy them again if one has a message type."""
+    cluster.fault("kill:master")
+    cluster.fault("promote:slave")
+    queues = cluster.plan.load.queues
+    commands = [f"updateSubGroup -g {ORDERED_GROUP} -o true"]
+    commands += [f"updateTopic -t {topic} -r {queues} -w {queues} -a +message.type={TYPES[topic]}" for topic in TYPES]
+    for command in commands:
+        admin = cluster.spawn(MQADMIN, *command.split(), "-n", cluster.namesrv, "-c", "DefaultCluster")
+        assert admin.wait() == 0, admin.output
 
 
 def last_round(program):
@@ -94,21 +126,20 @@ def wait_for_round(program, number):
     [
         pytest.param(client, system, marks=() if (client, system) == (python, our_nodes) else thorough)
         for system in (our_nodes, apaches)
-        for client in (python, java, node)
+        for client in (python, java, node, rust, go_remoting)
     ],
 )
 def test_every_type_of_message_arrives_through_a_change_of_master(client, system, tmp_path):
     pytest.importorskip("rocketmq", reason="this machine lacks the extra grpc")
     if missing := abilities.missing(*abilities.REQUIRED):
         (pytest.fail if os.environ.get("CI") else pytest.skip)(f"this machine lacks {missing}")
-    command, (options, faults) = client(), system()
+    command, (options, change_master) = client(), system()
     with brokerlab.cluster(
-        topics=list(TYPES), topic_types=TYPES, ordered_groups=["ordered-readers"], out=tmp_path, **options
+        topics=list(TYPES), topic_types=TYPES, ordered_groups=[ORDERED_GROUP], out=tmp_path, **options
     ) as cluster:
         program = cluster.spawn(*command, env={"HOME": str(tmp_path)}, cwd=tmp_path)
         wait_for_round(program, 1)
-        for fault in faults:
-            cluster.fault(fault)
+        change_master(cluster)
         arrived = wait_for_round(program, last_round(program) + 2)
 
     assert [body for body in arrived if body.startswith("rollback")] == []
