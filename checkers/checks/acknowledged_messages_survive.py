@@ -201,8 +201,7 @@ def _report_duplicates(facts: Facts, findings: Findings) -> None:
     if not len(several):
         return
     attempts = history.sends.attempts[logs.sender[several]]
-    retried = (attempts > 1) & (copies[several] <= attempts) | history.meta.client_resends
-    retried |= history.meta.workload in ("transactions", "timers")  # brokers deliver these at least once
+    retried = (attempts > 1) & (copies[several] <= attempts) | history.meta.allows_copies
     for values, kind, severity in (
         (several[~retried], "duplicated", Severity.VIOLATION),
         (several[retried], "retry-duplicate", Severity.NOTE),

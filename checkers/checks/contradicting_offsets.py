@@ -68,7 +68,7 @@ def find_copies(facts: Facts) -> Copies:
     copies = np.bincount(logs.value[rows], minlength=len(logs.promised))
     sender = logs.sender[logs.value[again]]
     attempts = np.where(sender >= 0, sends.attempts[sender], 1) if len(sends) else np.ones(len(again))
-    retried = (attempts > 1) & (copies[logs.value[again]] <= attempts) | facts.history.meta.client_resends
+    retried = (attempts > 1) & (copies[logs.value[again]] <= attempts) | facts.history.meta.allows_copies
     return Copies(violations=again[~retried], retried=again[retried])
 
 

@@ -203,6 +203,12 @@ class Meta(msgspec.Struct, frozen=True):
         """Whether any send may have had several attempts, although it names one."""
         return self.described is not None and self.described.resends
 
+    @property
+    def allows_copies(self) -> bool:
+        """Whether a message may be stored any number of times: the client library resends by itself, or brokers store
+        it at least once, when its transaction is committed or its time has come."""
+        return self.client_resends or self.workload in ("transactions", "timers")
+
     def entry_nodes(self) -> list[str]:
         """Return the nodes from which clients learn who leads: the name servers, or all nodes of a system without."""
         if self.described is None:

@@ -88,6 +88,8 @@ def test_transactions(story, verdict, violations):
 def test_a_message_may_be_stored_twice_only_where_brokers_promise_at_least_once():
     assert judged(transactions().ends_with("aa"), "acknowledged-survive") == (Validity.VALID, set())
     assert judged(Clients().send("a").ends_with("aa"), "acknowledged-survive") == (Validity.INVALID, {"duplicated"})
+    assert judged(transactions().ends_with("aaaa"), "read-as-written") == (Validity.VALID, set())
+    assert judged(Clients().send("a").ends_with("aa"), "read-as-written") == (Validity.INVALID, {"duplicate"})
 
 
 def first_done(*arguments):
