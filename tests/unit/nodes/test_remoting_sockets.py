@@ -5,6 +5,7 @@ import io
 import socket
 import struct
 from collections.abc import Awaitable, Callable
+from itertools import pairwise
 from typing import Any, cast
 
 import pytest
@@ -20,6 +21,7 @@ from nodes.remoting.client import (
     split_address,
 )
 from nodes.remoting.command import Command, Serialize, request
+from nodes.remoting.connection import BURST
 from nodes.remoting.frame import FrameDecoder, encode
 from nodes.remoting.server import Connection, Handler, ListenError, RemotingServer, by_code
 
@@ -105,6 +107,25 @@ def test_requests_are_answered_by_their_handlers() -> None:
                 answer = await client.call(world.address, asked, PATIENCE_S)
                 assert (answer.code, answer.ext, answer.body, answer.is_response) == (0, {"k": "v"}, b"body", True)
             await client.close()
+
+    run(body)
+
+
+@pytest.mark.parametrize("ending", [b"", b"\xff" * 8], ids=["closed", "garbled"])
+def test_requests_in_bursts_are_all_handled_in_order_although_their_connection_ends(ending: bytes) -> None:
+    async def body() -> None:
+        async with World() as world:
+            handled: list[int] = [0]
+            world.server.handle_in_bursts(lambda: handled.append(len(world.oneways)))
+            _, writer = await world.raw()
+            frames = [encode(request(ECHO, {"n": str(number)}, oneway=True)) for number in range(200)]
+            writer.write(b"".join(frames[:100]))
+            await until(lambda: len(world.oneways) == 100)
+            assert max(after - before for before, after in pairwise(handled)) == BURST
+            writer.write(b"".join(frames[100:]) + ending)
+            writer.close()
+            await until(lambda: len(world.closed) == 200)
+            assert [int(command.ext["n"]) for command in world.oneways] == list(range(200))
 
     run(body)
 
