@@ -84,6 +84,6 @@ flushConsumerOffsetInterval) and may be killed before."""
 RESETS_MAX = 100_000
 """(group, queue) pairs whose reset a primary remembers, to tell it from progress made before; the oldest go first."""
 
-WRITTEN_DELAY_S = 0.005
+WRITTEN_DELAY_S = 0.01
 """A replica tells its broker of written bytes at most this often. The broker syncs them then; no acknowledgement waits
-for that, and a sync for each batch would cost a good part of the replica's time."""
+for that, and a sync for each batch would cost a good part of the replica's time. RocketMQ's slaves sync as often."""

@@ -324,10 +324,18 @@ class DurableStore:
         if error is not None and Flaw.IGNORE_FSYNC_ERROR not in self._flaws:  # planted: IGNORE_FSYNC_ERROR
             self._fail("sync", error)
         elif self.failed is None and sync.generation == self._generation:  # otherwise `truncate_to` has set it
+            sync.waiters.append(partial(self._mark_flushed, sync))  # last, since no acknowledgement needs the mark
             try:
                 self._flushed(sync.end)
-            except OSError as write_error:
-                self._fail("write", write_error)
+            except OSError as read_error:  # of the queues, while messages are made readable
+                self._fail("write", read_error)
+
+    def _mark_flushed(self, sync: LogSync) -> None:
+        if self._open and self.failed is None and sync.generation == self._generation and sync.end > self._mark.flushed:
+            try:
+                self._mark.write(sync.end)
+            except OSError as error:
+                self._fail("write", error)
 
     def sync_now(self) -> None:
         """`sync`, blocking. Raises StoreFailed."""
@@ -341,6 +349,8 @@ class DurableStore:
         self._settle()
         self._write_chunks()
         self._log.sync_now()
+        if self.written_end > self._mark.flushed:
+            self._mark.write(self.written_end)
         self._flushed(self.written_end)
 
     def now_ms(self) -> int:
@@ -367,8 +377,6 @@ class DurableStore:
         """The log is on stable storage up to `end`."""
         if end > self.flushed_end:
             self.flushed_end = end
-        if end > self._mark.flushed:
-            self._mark.write(end)
         if self.config.sync_flush and not self.config.committed_only:
             self._make_visible(end)
         if self.on_flushed is not None:
