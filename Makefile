@@ -41,7 +41,7 @@ test-clusters: tools
 # collecting first writes the bytecode of the tests, which each process would otherwise make for itself
 test-others: tools
 	@$(LOW_PRIORITY) env $(PYTEST) --collect-only -qqq $(OTHERS) >/dev/null || true
-	$(LOW_PRIORITY) env $(PYTEST) -n 4 $(OTHERS)
+	$(LOW_PRIORITY) env $(PYTEST) -n 3 $(OTHERS)
 
 test-compiled: install ## compile the nodes, and test that they behave like their sources
 	$(PYTEST) tests/compiled

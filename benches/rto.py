@@ -24,7 +24,7 @@ RATE: Final = 16 * 20
 FIRST_S: Final = 4
 EVERY_S: Final = 9  # the service must be steady for five seconds before the next one
 LASTING_S: Final = 3.5
-GOALS: Final = {"kill": (0.5, 1.0), "blackhole": (1.5, 2.5)}
+GOALS: Final = {"kill": (0.5, 1.0), "blackhole": (0.5, 1.0)}
 """Median and 95th percentile, in seconds."""
 
 

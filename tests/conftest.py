@@ -4,6 +4,7 @@
 one process runs from first to last, so that they can share a cluster.
 """
 
+import gc
 from collections import Counter
 from collections.abc import Generator
 
@@ -14,6 +15,7 @@ from xdist.dsession import LoadScopeScheduling
 from tests.examples import THOROUGH, examples
 from tests.live.repeated_runs import made_again
 
+gc.set_threshold(100_000)  # with Python's default, collections take a tenth of the tests' processor time
 settings.register_profile(
     "same-everywhere",
     max_examples=examples(30, 100),
@@ -73,6 +75,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("thorough")])
         items[:] = [item for item in items if not item.get_closest_marker("thorough")]
     items.sort(key=lambda item: _place(item.nodeid))
+
+
+def pytest_collection_finish() -> None:
+    """Keep the modules and the items of thousands of tests out of all later garbage collections."""
+    gc.freeze()
 
 
 @pytest.hookimpl(wrapper=True)
