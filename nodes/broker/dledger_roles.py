@@ -94,7 +94,7 @@ class DledgerRoles:
 
     def replicas(self) -> list[ReplicaState]:
         """Return the state of the other members as the leader knows it; empty on a follower."""
-        status = self._member.raft.status()
+        status = self._member.status()
         return [
             ReplicaState(
                 store_id=peer.name,
@@ -221,8 +221,8 @@ class DledgerRoles:
                 epoch=serving.epoch,
                 leader=raft.leader,
                 begin=raft.begin,
-                end=raft.end,
-                committed=raft.committed,
+                end=self._core.store.written_end,
+                committed=self._member.committed,
                 members=" ".join(raft.membership.names),
                 outside=serving.outside,
                 text=f"The broker[{self._core.config.broker_name}, {serving.broker_id}] serves as {serving.role.value}",

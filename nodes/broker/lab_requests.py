@@ -170,7 +170,7 @@ class LabProcessor:
         )
         bounds = {"minOffset": str(store.min_offset), "maxOffset": str(store.written_end)}
         if self._core.member is not None:
-            group = self._core.member.raft.status()
+            group = self._core.member.status()
             bounds["terms"] = ";".join(f"{row.term}@{row.start}" for row in group.rows)
             bounds["committed"] = str(group.committed)
         if not store.min_offset <= offset <= store.written_end:
@@ -227,7 +227,7 @@ def _dledger_status(core: BrokerCore, rule: Rule) -> dict[str, object]:
     """
     member = core.member
     assert member is not None, "a broker with DledgerRoles is a member of a group"
-    status = member.raft.status()
+    status = member.status()
     last = status.rows[-1] if status.rows else None
 
     def leader_of(term: int) -> str:

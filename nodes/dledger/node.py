@@ -44,6 +44,7 @@ from nodes.replication.raft.membership import Membership
 from nodes.replication.raft.messages import Append, InstallSnapshot, Message
 from nodes.replication.raft.persistent import HardState
 from nodes.replication.raft.ready import Read, Ready, Reset, Role, Truncate, Write
+from nodes.replication.raft.status import Status
 from nodes.store.errors import RecordDamaged, Refusal, StoreFailed, StoreRefused
 from nodes.store.results import MessageIn
 from nodes.store.store import MessageStore
@@ -140,6 +141,22 @@ class GroupNode:
     def leader_broker(self) -> str:
         """Where clients reach the leader; empty if not known."""
         return self.book.brokers.get(self.raft.leader, "") if self.raft.leader else ""
+
+    def status(self) -> Status:
+        """The state for operators. After a failure the core may be ahead by orders that were never carried out, so the
+        positions are then limited to what the store holds."""
+        status, store = self.raft.status(), self._store
+        if self.failed is None:
+            return status
+        end = store.written_end
+        return dataclasses.replace(
+            status,
+            begin=min(status.begin, store.min_offset),
+            end=end,
+            durable=min(status.durable, end),
+            committed=min(self._committed, end),
+            rows=tuple(row for row in status.rows if row.start <= end),
+        )
 
     def connected(self, name: str) -> bool:
         """A connection to this member stands."""

@@ -92,10 +92,21 @@ def test_a_fault_that_waited_until_the_load_had_ended_is_not_survived():
     assert "kill" in " ".join(verdict.summary.why)
 
 
+def test_a_member_whose_disk_refused_an_order_reports_only_what_its_log_holds():
+    """Found with seed 371 of search-dledger: it called bytes committed that it had failed to write."""
+    faults = [
+        {"kind": "partition:one-way-out:leader", "at": "2s", "for": "2s"},
+        {"kind": "disk:broker-a-0,how=full", "at": "3s", "for": "4s"},
+    ]
+    tables = {**SMALL, "simulated": True, "broker": {"preferredLeaderId": "n0"}, "fault": faults}
+    verdict = judge_simulated(build_plan(tables, "test"))
+    assert verdict.record("positions-go-forward").valid.word == "valid", verdict.why
+
+
 @pytest.mark.thorough
-@pytest.mark.parametrize("seed", [155, 218])
-def test_seeds_of_search_dledger_that_were_unknown(seed, tmp_path):
-    options = SearchOptions(seeds=1, first=seed, jobs=1)
+@pytest.mark.parametrize("seed", [155, 218, 371])
+def test_seeds_of_search_dledger_that_were_not_valid(seed, tmp_path):
+    options = SearchOptions(seeds=1, first=seed, jobs=1, shrink=False, real=False)
     assert run_search(Path("search-dledger"), RunOptions(simulated=True), options, tmp_path).verdicts == {"valid": 1}
 
 
