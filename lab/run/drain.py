@@ -6,7 +6,7 @@ Only nodes that the plan destroyed or removed are excluded, and each of them is 
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, Protocol
 
 from lab.infrastructure import MACHINE_CLOCK, Clock
@@ -263,11 +263,11 @@ class DrainPhase:
         """Wait until every replica of a Ready group has reached the highest log end that any of them reported in the
         first poll; return the newest statuses.
 
-        A slave for which the master does not wait copies the sentinels a moment after they were acknowledged. A
-        follower in a group that elects its leader learns with the leader's next heartbeat that they are committed, and
-        indexes them only then. A replica that does not answer is polled again, because the goal needs the answers of
-        all. The replicas get as long as for becoming Ready, however little time the drain has left; after that they are
-        dumped as they are.
+        A slave for which the master does not wait copies the sentinels a moment after they were acknowledged, and with
+        SYNC_FLUSH any slave indexes them only after its sync. A follower in a group that elects its leader learns with
+        the leader's next heartbeat that they are committed, and indexes them only then. A replica that does not answer
+        is polled again, because the goal needs the answers of all. The replicas get as long as for becoming Ready,
+        however little time the drain has left; after that they are dumped as they are.
         """
         deadline_ns = max(deadline_ns, self._clock.monotonic_ns() + self._bounds.recover_within.ns)
         ready = [group for group in self._topology.groups if outcome.ready.get(group.name)]
@@ -282,9 +282,13 @@ class DrainPhase:
                 if not statuses.keys() >= set(members):
                     any_behind = True
                     continue
-                ends = [_final_end(statuses[node]) for node in members]
-                any_behind |= min(ends, default=0) < first_ends.setdefault(group.name, max(ends, default=0))
-            if not any_behind or self._clock.monotonic_ns() >= deadline_ns:
+                highest = max((_final_end(statuses[node]) for node in members), default=0)
+                lowest = min((_final_end(_up_to_index(statuses[node])) for node in members), default=0)
+                any_behind |= lowest < first_ends.setdefault(group.name, highest)
+            if not any_behind:
+                caught_up = {node for group in ready for node in self._cluster.members(group)}
+                return {node: _up_to_index(one) if node in caught_up else one for node, one in statuses.items()}
+            if self._clock.monotonic_ns() >= deadline_ns:
                 return statuses
             await asyncio.sleep(READY_POLL_S)
 
@@ -344,6 +348,11 @@ def render_step(rule: str, scope: str, ok: bool, detail: str) -> str:
     """Return one step as a line of the progress output."""
     scope_text = "" if scope == EVERYTHING else f", {scope}"
     return f"{STEPS[rule]}{scope_text}: {'' if ok else 'FAILED: '}{detail}"
+
+
+def _up_to_index(status: NodeStatus) -> NodeStatus:
+    """Return the status without the newest records of a master or slave, which it has not indexed yet."""
+    return status if status.indexed_end is None else replace(status, end=min(status.end, status.indexed_end))
 
 
 def _final_end(status: NodeStatus) -> int:

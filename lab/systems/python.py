@@ -409,6 +409,7 @@ def read_status(node: str, body: Mapping[str, Any], group: Group | None = None) 
         delayed=body.get("delayed"),
         raw=body,
         raft=view,
+        indexed_end=body.get("visible") if view is None else None,
     )
 
 

@@ -63,6 +63,7 @@ class NodeStatus:
     delayed: int | None = None  # delayed messages that were not delivered to their own topic yet; None: not reported
     raw: Mapping[str, Any] = field(default_factory=dict)
     raft: RaftView | None = None  # only of members of groups that elect their leader
+    indexed_end: int | None = None  # of a master or slave; with SYNC_FLUSH its queues list only what is synced
 
 
 def queue_of(key: str) -> tuple[str, int]:

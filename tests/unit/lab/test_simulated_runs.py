@@ -103,11 +103,21 @@ def test_a_member_whose_disk_refused_an_order_reports_only_what_its_log_holds():
     assert verdict.record("positions-go-forward").valid.word == "valid", verdict.why
 
 
+def test_a_slave_is_read_only_when_it_has_synced_and_indexed_what_it_has_written(monkeypatch):
+    """Found with seed 619 of search-master-slave: the newest records seemed to be missing in the slave's queues."""
+    monkeypatch.setattr("nodes.replication.replica_client.WRITTEN_DELAY_S", 0.4)
+    tables = {**SMALL, "simulated": True, "cluster": {}, "broker": {"flushDiskType": "SYNC_FLUSH"}}
+    verdict = judge_simulated(build_plan(tables, "test"))
+    assert verdict.record("replicas-agree").valid.word == "valid", verdict.why
+
+
 @pytest.mark.thorough
-@pytest.mark.parametrize("seed", [155, 218, 371])
-def test_seeds_of_search_dledger_that_were_not_valid(seed, tmp_path):
+@pytest.mark.parametrize(
+    ("plan", "seed"), [*(("search-dledger", seed) for seed in (155, 218, 371)), ("search-master-slave", 619)]
+)
+def test_seeds_that_were_not_valid(plan, seed, tmp_path):
     options = SearchOptions(seeds=1, first=seed, jobs=1, shrink=False, real=False)
-    assert run_search(Path("search-dledger"), RunOptions(simulated=True), options, tmp_path).verdicts == {"valid": 1}
+    assert run_search(Path(plan), RunOptions(simulated=True), options, tmp_path).verdicts == {"valid": 1}
 
 
 @pytest.mark.thorough
