@@ -309,19 +309,19 @@ def test_requests_that_never_arrive_whole_are_bounded_for_all_connections_togeth
 def test_a_request_that_arrives_too_slowly_is_refused_and_its_connection_closed() -> None:
     async def body() -> None:
         async with World(idle_timeout_s=0.8, unfinished_timeout_s=0.4) as world:
-            reader, writer = await world.raw()
-            frame = encode(Command(ECHO, {}, b"x" * 100_000, 7))
-            writer.write(frame[:1000])
-            answer = asyncio.ensure_future(reader.read())
-            at = 1000
-            while not answer.done():  # it is never silent
-                writer.write(frame[at : at + 1])
-                at += 1
-                await asyncio.sleep(0.02)
-            (refused,) = FrameDecoder().feed(await answer)
-            assert (refused.opaque, refused.code) == (7, 2)
-            assert "did not arrive whole within 0.4 s" in world.text.getvalue()
-            writer.close()
+            frame, loop = encode(Command(ECHO, {}, b"x" * 100_000, 7)), asyncio.get_running_loop()
+            # The last byte may be unread when the server closes, which resets the connection. A plain socket still
+            # returns the answer that came before that; a stream may not.
+            with socket.create_connection(("127.0.0.1", world.port)) as client:
+                client.sendall(frame[:1000])
+                client.setblocking(False)
+                at = 1000
+                while "did not arrive whole within 0.4 s" not in world.text.getvalue():  # it is never silent
+                    at += client.send(frame[at : at + 1])
+                    await asyncio.sleep(0.02)
+                (refused,) = FrameDecoder().feed(await loop.sock_recv(client, 65_536))
+                assert (refused.opaque, refused.code) == (7, 2)
+                await until(lambda: not world.server.connections)
 
     run(body)
 
