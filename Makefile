@@ -30,7 +30,7 @@ lint: tools ## ruff on everything, mypy strict on the source, import contracts
 	$(BIN)/ruff check . && $(BIN)/ruff format --check . && $(LOW_PRIORITY) $(BIN)/mypy && $(BIN)/lint-imports
 
 unit: install ## the tests that need no namespaces and no Java
-	$(PYTEST) -n 4 -m "not live and not interop"
+	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
 
 test: tools ## everything: lint, unit, random, live in namespaces, planted flaws, Java clients
 	@$(MAKE) $(ALL_PARTS)
