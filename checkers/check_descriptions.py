@@ -173,6 +173,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "rollback": "A fetch returned less than an earlier commit; a note if a fault may take commits back.",
             "vanished": "A fetch returned no offset, or 0, after a commit.",
             "from-nowhere": "A fetch returned an offset that nobody committed.",
+            "lowered-to-end": "Note: a commit lay beyond the end of a queue that lost its tail, and was lowered.",
             "beyond-end": "A fetch returned an offset beyond the end of the queue.",
             "before-begin": "Note: a fetch returned an offset before the beginning of the queue.",
         },

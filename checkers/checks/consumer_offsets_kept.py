@@ -4,8 +4,9 @@ For each group and queue, a fetch must not answer less than the largest offset w
 began, nor more than any commit that began before the fetch ended. How binding a commit is depends on the system
 (`offsets.durable`). If it promises nothing, a rollback is a note, up to `max_rollback` messages, and so is a table of
 offsets that vanished with a fault in a master/slave group. But no broker may forget without a fault what it has itself
-acknowledged. After each fault on a group the check measures how long it took until the answers were right for good.
-Takes O(n log n) time.
+acknowledged. Every answer must have been committed, except that a broker may lower an offset to the end of a queue
+that lost its tail. After each fault on a group the check measures how long it took until the answers were right for
+good. Takes O(n log n) time.
 """
 
 from __future__ import annotations
@@ -166,6 +167,9 @@ class _GroupQueue:
     begins: tuple[list[int], list[tuple[int, int]]] | None = None
     floor: tuple[int, Operation] | None = None
     ceiling: int = -1
+    lengths: tuple[Sequence[int], Sequence[int]] | None = None
+    beyond_end: int = 0
+    """The largest commit that covered messages which are not in the queue at the end of the run."""
     known: set[int] = field(default_factory=set)
     unsure: set[int] = field(default_factory=set)
     committing: dict[int, int] = field(default_factory=dict)
@@ -184,7 +188,7 @@ class _GroupQueue:
                 marks.append((operation.end, 1, step))
             elif operation.returned is not None:
                 marks.append((int(self.facts.history.events.position[operation.returned.index]), 1, step))
-        lengths = _lengths(self.facts, self.queue)
+        self.lengths = _lengths(self.facts, self.queue)
         for _, phase, step in sorted(marks, key=lambda mark: mark[:2]):
             if step.operation.f == "commit":
                 self._commit(step.operation, step.asked, begins=phase == 0)
@@ -193,7 +197,7 @@ class _GroupQueue:
                 self.concurrent[step.operation.invoked.index] = set(self.committing.values())
             else:
                 floor = self.fetching.pop(step.operation.invoked.index)
-                right = step.operation.type == "ok" and self._judge(step.operation, step.answer, floor, lengths)
+                right = step.operation.type == "ok" and self._judge(step.operation, step.answer, floor)
                 self._answered(step.operation, right=right)
                 del self.concurrent[step.operation.invoked.index]
 
@@ -216,6 +220,8 @@ class _GroupQueue:
             if operation.type != "fail":
                 self.ceiling = max(self.ceiling, value)
                 self.known.add(value)
+                if self.lengths is not None and value > self._length_at(operation.begin):
+                    self.beyond_end = max(self.beyond_end, value)
                 for offsets in self.concurrent.values():
                     offsets.add(value)
             if operation.type == "info":
@@ -232,13 +238,14 @@ class _GroupQueue:
         if operation.type == "ok":
             self.floor = (value, operation)  # a later commit counts, even of a smaller offset
 
-    def _judge(
-        self,
-        operation: Operation,
-        answer: Any,
-        floor: tuple[int, Operation] | None,
-        lengths: tuple[Sequence[int], Sequence[int]] | None,
-    ) -> bool:
+    def _length_at(self, position: int) -> int:
+        """Return how much of the queue, as it is at the end of the run, can have been written at this position."""
+        assert self.lengths is not None
+        positions, tops = self.lengths
+        place = bisect_left(positions, position) - 1
+        return tops[place] if place >= 0 else 0
+
+    def _judge(self, operation: Operation, answer: Any, floor: tuple[int, Operation] | None) -> bool:
         """Judge one answer; return whether it was right."""
         value = -1 if answer is None else as_integer(answer)
         if value is None:
@@ -278,13 +285,15 @@ class _GroupQueue:
                 f"answered {value}, and at most {self.ceiling} was committed",
             )
         elif has_commits and not is_none and value not in self.known:
-            self._report(
-                "from-nowhere", Severity.VIOLATION, operation, f"answered {value}, which nobody ever committed"
-            )
-        if lengths is not None and value > 0:
-            times, tops = lengths
-            place = bisect_left(times, operation.end) - 1
-            length = tops[place] if place >= 0 else 0
+            if value < self.beyond_end and value <= self._length_at(operation.end):
+                text = f"answered {value}; the commit of {self.beyond_end} lay beyond the end of the queue"
+                self._report("lowered-to-end", Severity.NOTE, operation, text)
+            else:
+                text = f"answered {value}, which nobody ever committed"
+                self._report("from-nowhere", Severity.VIOLATION, operation, text)
+        is_rewound = self.lengths is not None and self.facts.logs.rewound[self.facts.history.queue_numbers[self.queue]]
+        if self.lengths is not None and not is_rewound and value > 0:
+            length = self._length_at(operation.end)
             if value > length:
                 text = f"answered {value}, but the queue had at most {length} messages by then"
                 self._report("beyond-end", Severity.VIOLATION, operation, text)
@@ -386,13 +395,13 @@ class _GroupQueue:
 
 def _lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | None:
     """Return how long the queue can have been at each time, as the positions of the sends and the greatest possible
-    length from each on.
+    length from each on. Messages that the queue has lost again do not count.
 
     None if the queue was not drained to its end, or if it may hold messages that nobody knows.
     """
     numbers: Mapping[Any, int] = facts.history.queue_numbers
     number = numbers.get(queue, -1)
-    if number < 0 or not facts.drain.decided[number] or facts.logs.rewound[number]:
+    if number < 0 or not facts.drain.decided[number]:
         return None
     low, high = facts.logs.span(number)
     value, offset = facts.logs.value[low:high], facts.logs.offset[low:high]

@@ -52,8 +52,8 @@ def known_committed(disk: Disk, config: BrokerConfig) -> int:
 def make_tables(config: BrokerConfig, disk: Disk, store: MessageStore, log: EventLog) -> BrokerTables:
     """Create the broker's tables; in DLedger mode they are built from the log."""
     if config.enable_dledger:
-        return ReplicatedTables(disk, config.store_path_root_dir, log, store.queue_end, store)
-    return BrokerTables(disk, config.store_path_root_dir, log, store.queue_end)
+        return ReplicatedTables(disk, config.store_path_root_dir, log, store.next_offset, store)
+    return BrokerTables(disk, config.store_path_root_dir, log, store.next_offset)
 
 
 def raft_settings(config: BrokerConfig) -> Settings:

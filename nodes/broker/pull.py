@@ -197,6 +197,8 @@ class PullProcessor:
                 ), None
         status = status_at(pull.offset, begin, end)
         if status is not None:
+            if end < pull.offset <= core.store.next_offset(pull.topic, pull.queue_id):
+                status = PullStatus.OFFSET_OVERFLOW_ONE  # a replica has synced these messages before this node
             return decide(status, pull.offset, pull.offset, begin, end, correct=master), None
         self._pulls += 1
         offset = pull.offset

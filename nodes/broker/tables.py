@@ -63,7 +63,8 @@ class TablesDamaged(Exception):
 class BrokerTables:
     """All tables with their files.
 
-    `end_of(topic, queue_id)` returns the end of a queue and limits committed offsets.
+    `end_of(topic, queue_id)` returns the end of a queue, with the messages that are not readable yet. It limits
+    committed offsets.
     """
 
     def __init__(self, disk: Disk, root: str, log: EventLog, end_of: Callable[[str, int], int]) -> None:

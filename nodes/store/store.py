@@ -463,6 +463,12 @@ class MessageStore(DurableStore):
         queue = self._queues.by_name.get((topic, queue_id))
         return 0 if queue is None else queue.visible
 
+    def next_offset(self, topic: str, queue_id: int) -> int:
+        """The offset that the queue's next message will get. Messages between `queue_end` and it are not readable here
+        yet, but a consumer may have read them on a replica."""
+        queue = self._queues.by_name.get((topic, queue_id))
+        return 0 if queue is None else queue.next
+
     def queues(self) -> Iterator[QueueBounds]:
         """The bounds of every queue, in order of creation."""
         for queue, begin in self._queues.bounds(self._log.begin):

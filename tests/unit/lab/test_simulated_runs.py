@@ -121,6 +121,13 @@ def test_seeds_that_were_not_valid(plan, seed, tmp_path):
 
 
 @pytest.mark.thorough
+def test_seed_5955_of_a_small_master_and_slave_is_valid(tmp_path):
+    plan = Path(__file__).with_name("seed-5955.toml")
+    options = SearchOptions(seeds=1, first=5955, jobs=1, shrink=False, real=False)
+    assert run_search(plan, RunOptions(simulated=True), options, tmp_path).verdicts == {"valid": 1}
+
+
+@pytest.mark.thorough
 def test_seed_548_of_soak_dledger_is_valid():
     verdict = judge_simulated(plan_of(Path("soak-dledger"), RunOptions(seed=548, rate=40, simulated=True)))
     assert verdict, verdict.why

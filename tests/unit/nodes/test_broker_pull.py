@@ -14,7 +14,10 @@ from nodes.replication.master_epochs import epoch_number_of
 from tests.unit.nodes.broker_support import (
     ASYNC,
     SYNC,
+    SLAVE,
     Flaw,
+    FlushDiskType,
+    GatedDisk,
     Node,
     pair,
     running,
@@ -194,6 +197,31 @@ def test_a_replica_lets_readers_wait_and_serves_reads(tmp_path: Path) -> None:
             assert (await slave.heartbeat("c1")).code == 0
             members = await slave.ask(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {"consumerGroup": "g"})
             assert json.loads(members.body) == {"consumerIdList": ["c1"]}
+
+    asyncio.run(story())
+
+
+def test_progress_on_a_slave_counts_while_the_master_still_syncs(tmp_path: Path) -> None:
+    """Found with seed 5955 of a search: the master lowered the offset to what it could show, and so did the slave."""
+
+    async def story() -> None:
+        disk = GatedDisk()
+        async with running(settings(tmp_path, flush_disk_type=FlushDiskType.SYNC_FLUSH), disk=disk) as master:
+            await master.send(b"0")
+            async with running(
+                settings(tmp_path, "b", broker_role=SLAVE, ha_master_address=master.ha_address)
+            ) as slave:
+                disk.gate.clear()
+                sending = asyncio.ensure_future(master.send(b"1"))
+                await until(lambda: slave.broker.core.store.queue_end("T", 0) == 2)
+                await slave.commit(2)
+                await until(lambda: master.broker.core.tables.offsets.get("g", "T", 0) is not None)
+                committed, pulled, beyond = await master.committed(), await master.pull(2), await master.pull(3)
+                disk.gate.set()
+                await sending
+        assert committed == 2
+        assert (pulled.code, pulled.ext["nextBeginOffset"]) == (19, "2"), "the consumer is not sent back"
+        assert (beyond.code, beyond.ext["nextBeginOffset"]) == (21, "1")
 
     asyncio.run(story())
 
