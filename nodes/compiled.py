@@ -48,6 +48,7 @@ MODULES: Final = (
     "nodes.replication.replica",
     "nodes.replication.replica_client",
     "nodes.replication.replica_executor",
+    "nodes.replication.sent_table",
     "nodes.store.flush_mark",
     "nodes.store.commit_log",
     "nodes.store.consume_queue",

@@ -76,7 +76,7 @@ class GroupAdmin:
 
     def all_groups(self, connection: Connection, command: Command) -> Command:
         """Request 201: the settings of all consumer groups."""
-        ext = {"totalGroupNum": str(len(self._core.tables.groups.names()))}
+        ext = {"totalGroupNum": str(len(self._core.tables.groups))}
         return command.reply(ext=ext, body=self._core.tables.snapshot(TableKind.GROUPS))
 
     def one_group(self, connection: Connection, command: Command) -> Command:

@@ -273,6 +273,7 @@ class Broker:
         await self.vip_channel.stop()
         await self.server.stop()
         await core.tables.save_offsets()
+        core.tables.fold_journals()
         self.store.close()
         if isinstance(self._disk, RealDisk):
             self._disk.close()

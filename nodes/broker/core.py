@@ -319,7 +319,7 @@ class BrokerCore:
             return group
         if not self.can_append:
             return GroupConfig(name)
-        if len(self.tables.groups.names()) >= GROUPS_MAX:
+        if len(self.tables.groups) >= GROUPS_MAX:
             raise RequestError(ResponseCode.SYSTEM_ERROR, f"there are {GROUPS_MAX} consumer groups already")
         created = self.tables.groups.find(name, create=True, now_ms=self.clock.now_ms())
         self.tables.save_changed_now()

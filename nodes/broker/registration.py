@@ -15,7 +15,7 @@ from dataclasses import dataclass
 import msgspec
 
 from nodes.broker.core import BrokerCore
-from nodes.broker.topics import PERM_READ, PERM_WRITE, TopicConfig
+from nodes.broker.topics import PERM_READ, PERM_WRITE, TopicConfig, TopicTable
 from nodes.config import BrokerRole
 from nodes.remoting.client import RemotingClient
 from nodes.remoting.codes import RequestCode, ResponseCode
@@ -58,16 +58,10 @@ class _Registered:
     """What a name server knows of this broker: the topics of a version, and everything that concerns all of them."""
 
     version: int
-    topics: dict[str, TopicConfig]
+    changes: int
+    """The table's own count of changes at that version."""
     state: tuple[int, int, int]
     """Broker id, epoch and brokerPermission."""
-
-    def changes_since(self, known: _Registered) -> dict[str, TopicConfig] | None:
-        """Return the topics that are new or changed; None if there are none, or if anything else has changed."""
-        old = known.topics
-        changes = {name: topic for name, topic in self.topics.items() if old.get(name) != topic}
-        is_any_deleted = len(self.topics) - sum(name not in old for name in changes) < len(old)
-        return changes if changes and self.state == known.state and not is_any_deleted else None
 
 
 class Registrar:
@@ -314,18 +308,19 @@ class Registrar:
         """Return the request for a name server that has the table `known`, and what it will have afterwards."""
         core = self._core
         command = self._broker_request(RequestCode.REGISTER_BROKER)
-        document = core.tables.topics.document()
+        table = core.tables.topics
         # Name servers keep the master of the latest epoch if an earlier master registers that does not know of the
         # promotion. In DLedger mode the term has this purpose; there slaves send it, too.
         epoch = core.serving.epoch if core.serving.role.is_master or core.member is not None else 0
-        version = msgspec.structs.replace(document.data_version, state_version=epoch)
+        version = msgspec.structs.replace(table.version, state_version=epoch)
         state = (core.serving.broker_id, epoch, core.config.broker_permission)
-        registered = _Registered(version.counter, document.topic_config_table, state)
-        topics = registered.topics
-        if len(topics) > WHOLE_TABLE_MAX:
+        registered = _Registered(version.counter, table.changes, state)
+        if len(table) > WHOLE_TABLE_MAX:
             command.ext["offersChanges"] = "true"
-        if known is not None and (changes := registered.changes_since(known)):
-            command.ext["topicsSince"], topics = str(known.version), changes
+        if known is not None and known.state == state and (topics := _new_or_changed(table, known)):
+            command.ext["topicsSince"] = str(known.version)
+        else:
+            topics = table.all()
         topics = {name: self._with_broker_permission(topic) for name, topic in topics.items()}
         command.body = msgspec.json.encode(
             {
@@ -358,6 +353,15 @@ class Registrar:
             return topic
         kept = topic.perm & (allowed | ~(PERM_READ | PERM_WRITE))
         return msgspec.structs.replace(topic, perm=kept)
+
+
+def _new_or_changed(table: TopicTable, known: _Registered) -> dict[str, TopicConfig]:
+    """Return the topics that were created or changed since a registration; none if that is not all that happened."""
+    changes = table.changes_since(known.changes)
+    if changes is None:
+        return {}
+    topics = {name: topic for name, topic in changes.entries.items() if topic is not None}
+    return topics if len(topics) == len(changes.entries) else {}
 
 
 def _number(fields: dict[str, str], key: str) -> int:

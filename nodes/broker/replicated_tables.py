@@ -12,12 +12,13 @@ start applies the records after it. Records carry complete values, so applying s
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import TypeVar
+from typing import Generic, TypeVar
 
 import msgspec
 
 from nodes.broker.consumer_offsets import OffsetsDocument
 from nodes.broker.delay_levels import DelayOffsetsDocument
+from nodes.broker.settings_table import SettingsTable
 from nodes.broker.subscription_groups import GroupConfig, GroupsDocument
 from nodes.broker.tables import BrokerTables, TableFile, TablesDamaged
 from nodes.broker.topics import TopicConfig, TopicsDocument
@@ -100,6 +101,30 @@ def _encode_applied(position: int) -> bytes:
     return with_checksum(msgspec.json.encode(_Applied(position)))
 
 
+class _Logged(Generic[T]):
+    """Topics or groups after all records that this leader has written."""
+
+    def __init__(self, committed: dict[str, T]) -> None:
+        self._entries = dict(committed)
+        self._changes: int | None = None
+        """The leader's table was equal to this one when it had so many changes."""
+
+    def missing(self, table: SettingsTable[T]) -> list[tuple[str, T | None]]:
+        """Return the entries in which the leader's table differs; None marks a name that it does not have."""
+        recent = table.changes_since(self._changes)
+        names = {**table.all(), **self._entries} if recent is None else recent.entries
+        return [(name, table.get(name)) for name in names if table.get(name) != self._entries.get(name)]
+
+    def add(self, written: list[tuple[str, T | None]], changes: int) -> None:
+        """Note that the entries which were `missing` from a table of so many changes are in the log now."""
+        for name, entry in written:
+            if entry is None:
+                del self._entries[name]
+            else:
+                self._entries[name] = entry
+        self._changes = changes
+
+
 class ReplicatedTables(BrokerTables):
     """The tables of one member of a DLedger group.
 
@@ -123,9 +148,8 @@ class ReplicatedTables(BrokerTables):
         self._committed_topics: dict[str, TopicConfig] = {}
         """Topics after the committed records."""
         self._committed_groups: dict[str, GroupConfig] = {}
-        self._logged_topics: dict[str, TopicConfig] = {}
-        """Topics after all records that this leader has written."""
-        self._logged_groups: dict[str, GroupConfig] = {}
+        self._logged_topics = _Logged(self._committed_topics)
+        self._logged_groups = _Logged(self._committed_groups)
         self._deletions: tuple[list[str], list[str]] = ([], [])
         self._topics_committed = False
         self._queues_shortened = False
@@ -155,7 +179,7 @@ class ReplicatedTables(BrokerTables):
         """Begin to lead: records from the log offset `own_from` on are this node's own."""
         self.append = append
         self._own_records_from = own_from
-        self._logged_topics, self._logged_groups = dict(self._committed_topics), dict(self._committed_groups)
+        self._logged_topics, self._logged_groups = _Logged(self._committed_topics), _Logged(self._committed_groups)
         if Flaw.DROP_OFFSETS_ON_SWITCH in self._flaws:
             self.offsets.load(OffsetsDocument())  # planted: DROP_OFFSETS_ON_SWITCH
         if Flaw.OLD_OFFSETS_ON_SWITCH in self._flaws:
@@ -178,9 +202,10 @@ class ReplicatedTables(BrokerTables):
         """Write changes of topics and groups to the log. Raises StoreRefused."""
         if self.append is None:
             return
-        topics, groups = self.topics.all(), self.groups.all()
-        changed_topics = list(_difference(self._logged_topics, topics).items())
-        changed_groups = list(_difference(self._logged_groups, groups).items())
+        changed_topics, changed_groups = (
+            self._logged_topics.missing(self.topics),
+            self._logged_groups.missing(self.groups),
+        )
         if not (changed_topics or changed_groups or any(self._deletions)):
             return
         for at in range(0, max(len(changed_topics), len(changed_groups), 1), _SETTINGS_MAX):
@@ -188,7 +213,8 @@ class ReplicatedTables(BrokerTables):
             change = Change(dict(changed_topics[at:until]), dict(changed_groups[at:until]), *self._deletions)
             self.append(Lane.STATE, msgspec.json.encode(change))
             self._deletions = ([], [])
-        self._logged_topics, self._logged_groups = topics, groups
+        self._logged_topics.add(changed_topics, self.topics.changes)
+        self._logged_groups.add(changed_groups, self.groups.changes)
 
     def forget_topic(self, topic: str) -> None:
         self._deletions[0].append(topic)
@@ -385,10 +411,3 @@ class ReplicatedTables(BrokerTables):
 
 def _pretty(document: msgspec.Struct) -> bytes:
     return msgspec.json.format(msgspec.json.encode(document), indent=1) + b"\n"
-
-
-def _difference(before: dict[str, T], after: dict[str, T]) -> dict[str, T | None]:
-    """Return the changes that turn `before` into `after`; None marks a key that `after` does not have."""
-    changes: dict[str, T | None] = {name: value for name, value in after.items() if before.get(name) != value}
-    changes.update({name: None for name in before if name not in after})
-    return changes

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from nodes.broker.topics import DataVersion
+from nodes.broker.settings_table import DataVersion, SettingsTable
 
 __all__ = ["GroupConfig", "GroupTable", "GroupsDocument"]
 
@@ -43,23 +43,18 @@ class GroupsDocument(msgspec.Struct, rename="camel"):
     subscription_group_table: dict[str, GroupConfig] = {}
 
 
-class GroupTable:
-    """All consumer groups of one broker. Every change raises the version."""
+class GroupTable(SettingsTable[GroupConfig]):
+    """All consumer groups of one broker, including the built-in ones."""
 
-    __slots__ = ("_groups", "changes", "version")
+    __slots__ = ()
 
     def __init__(self) -> None:
-        self._groups = {name: GroupConfig(name) for name in _BUILT_IN}
-        self.version = DataVersion()
-        self.changes = 0
-
-    def get(self, group: str) -> GroupConfig | None:
-        """Return the group's settings, or None if it does not exist."""
-        return self._groups.get(group)
+        super().__init__()
+        self._entries = {name: GroupConfig(name) for name in _BUILT_IN}
 
     def find(self, group: str, *, create: bool, now_ms: int) -> GroupConfig | None:
         """Return the group's settings. With `create` a missing group is created with the defaults."""
-        config = self._groups.get(group)
+        config = self._entries.get(group)
         if config is None and create:
             config = GroupConfig(group)
             self.put(config, now_ms)
@@ -67,36 +62,14 @@ class GroupTable:
 
     def put(self, group: GroupConfig, now_ms: int) -> None:
         """Create or change a group."""
-        self._groups[group.group_name] = group
-        self._changed(now_ms)
-
-    def remove(self, group: str, now_ms: int) -> bool:
-        """Delete a group. Returns False if it did not exist."""
-        if self._groups.pop(group, None) is None:
-            return False
-        self._changed(now_ms)
-        return True
-
-    def all(self) -> dict[str, GroupConfig]:
-        """Return a copy of all groups by name."""
-        return dict(self._groups)
-
-    def names(self) -> list[str]:
-        """Return the names of all groups, including the built-in ones."""
-        return list(self._groups)
+        self._put(group.group_name, group, now_ms)
 
     def document(self) -> GroupsDocument:
         """Return the table as it is saved and sent to slaves."""
-        return GroupsDocument(self.version, {}, dict(self._groups))
+        return GroupsDocument(self.version, {}, dict(self._entries))
 
     def load(self, document: GroupsDocument) -> None:
         """Replace all groups in one step; the built-in ones are kept."""
         groups = {name: GroupConfig(name) for name in _BUILT_IN}
         groups.update(document.subscription_group_table)
-        self._groups = groups
-        self.version = document.data_version
-        self.changes += 1
-
-    def _changed(self, now_ms: int) -> None:
-        self.version = self.version.next(now_ms)
-        self.changes += 1
+        self._replace(groups, document.data_version)

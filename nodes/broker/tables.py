@@ -1,9 +1,9 @@
 """The broker's durable tables: topics, consumer groups, consumer offsets, and the progress of delayed messages.
 
 They are stored as JSON files below `<storePathRootDir>/config` with RocketMQ's names, and each file is replaced
-atomically. Topics and groups are saved before the request that changed them is answered. Offsets change all the time;
-they are saved at intervals and when the broker stops. On a master replication sends these tables (`PrimaryTables`), on
-a replica it installs them (`ReplicaTables`).
+atomically. Topics and groups are saved before the request that changed them is answered, in a journal if there are many
+(`table_file`). Offsets change all the time; they are saved at intervals and when the broker stops. On a master
+replication sends these tables (`PrimaryTables`), on a replica it installs them (`ReplicaTables`).
 """
 
 from __future__ import annotations
@@ -11,13 +11,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from enum import StrEnum
+from typing import Any
 
 import msgspec
 
 from nodes.broker.consumer_offsets import ConsumerOffsets, OffsetsDocument
 from nodes.broker.delay_levels import DelayOffsetsDocument, DelayProgress
-from nodes.broker.subscription_groups import GroupsDocument, GroupTable
-from nodes.broker.topics import TopicsDocument, TopicTable
+from nodes.broker.settings_table import SettingsTable, TableChanges
+from nodes.broker.subscription_groups import GroupConfig, GroupsDocument, GroupTable
+from nodes.broker.table_file import LARGE_BYTES, JournaledFile
+from nodes.broker.topics import TopicConfig, TopicsDocument, TopicTable
 from nodes.flaws import Flaw
 from nodes.log import EventLog
 from nodes.replication.frame_types import Progress, TableKind
@@ -42,8 +45,10 @@ _FILES = {
     TableKind.CONSUMER_OFFSETS: TableFile.CONSUMER_OFFSETS,
     TableKind.DELAY_OFFSETS: TableFile.DELAY_OFFSETS,
 }
-_INDENTED_BYTES = 16 << 10
-"""A larger table is saved without indentation, which would cost more than all other work for a new topic."""
+_CHANGES: dict[TableKind, msgspec.json.Decoder[Any]] = {
+    TableKind.TOPICS: msgspec.json.Decoder(TableChanges[TopicConfig]),
+    TableKind.GROUPS: msgspec.json.Decoder(TableChanges[GroupConfig]),
+}
 _PROGRESS = (TableKind.CONSUMER_OFFSETS, TableKind.DELAY_OFFSETS)
 _MODELS: dict[TableKind, type[msgspec.Struct]] = {
     TableKind.TOPICS: TopicsDocument,
@@ -82,8 +87,11 @@ class BrokerTables:
         self._log = log
         self._end_of = end_of
         self._saved: dict[TableKind, int] = {}
-        self._topics_json = -1, b""
-        """The newest encoding of the topics with their `changes`, for both the file and the replicas."""
+        self._settings: dict[TableKind, SettingsTable[Any]] = {
+            TableKind.TOPICS: self.topics,
+            TableKind.GROUPS: self.groups,
+        }
+        self._files = {kind: JournaledFile(disk, self._folder, _FILES[kind]) for kind in self._settings}
         self._saving = False
         self._is_saving_later = False
         self._blocking_saves = 0
@@ -97,6 +105,9 @@ class BrokerTables:
             if kind is TableKind.CONSUMER_OFFSETS and Flaw.LOSE_CONSUMER_OFFSETS in flaws:
                 continue
             self._load_table(kind)
+        for kind in self._settings:
+            self._load_journal(kind)
+        self.fold_journals()
 
     def _load_table(self, kind: TableKind) -> None:
         path = f"{self._folder}/{_FILES[kind]}"
@@ -107,6 +118,29 @@ class BrokerTables:
         except (msgspec.MsgspecError, UnicodeDecodeError) as error:
             raise TablesDamaged(f"{path}: {error}") from error
         self._saved[kind] = self.version(kind)
+
+    def _load_journal(self, kind: TableKind) -> None:
+        table, file = self._settings[kind], self._files[kind]
+        try:
+            for changes in map(_CHANGES[kind].decode, file.read_journal()):
+                if changes.before == table.version:
+                    table.apply(changes)
+                    self._saved[kind] = table.changes
+        except (msgspec.MsgspecError, ValueError) as error:
+            raise TablesDamaged(f"{file.journal_path}: {error}") from error
+
+    def fold_journals(self) -> None:
+        """Write whole the tables that have a journal, for programs that know RocketMQ's files alone.
+
+        An error of the disk is only logged, since the journal stays valid.
+        """
+        for kind, file in self._files.items():
+            try:
+                if file.has_journal:
+                    file.replace(run_at_once(self._file_content(kind)))
+                    self._saved[kind] = self.version(kind)
+            except OSError as error:
+                self._log.error("table-not-saved", file=_FILES[kind].value, reason=error)
 
     def clamp(self, delay_levels: int, schedule_end: Callable[[int], int]) -> None:
         """Limit committed offsets to the ends of their queues, after the log was opened, truncated or promoted.
@@ -151,10 +185,12 @@ class BrokerTables:
 
     def _save_changed(self) -> None:
         saved = []
-        for kind in (TableKind.TOPICS, TableKind.GROUPS):
+        for kind, file in self._files.items():
             version = self.version(kind)
             if self._saved.get(kind) != version:
-                self._disk.replace_atomically(f"{self._folder}/{_FILES[kind]}", run_at_once(self._file_content(kind)))
+                changes = self.changes_since(kind, self._saved.get(kind))
+                if changes is None or not file.append(changes):
+                    file.replace(run_at_once(self._file_content(kind)))
                 self._saved[kind] = version
                 saved.append(kind)
         if saved:
@@ -194,7 +230,7 @@ class BrokerTables:
             return (yield from self.offsets.encode(indented=True)) + b"\n"
         yield
         content = self.snapshot(kind)
-        return (content if len(content) > _INDENTED_BYTES else msgspec.json.format(content, indent=1)) + b"\n"
+        return (content if len(content) > LARGE_BYTES else msgspec.json.format(content, indent=1)) + b"\n"
 
     # Called by replication
 
@@ -214,15 +250,18 @@ class BrokerTables:
         """Return the complete table as JSON."""
         match kind:
             case TableKind.TOPICS:
-                if self._topics_json[0] != self.topics.changes:
-                    self._topics_json = self.topics.changes, msgspec.json.encode(self.topics.document())
-                return self._topics_json[1]
+                return msgspec.json.encode(self.topics.document())
             case TableKind.GROUPS:
                 return msgspec.json.encode(self.groups.document())
             case TableKind.CONSUMER_OFFSETS:
                 return msgspec.json.encode(self.offsets.document())
             case TableKind.DELAY_OFFSETS:
                 return msgspec.json.encode(self.delays.document())
+
+    def changes_since(self, kind: TableKind, version: int | None) -> bytes | None:
+        """Return as JSON what has changed since the table had this `version`; None if only a snapshot can tell."""
+        changes = self._settings[kind].changes_since(version) if kind in self._settings else None
+        return None if changes is None else msgspec.json.encode(changes)
 
     def merge(self, progress: Progress) -> None:
         """Raise committed offsets to those that consumers committed on a replica, limited to the ends of the queues."""
@@ -237,14 +276,17 @@ class BrokerTables:
     def install(self, kind: TableKind, payload: bytes, progress: Progress) -> None:
         """Replace a table by the master's in one step. Offsets in `progress` that are larger stay in force."""
         self._load_document(kind, msgspec.json.decode(payload, type=_MODELS[kind]))
-        if kind is TableKind.TOPICS:
-            self._topics_json = self.topics.changes, payload
         for key, queues in progress.items():
             topic, _, group = key.partition("@")
             for queue_id, offset in queues.items():
                 committed = self.offsets.get(group, topic, queue_id)
                 if committed is None or offset > committed:
                     self.offsets.commit(group, topic, queue_id, offset)
+        self.save_changed_now()
+
+    def change(self, kind: TableKind, payload: bytes) -> None:
+        """Make and save the changes that the master's `changes_since` has returned."""
+        self._settings[kind].apply(_CHANGES[kind].decode(payload))
         self.save_changed_now()
 
     def _load_document(self, kind: TableKind, document: object) -> None:

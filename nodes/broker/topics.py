@@ -1,4 +1,4 @@
-"""The table of topics: default set, automatic creation, and the version that name servers compare. Pure.
+"""The table of topics: their settings, the default set, and automatic creation. Pure.
 
 Sources: RocketMQ classes TopicConfig, TopicConfigManager, DataVersion.
 """
@@ -9,6 +9,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from nodes.broker.settings_table import DataVersion, SettingsTable
 from nodes.broker.topic_names import AUTO_CREATE_TOPIC, SCHEDULE_TOPIC, system_topics
 
 __all__ = [
@@ -26,18 +27,6 @@ PERM_READ = 4
 PERM_WRITE = 2
 PERM_INHERIT = 1
 """A send to an unknown topic may create that topic with the settings of a topic that has this bit."""
-
-
-class DataVersion(msgspec.Struct, frozen=True, rename="camel"):
-    """Version of a table. Name servers and slaves ignore a table whose version they know already."""
-
-    counter: int = 0
-    timestamp: int = 0
-    state_version: int = 0
-
-    def next(self, now_ms: int) -> DataVersion:
-        """Return the version after one more change."""
-        return DataVersion(self.counter + 1, max(now_ms, self.timestamp), self.state_version)
 
 
 class TopicConfig(msgspec.Struct, frozen=True, rename="camel"):
@@ -99,50 +88,21 @@ def default_topics(
     return topics
 
 
-class TopicTable:
-    """All topics of one broker. Every change raises the version; the owner of the table saves and registers changes."""
+class TopicTable(SettingsTable[TopicConfig]):
+    """All topics of one broker."""
 
-    __slots__ = ("_topics", "changes", "version")
-
-    def __init__(self) -> None:
-        self._topics: dict[str, TopicConfig] = {}
-        self.version = DataVersion()
-        self.changes = 0
-        """Number of changes in this process, loaded tables included. Unlike the version it never decreases."""
-
-    def __len__(self) -> int:
-        return len(self._topics)
-
-    def get(self, topic: str) -> TopicConfig | None:
-        """Return the topic's settings, or None if it does not exist."""
-        return self._topics.get(topic)
-
-    def all(self) -> dict[str, TopicConfig]:
-        """Return a copy of all topics by name."""
-        return dict(self._topics)
-
-    def names(self) -> list[str]:
-        """Return all topic names, in the order of creation."""
-        return list(self._topics)
+    __slots__ = ()
 
     def put(self, topic: TopicConfig, now_ms: int) -> None:
         """Create or change a topic."""
-        self._topics[topic.topic_name] = topic
-        self._changed(now_ms)
+        self._put(topic.topic_name, topic, now_ms)
 
     def ensure(self, topics: Iterable[TopicConfig], now_ms: int) -> bool:
         """Create the topics that do not exist yet. Returns True if any was missing."""
-        missing = [topic for topic in topics if topic.topic_name not in self._topics]
+        missing = [topic for topic in topics if topic.topic_name not in self._entries]
         for topic in missing:
             self.put(topic, now_ms)
         return bool(missing)
-
-    def remove(self, topic: str, now_ms: int) -> bool:
-        """Delete a topic. Returns False if it did not exist."""
-        if self._topics.pop(topic, None) is None:
-            return False
-        self._changed(now_ms)
-        return True
 
     def create_for_send(self, topic: str, template: str, queues: int, now_ms: int) -> TopicConfig | None:
         """Create `topic` for its first send with the settings of `template`; None if the template does not allow it.
@@ -150,7 +110,7 @@ class TopicTable:
         The new topic has at most as many queues as the template, and its permission without the inherit bit, so that it
         is no template itself (RocketMQ method createTopicInSendMessageMethod).
         """
-        pattern = self._topics.get(template)
+        pattern = self._entries.get(template)
         if pattern is None or not pattern.perm & PERM_INHERIT:
             return None
         number = max(1, min(queues, pattern.write_queue_nums))
@@ -160,23 +120,13 @@ class TopicTable:
 
     def document(self) -> TopicsDocument:
         """Return the table as it is saved and sent to slaves."""
-        return TopicsDocument(self.version, dict(self._topics))
+        return TopicsDocument(self.version, dict(self._entries))
 
     def load(self, document: TopicsDocument) -> None:
         """Replace all topics and the version in one step, so that no topic is missing in between."""
-        self._topics = dict(document.topic_config_table)
-        self.version = document.data_version
-        self.changes += 1
-
-    def touch(self, now_ms: int) -> None:
-        """Raise the version without a change, so that name servers accept the table from a new master."""
-        self._changed(now_ms)
-
-    def _changed(self, now_ms: int) -> None:
-        self.version = self.version.next(now_ms)
-        self.changes += 1
+        self._replace(dict(document.topic_config_table), document.data_version)
 
     def users(self, cluster: str, broker: str) -> list[str]:
         """Return the names of all topics that are not the broker's own."""
         own = set(system_topics(cluster, broker))
-        return [name for name in self._topics if name not in own]
+        return [name for name in self._entries if name not in own]

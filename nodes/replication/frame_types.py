@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 import msgspec
 
@@ -20,6 +20,10 @@ class TableKind(IntEnum):
     GROUPS = 2
     CONSUMER_OFFSETS = 3
     DELAY_OFFSETS = 4
+
+
+SETTINGS_TABLES: Final = (TableKind.TOPICS, TableKind.GROUPS)
+"""The tables that are sent as soon as they change. Those of offsets change all the time, and are sent at intervals."""
 
 
 class Refusal(IntEnum):
@@ -89,6 +93,18 @@ class Meta(msgspec.Struct, frozen=True):
     payload: bytes
 
 
+class WantChanges(msgspec.Struct, frozen=True):
+    """The replica asks for MetaChanges in place of whole tables, for the rest of the connection."""
+
+
+class MetaChanges(msgspec.Struct, frozen=True):
+    """The changes of one table since the last Meta or MetaChanges of its kind. `version` is counted with theirs."""
+
+    kind: TableKind
+    version: int
+    payload: bytes
+
+
 class OffsetsBack(msgspec.Struct, frozen=True):
     """Progress of consumers on the replica. `resets_seen`: the last Reset of this connection it knew of."""
 
@@ -116,4 +132,6 @@ class Ping(msgspec.Struct, frozen=True):
     end: int
 
 
-Frame: TypeAlias = Hello | Agree | Refuse | Data | Ack | Meta | OffsetsBack | Merged | Reset | Ping
+Frame: TypeAlias = (
+    Hello | Agree | Refuse | Data | Ack | Meta | WantChanges | MetaChanges | OffsetsBack | Merged | Reset | Ping
+)

@@ -8,10 +8,15 @@ RocketMQ's (an 8-byte report against offset-and-bytes chunks) can neither compar
     primary -> replica   DATA         bytes of the log
     replica -> primary   ACK          all bytes below this offset are in my log file (not fsynced, as in RocketMQ)
     primary -> replica   META         a whole table of topics, groups or offsets, to replace the present one
+    replica -> primary   WANT_CHANGES my tables are large: send only their changes
+    primary -> replica   META_CHANGES the changes of topics or groups since the last META or META_CHANGES
     replica -> primary   OFFSETS_BACK progress that consumers have committed on the replica
     primary -> replica   MERGED       the next table of offsets contains that progress
     primary -> replica   RESET        offsets that an operator has set
     both                 PING         I am alive
+
+WANT_CHANGES and META_CHANGES are format version 2. Nodes of both versions work together, so the version byte stays 1:
+WANT_CHANGES is encoded as a PING with the end 2^64 - 1, which a primary of version 1 ignores.
 """
 
 from __future__ import annotations
@@ -31,6 +36,7 @@ from nodes.replication.frame_types import (
     Hello,
     Merged,
     Meta,
+    MetaChanges,
     OffsetsBack,
     Ping,
     Progress,
@@ -38,6 +44,7 @@ from nodes.replication.frame_types import (
     Refuse,
     Reset,
     TableKind,
+    WantChanges,
 )
 from nodes.replication.limits import EPOCHS_MAX, FRAME_MAX, HELLO_MAX, TEXT_MAX
 
@@ -63,7 +70,10 @@ _KINDS: dict[type, int] = {
     Merged: 8,
     Reset: 9,
     Ping: 10,
+    WantChanges: 10,
+    MetaChanges: 11,
 }
+_WANT_CHANGES: Final = b"\xff" * 8
 _LENGTH_SIZE: Final = 4
 _COVERED: Final = _HEAD.size - _LENGTH_SIZE
 _ENDS: Final = struct.Struct(">QQ")
@@ -97,8 +107,10 @@ def _payload(frame: Frame) -> bytes:
             return _ENDS.pack(number, end)
         case Data(number, offset, data):
             return _DATA.pack(number, offset, zlib.crc32(data)) + data
-        case Meta(kind, version, payload):
+        case Meta(kind, version, payload) | MetaChanges(kind, version, payload):
             return _META.pack(kind, version) + payload
+        case WantChanges():
+            return _WANT_CHANGES
         case Ping(end) | Merged(end):
             return _NUMBER.pack(end)
         case OffsetsBack(sequence, resets_seen, progress):
@@ -180,6 +192,11 @@ def _decode(kind: int, data: bytes) -> Frame:
     elif kind == _KINDS[Meta]:
         number, version = reader.numbers(_META)
         return Meta(TableKind(number), version, reader.remaining_bytes())
+    elif kind == _KINDS[MetaChanges]:
+        number, version = reader.numbers(_META)
+        return MetaChanges(TableKind(number), version, reader.remaining_bytes())
+    elif kind == _KINDS[WantChanges] and data == _WANT_CHANGES:
+        return WantChanges()
     elif kind == _KINDS[Ping]:
         frame = Ping(reader.numbers(_NUMBER)[0])
     elif kind == _KINDS[Merged]:

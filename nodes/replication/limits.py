@@ -21,6 +21,7 @@ __all__ = [
     "SESSIONS_MAX",
     "TEXT_MAX",
     "UNWRITTEN_MAX",
+    "WHOLE_TABLE_MAX",
     "WINDOW_MAX",
     "WRITTEN_DELAY_S",
 ]
@@ -36,6 +37,9 @@ EPOCHS_MAX = 16_000
 
 TEXT_MAX = 1024
 """Bytes of a name or a reason in a frame."""
+
+WHOLE_TABLE_MAX = 16 * 1024
+"""Bytes of a table of topics or groups beyond which a replica asks for its changes only."""
 
 BATCH_MAX = 256 * 1024
 """Log bytes that one DATA frame aims at. A single larger record still travels whole."""

@@ -70,6 +70,10 @@ class PrimaryTables(Protocol):
         """The whole table."""
         ...
 
+    def changes_since(self, kind: TableKind, version: int | None) -> bytes | None:
+        """The changes since the table had this `version`; None if only a snapshot can tell them."""
+        ...
+
     def merge(self, progress: Progress) -> None:
         """Raise committed offsets to those that consumers committed on a replica: by maximum, and not beyond the end
         of the queue."""
@@ -83,6 +87,10 @@ class ReplicaTables(Protocol):
         """Replace the whole table in one step by a primary's `snapshot` and persist it. There is no moment at which a
         topic is missing. `progress` (CONSUMER_OFFSETS only): what consumers committed here and the primary does not
         know yet; it stays in force where it is larger. Raises ValueError for a payload it cannot read."""
+        ...
+
+    def change(self, kind: TableKind, payload: bytes) -> None:
+        """Make and persist the changes that a primary's `changes_since` has returned."""
         ...
 
 

@@ -11,19 +11,19 @@ What counts as an acknowledgement is decided here and nowhere else:
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from nodes.flaws import Flaw
 from nodes.replication.epochs import Epoch, EpochTable, compare
 from nodes.replication.frame_types import (
+    SETTINGS_TABLES,
     Ack,
     Agree,
     Data,
     Frame,
     Hello,
     Merged,
-    Meta,
     OffsetsBack,
     Ping,
     Progress,
@@ -31,6 +31,7 @@ from nodes.replication.frame_types import (
     Refuse,
     Reset,
     TableKind,
+    WantChanges,
 )
 from nodes.replication.frames import FrameError, encode
 from nodes.replication.limits import (
@@ -45,11 +46,11 @@ from nodes.replication.limits import (
 from nodes.replication.master_epochs import MasterEpoch, is_superseded, promotion_count, render_epoch
 from nodes.replication.ports import Identity, PrimaryTables, ReplicaState, SourceLog, Timing
 from nodes.replication.primary_actions import Acked, Action, Close, EpochNumberSeen, LogEvent, Send, Superseded
+from nodes.replication.sent_table import SentTable
 
 __all__ = ["PrimaryMachine", "whole_records"]
 
 _SIZE_BYTES: Final = 4
-_URGENT: Final = (TableKind.TOPICS, TableKind.GROUPS)
 
 
 @dataclass(slots=True)
@@ -65,6 +66,7 @@ class _Session:
     start: int = 0
     sent: int = 0
     acked: int | None = None
+    wants_changes: bool = False
 
 
 @dataclass(slots=True)
@@ -75,16 +77,6 @@ class _Copy:
     peer: str
     end: int | None
     session: int | None
-
-
-@dataclass(slots=True)
-class _Sent:
-    """The newest state of one table that was sent."""
-
-    version: int | None = None
-    sequence: int = 0
-    at: float = float("-inf")
-    frame: bytes = field(default=b"", repr=False)
 
 
 def whole_records(data: bytes | bytearray | memoryview) -> int:
@@ -133,7 +125,7 @@ class PrimaryMachine:
         self._window_max = window_max
         self._sessions: dict[int, _Session] = {}
         self._copies: dict[str, _Copy] = {}
-        self._sent_tables = {kind: _Sent() for kind in TableKind}
+        self._sent_tables = {kind: SentTable(kind, tables) for kind in TableKind}
         self._resets: dict[tuple[str, int], int] = {}
         self._reset_sequence = 0
 
@@ -222,6 +214,8 @@ class PrimaryMachine:
                     actions += self._on_hello(session, frame, now)
                 case OffsetsBack():
                     actions += self._on_offsets_back(session, frame, now)
+                case WantChanges():
+                    session.wants_changes = session.hello is not None
                 case Ping():
                     pass
                 case _:
@@ -240,7 +234,7 @@ class PrimaryMachine:
 
     def tables_changed(self, now: float) -> list[Action]:
         """Send topics and groups at once if they changed; offsets wait for `tick`."""
-        return self._send_tables(_URGENT, now)
+        return self._send_tables(SETTINGS_TABLES, now)
 
     def complete(self, now: float) -> tuple[list[Action], dict[str, int]]:
         """Send every table that has changed. With the sequence of each one's newest state: a replica that has that has
@@ -264,7 +258,7 @@ class PrimaryMachine:
     def tick(self, now: float) -> list[Action]:
         """Time has passed: offsets, heartbeats, silent peers. To be called every OFFSETS_INTERVAL_S or so."""
         actions = self.tables_changed(now)
-        due = [kind for kind in TableKind if kind not in _URGENT and self._due(kind, now)]
+        due = [kind for kind in TableKind if kind not in SETTINGS_TABLES and self._due(kind, now)]
         actions += self._send_tables(due, now)
         for session in list(self._sessions.values()):
             silent = now - session.heard
@@ -301,6 +295,7 @@ class PrimaryMachine:
             actions += self._close(self._sessions[older.session], "the same store has connected anew")
         end = self._source.written_end
         decision = compare(self.table, self._source.min_offset, end, hello.table, hello.begin, hello.end, self._flaws)
+        actions += self._send_tables(tuple(TableKind), now)  # all followers have the same state of each table
         session.hello = hello
         session.start = session.sent = decision.start
         if Flaw.SPLICE_DIVERGED not in self._flaws:  # with it, no record of this log need begin there
@@ -331,9 +326,9 @@ class PrimaryMachine:
         actions.append(LogEvent("replica-joined", fields))
         actions += self._send(session, encode(agree), now)
         actions += self._send(session, encode(Reset(self._reset_sequence, {})), now)
-        for kind in TableKind:
-            actions += self._refresh(kind, now)
-            actions += self._send(session, self._sent_tables[kind].frame, now)
+        for table in self._sent_tables.values():
+            table.advance(now)
+            actions += self._send_table(session, table, now)
         return actions
 
     @staticmethod
@@ -388,7 +383,7 @@ class PrimaryMachine:
         # MERGED makes the replica forget its marks, so that the table after it is installed as it is: also what a reset
         # or the end of a queue has kept from being merged. It is sent even if nothing in it has changed.
         actions = self._send(session, encode(Merged(frame.sequence)), now)
-        self._sent_tables[TableKind.CONSUMER_OFFSETS].version = None
+        self._sent_tables[TableKind.CONSUMER_OFFSETS].send_again()
         return actions + self._send_tables((TableKind.CONSUMER_OFFSETS,), now)
 
     # Log bytes.
@@ -432,32 +427,20 @@ class PrimaryMachine:
         return now - self._sent_tables[kind].at >= OFFSETS_INTERVAL_S
 
     def _send_tables(self, kinds: Sequence[TableKind], now: float) -> list[Action]:
-        followers = self._followers()
         actions: list[Action] = []
-        if not followers:
-            return actions
         for kind in kinds:
-            if self._tables.version(kind) != self._sent_tables[kind].version:
-                actions += self._refresh(kind, now)
+            table = self._sent_tables[kind]
+            if table.is_outdated() and (followers := self._followers()):
+                table.advance(now)
                 for session in followers:
-                    actions += self._send(session, self._sent_tables[kind].frame, now)
+                    actions += self._send_table(session, table, now)
         return actions
 
-    def _refresh(self, kind: TableKind, now: float) -> list[Action]:
-        """Encode the table as it is now, once for all replicas."""
-        sent = self._sent_tables[kind]
-        version = self._tables.version(kind)
-        if sent.version == version:
-            return []
-        sent.version = version
-        sent.sequence += 1
-        sent.at = now
+    def _send_table(self, session: _Session, table: SentTable, now: float) -> list[Action]:
         try:
-            sent.frame = encode(Meta(kind, sent.sequence, self._tables.snapshot(kind)))
+            return self._send(session, table.frame(changes_only=session.wants_changes), now)
         except FrameError as problem:
-            sent.frame = b""
-            return [LogEvent("table-not-replicated", {"table": kind.name, "reason": str(problem)})]
-        return []
+            return [LogEvent("table-not-replicated", {"table": table.kind.name, "reason": str(problem)})]
 
     # Sessions.
 

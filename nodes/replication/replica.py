@@ -13,6 +13,7 @@ from enum import Enum
 from nodes.flaws import Flaw
 from nodes.replication.epochs import Comparison, EpochTable, agreement, compare, own_bytes_start
 from nodes.replication.frame_types import (
+    SETTINGS_TABLES,
     Ack,
     Agree,
     Data,
@@ -20,19 +21,22 @@ from nodes.replication.frame_types import (
     Hello,
     Merged,
     Meta,
+    MetaChanges,
     OffsetsBack,
     Ping,
     Refuse,
     Reset,
     TableKind,
+    WantChanges,
 )
 from nodes.replication.frames import encode
-from nodes.replication.limits import HELLO_TIMEOUT_S
+from nodes.replication.limits import HELLO_TIMEOUT_S, WHOLE_TABLE_MAX
 from nodes.replication.ports import Identity, Timing
 from nodes.replication.progress import Marks
 from nodes.replication.replica_actions import (
     AdoptEpochTable,
     AppendRecords,
+    ChangeTable,
     ClearEpochTable,
     CloseConnection,
     GiveUp,
@@ -90,6 +94,7 @@ class ReplicaMachine:
         self._last_sent_at = 0.0
         self._resets_seen = 0
         self._versions: dict[TableKind, int] = {}
+        self._wants_changes = False
 
     @property
     def epoch_number(self) -> int:
@@ -110,6 +115,7 @@ class ReplicaMachine:
         self._confirmed = None
         self._resets_seen = 0
         self._versions = {}
+        self._wants_changes = False
         self.marks.reconnected()
         self._hello = Hello(
             self.identity.group,
@@ -188,7 +194,7 @@ class ReplicaMachine:
             case Ping(end):
                 self.primary_end = end
                 return []
-            case Meta() | Merged() | Reset() if self.phase is Phase.FOLLOWING:
+            case Meta() | MetaChanges() | Merged() | Reset() if self.phase is Phase.FOLLOWING:
                 return self._on_table(frame)
             case _:
                 return self._close(f"{type(frame).__name__} is not expected in phase {self.phase.value}")
@@ -234,14 +240,22 @@ class ReplicaMachine:
         actions += self._offsets_back(self._heard)
         return actions
 
-    def _on_table(self, frame: Meta | Merged | Reset) -> list[ReplicaAction]:
+    def _on_table(self, frame: Meta | MetaChanges | Merged | Reset) -> list[ReplicaAction]:
         match frame:
             case Meta(kind, version, payload):
                 if version < self._versions.get(kind, 0):
                     return self._close(f"table {kind.name} went back to version {version}")
                 self._versions[kind] = version
                 progress = self.marks.progress() if kind is TableKind.CONSUMER_OFFSETS else {}
-                return [InstallTable(kind, payload, progress)]
+                if kind not in SETTINGS_TABLES or len(payload) <= WHOLE_TABLE_MAX or self._wants_changes:
+                    return [InstallTable(kind, payload, progress)]
+                self._wants_changes = True
+                return [InstallTable(kind, payload, progress), *self._send(WantChanges(), self._heard)]
+            case MetaChanges(kind, version, payload):
+                if kind not in SETTINGS_TABLES or self._versions.get(kind) != version - 1:
+                    return self._close(f"changes of table {kind.name} to version {version} are not expected")
+                self._versions[kind] = version
+                return [ChangeTable(kind, payload)]
             case Merged(sequence):
                 self.marks.merged(sequence, self._heard)
             case Reset(sequence, progress):

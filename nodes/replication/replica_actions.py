@@ -73,6 +73,13 @@ class InstallTable(msgspec.Struct, frozen=True):
     progress: Progress
 
 
+class ChangeTable(msgspec.Struct, frozen=True):
+    """Make the primary's latest changes in a table."""
+
+    kind: TableKind
+    payload: bytes
+
+
 class LogEvent(msgspec.Struct, frozen=True):
     """To be logged."""
 
@@ -91,5 +98,6 @@ ReplicaAction: TypeAlias = (
     | AdoptEpochTable
     | AppendRecords
     | InstallTable
+    | ChangeTable
     | LogEvent
 )

@@ -10,6 +10,7 @@ from nodes.replication.ports import ReplicaLog, ReplicaTables
 from nodes.replication.replica_actions import (
     AdoptEpochTable,
     AppendRecords,
+    ChangeTable,
     ClearEpochTable,
     CloseConnection,
     GiveUp,
@@ -93,6 +94,8 @@ def execute(
                 epoch_history.adopt(table, highest)
             case InstallTable(kind, payload, progress):
                 tables.install(kind, payload, progress)
+            case ChangeTable(kind, payload):
+                tables.change(kind, payload)
             case LogEvent(name, fields):
                 callbacks.log_event(name, fields)
     if grown:

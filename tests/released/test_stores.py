@@ -2,12 +2,18 @@
 
 import hashlib
 import json
+import shutil
 import tarfile
 from collections import Counter
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
 
+from nodes.broker.tables import BrokerTables
+from nodes.log import EventLog
+from nodes.replication.frame_types import MetaChanges, WantChanges
+from nodes.replication.frames import Decoder
+from nodes.store.disk import RealDisk
 from tests.released.cluster import MEMBERS, STORES, Cluster, until
 from tests.released.wire import Refused
 
@@ -168,6 +174,23 @@ def test_a_master_opens_its_store(today):
         assert broker.get(12, topic=one["topic"], key=one["keys"].split()[0], **asked)[1]
 
 
+def test_the_journals_and_frames_of_format_version_2(tmp_path):
+    """The tables of a master that was killed, and the frames with which it sent the same changes to its slave."""
+    with tarfile.open(STORES / "journals.tar.gz") as packed:
+        packed.extractall(tmp_path)
+    frames = Decoder().feed((tmp_path / "frames").read_bytes())
+    assert [type(frame) for frame in frames] == [WantChanges, MetaChanges, MetaChanges, MetaChanges]
+    shutil.copytree(tmp_path / "master", tmp_path / "slave", ignore=shutil.ignore_patterns("*.journal"))
+    for name, changes in (("master", []), ("slave", frames[1:])):
+        with closing(RealDisk()) as disk:
+            tables = BrokerTables(disk, str(tmp_path / name), EventLog(name), lambda topic, queue_id: 0)
+            tables.load(frozenset())
+            for frame in changes:
+                tables.change(frame.kind, frame.payload)
+        assert tables.topics.names() == [*(f"topic-{number}" for number in range(1, 120)), "late"]
+        assert (tables.topics.get("late").queues, tables.groups.get("late").retry_max_times) == (3, 5)
+
+
 def test_a_slave_that_was_killed_goes_on(today):
     """It has the old messages, and gets new ones."""
     today.ready("master", "slave")
@@ -200,6 +223,10 @@ def test_a_master_and_its_slave_may_differ_in_release(old, tmp_path):
         cluster.ready(*PAIR)
         one_more(cluster, lambda: "master", "slave")
         assert consumed(cluster, "slave", EXPECTED["pair"]) == EXPECTED["pair"]["offsets"]
+        with cluster.wire("master") as master, cluster.wire("slave") as slave:
+            for number in range(50):  # a table so large that a slave of today asks for its changes only
+                master.get(17, topic=f"{number:0100}", readQueueNums=1, writeQueueNums=1, perm=6)
+            assert until(lambda: slave.get(21)[1] == master.get(21)[1])
 
 
 def test_members_of_a_group_may_differ_in_release(tmp_path):

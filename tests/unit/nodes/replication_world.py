@@ -180,6 +180,9 @@ class MemoryTables:
             return msgspec.json.encode(self.offsets)
         return b"{}"
 
+    def changes_since(self, kind: TableKind, version: int | None) -> None:
+        return None
+
     def merge(self, progress: Progress) -> None:
         for key, queues in merge_by_maximum(self.offsets, progress, self.queue_ends).items():
             self.offsets.setdefault(key, {}).update(queues)

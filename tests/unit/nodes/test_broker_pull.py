@@ -13,8 +13,8 @@ from nodes.remoting.message import decode_records
 from nodes.replication.master_epochs import epoch_number_of
 from tests.unit.nodes.broker_support import (
     ASYNC,
-    SYNC,
     SLAVE,
+    SYNC,
     Flaw,
     FlushDiskType,
     GatedDisk,

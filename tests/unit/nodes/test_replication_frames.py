@@ -18,12 +18,14 @@ from nodes.replication.frame_types import (
     Hello,
     Merged,
     Meta,
+    MetaChanges,
     OffsetsBack,
     Ping,
     Refusal,
     Refuse,
     Reset,
     TableKind,
+    WantChanges,
 )
 from nodes.replication.frames import VERSION, Decoder, FrameError, encode
 from nodes.replication.limits import EPOCHS_MAX, FRAME_MAX, HELLO_MAX, TEXT_MAX
@@ -41,6 +43,8 @@ FRAMES: list[Frame] = [
     Meta(TableKind.CONSUMER_OFFSETS, 3, b"{}"),
     Meta(TableKind.TOPICS, 1, b""),
     OffsetsBack(4, 2, {"t@g": {0: 12, 31: 2**60}}),
+    WantChanges(),
+    MetaChanges(TableKind.GROUPS, 2, b"{}"),
     Merged(4),
     Reset(2, {"t@g": {0: 5}}),
     Ping(2**63),
