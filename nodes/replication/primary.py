@@ -227,7 +227,7 @@ class PrimaryMachine:
 
     def advanced(self, now: float) -> list[Action]:
         """The log has grown: send what fits into each replica's window."""
-        actions: list[Action] = self.tables_changed(now)
+        actions: list[Action] = []
         for session in list(self._sessions.values()):
             actions += self._pump(session, now)
         return actions

@@ -71,6 +71,7 @@ class Primary:
         """Called with the epoch of a master that was promoted since, and with the replica that knows of it."""
         self._epoch_history = epoch_history
         self._log = log
+        self._now: Callable[[], float] = asyncio.get_running_loop().time  # each look for the loop is a system call
         self._machine = PrimaryMachine(
             identity,
             epoch_history.store_id,
@@ -165,9 +166,6 @@ class Primary:
         """A connection is gone."""
         self._links.pop(number, None)
         self._do(self._machine.disconnected(number))
-
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()
 
     def _tick(self) -> None:
         loop = asyncio.get_running_loop()

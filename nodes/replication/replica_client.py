@@ -82,6 +82,7 @@ class Replica:
         self._disk = disk
         self._marks_path = marks_path
         self._log = log
+        self._now: Callable[[], float] = asyncio.get_running_loop().time  # each look for the loop is a system call
         self._marks = self._load_marks()
         self._marks_saved = self._marks.changes
         self._machine = ReplicaMachine(
@@ -309,9 +310,6 @@ class Replica:
         if self._link is not None:
             self._link.transport.abort()
             self._link = None
-
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()
 
     def _tick(self) -> None:
         loop = asyncio.get_running_loop()

@@ -62,7 +62,7 @@ class LogSyncer:
         except OSError as error:
             asyncio.get_running_loop().call_soon(self._finish, sync, error)
         else:
-            self._future = asyncio.ensure_future(syncing)
+            self._future = syncing if isinstance(syncing, asyncio.Future) else asyncio.ensure_future(syncing)
             self._future.add_done_callback(self._future_done)
 
     async def wait(self) -> None:
