@@ -64,6 +64,8 @@ _DRAIN_TIMEOUT_S = 1.0
 _VERIFY_INTERVAL_MS = 125
 _VERIFY_STEPS = 4
 """Steps of the log's verification in one interval, each in its own turn of the event loop: together 1 MB a second."""
+_VERIFY_BUSY_BYTES = 32 << 10
+"""If the log has grown by more within an interval, there is only one step, so that sends need not wait for the rest."""
 _VERIFY_PAUSE_S = 0.5
 """The pause after a pass over the whole log, so that a short log is not read again all the time."""
 """Pause between two checks of stored messages for damage."""
@@ -120,6 +122,7 @@ class Broker:
         self._timers: list[asyncio.TimerHandle] = []
         self._tasks: set[asyncio.Task[None]] = set()
         self._periodic: list[asyncio.Task[None]] = []
+        self._end_at_verification = 0
 
     async def open(self) -> int:
         """Recover the store, take the role, listen, and register.
@@ -405,7 +408,11 @@ class Broker:
             await self.store.checkpoint()
 
     async def _verify(self) -> None:
-        for _ in range(_VERIFY_STEPS):
+        grown_bytes, self._end_at_verification = (
+            self.store.written_end - self._end_at_verification,
+            self.store.written_end,
+        )
+        for _ in range(1 if grown_bytes > _VERIFY_BUSY_BYTES else _VERIFY_STEPS):
             if self.store.verify_some():
                 await asyncio.sleep(_VERIFY_PAUSE_S)
                 return

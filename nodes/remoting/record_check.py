@@ -6,7 +6,7 @@ fields that a store needs to index it. Pure: bytes in, values out.
 
 from __future__ import annotations
 
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 from zlib import crc32
 
 from nodes.remoting.message import (
@@ -23,7 +23,10 @@ from nodes.remoting.message import (
     read_topic,
 )
 
-_new_tuple = tuple.__new__
+# Compiled code looks a method up at each call, so those that every message needs are bound here.
+_new_tuple: Final = tuple.__new__
+_unpack_head: Final = HEAD_V4.unpack_from
+_unpack_short: Final = SHORT.unpack_from
 
 
 class RecordHead(NamedTuple):
@@ -52,7 +55,7 @@ def check_record(
         # Nearly every record is valid and has two IPv4 hosts: these are checked quickly here. All others go to the
         # general check below, which raises an error that names the mistake.
         size, magic, crc, queue_id, _, queue_offset, record_offset, sys_flag, _, _, _, stored, _, _, _, _, length = (
-            HEAD_V4.unpack_from(buffer, position)
+            _unpack_head(buffer, position)
         )
         at = position + 88
         body_end = at + length
@@ -61,7 +64,7 @@ def check_record(
             topic_end = body_end + 1 + buffer[body_end]
             if (
                 topic_end + 2 <= end
-                and topic_end + 2 + SHORT.unpack_from(buffer, topic_end)[0] == end
+                and topic_end + 2 + _unpack_short(buffer, topic_end)[0] == end
                 and (offset_log is None or record_offset == offset_log)
                 and (not check_crc or crc32(buffer[at:body_end]) & 0x7FFFFFFF == crc)
             ):
@@ -132,7 +135,7 @@ def measure_record(
     """
     if len(buffer) - position >= RECORD_MIN:
         size, magic, crc, queue_id, _, queue_offset, record_offset, sys_flag, _, _, _, _, _, _, _, _, length = (
-            HEAD_V4.unpack_from(buffer, position)
+            _unpack_head(buffer, position)
         )
         end = position + size
         at = position + 88
@@ -142,7 +145,7 @@ def measure_record(
             properties_at = body_end + 1 + buffer[body_end]
             if (
                 properties_at + 2 <= end
-                and properties_at + 2 + SHORT.unpack_from(buffer, properties_at)[0] == end
+                and properties_at + 2 + _unpack_short(buffer, properties_at)[0] == end
                 and (not check_crc or crc32(buffer[at:body_end]) & 0x7FFFFFFF == crc)
                 and (
                     expected_message is None

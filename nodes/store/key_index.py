@@ -22,6 +22,9 @@ KEY_ENTRY: Final = Struct(">IQ")
 _BLOCK_BYTES: Final = 65536 * KEY_ENTRY.size
 _UNIQ_MARK: Final = UNIQ_KEY.encode() + b"\x01"
 _KEYS_MARK: Final = KEYS.encode() + b"\x01"
+# Compiled code looks a method up at each call, so those that every message needs are bound here.
+_find: Final = bytes.find
+_pack_entry: Final = KEY_ENTRY.pack
 
 
 def key_checksum(topic_crc: int, key: bytes) -> int:
@@ -69,19 +72,19 @@ class KeyIndex:
             self.spill()
             self._segment = offset_log - offset_log % self._segment_size
             self._spilled = 0
-        at = properties.find(_UNIQ_MARK)
+        at = _find(properties, _UNIQ_MARK)
         if at >= 0:
             at += 9
-            end = properties.find(b"\x02", at)
+            end = _find(properties, b"\x02", at)
             key = properties[at:] if end < 0 else properties[at:end]
-            self._tail += KEY_ENTRY.pack(crc32(key, topic_crc), offset_log)
-        at = properties.find(_KEYS_MARK)
+            self._tail += _pack_entry(crc32(key, topic_crc), offset_log)
+        at = _find(properties, _KEYS_MARK)
         if at >= 0:
             at += 5
-            end = properties.find(b"\x02", at)
+            end = _find(properties, b"\x02", at)
             for key in (properties[at:] if end < 0 else properties[at:end]).split(b" "):
                 if key:
-                    self._tail += KEY_ENTRY.pack(crc32(key, topic_crc), offset_log)
+                    self._tail += _pack_entry(crc32(key, topic_crc), offset_log)
 
     def spill(self) -> None:
         """Move the entries in memory to the file. Raises OSError."""

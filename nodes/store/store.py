@@ -55,6 +55,9 @@ PROPERTIES_SMALL: Final = 16384
 LENGTHS: Final = tuple(length.to_bytes(2, "big") for length in range(1024))
 """Encoded lengths of nearly all properties."""
 HOSTS_V6: Final = SYS_BORN_HOST_V6 | SYS_STORE_HOST_V6
+# Compiled code looks a method up at each call, so those that every message needs are bound here.
+_pack_head: Final = HEAD_V4.pack
+_pack_entry: Final = ENTRY.pack
 
 _new_place = tuple.__new__
 
@@ -140,7 +143,7 @@ class MessageStore(DurableStore):
             offset_queue = self._next_offset(queue) if self._reuse else queue.next
             if has_v4_hosts:
                 self._chunks += (
-                    HEAD_V4.pack(
+                    _pack_head(
                         size,
                         MAGIC_V1,
                         crc32(body) & 0x7FFFFFFF,
@@ -167,7 +170,7 @@ class MessageStore(DurableStore):
             else:
                 self._chunks.append(self._encode(message, properties, queue, offset_queue, offset_log, now, store_host))
             tags = self._queues.tags_code(queue, properties, now)
-            queue.tail += ENTRY.pack(offset_log, size, tags)
+            queue.tail += _pack_entry(offset_log, size, tags)
             queue.next = offset_queue + 1
             if index_keys:
                 try:
