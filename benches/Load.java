@@ -15,10 +15,13 @@ import org.apache.rocketmq.common.message.Message;
 /**
  * Bench clients of RocketMQ's Java client: arguments are the name server, a topic, measured seconds, seconds of warm-up,
  * then numbers of clients. A client is a thread with one outstanding send of 300 bytes; all share one producer, as those
- * of an application do. For each number one JSON object goes to standard output.
+ * of an application do. For each number one JSON object goes to standard output. Each number of clients takes other
+ * paths through the library, so each is measured only when the JVM has stopped compiling them, which takes a core.
  */
 public final class Load {
     private static final byte[] BODY = new byte[300];
+    private static final long QUIET_COMPILATION_MS = 100;
+    private static final int QUIET_SECONDS = 2;
 
     private Load() {
     }
@@ -37,9 +40,22 @@ public final class Load {
         int most = numbers.stream().mapToInt(Integer::parseInt).max().getAsInt(); // few sends would not get code compiled
         measure(producer, args[1], most, Double.parseDouble(args[3])); // not counted
         for (String clients : numbers) {
+            loadWhileCompiling(producer, args[1], Integer.parseInt(clients), 2 * Double.parseDouble(args[3]));
             out.println(measure(producer, args[1], Integer.parseInt(clients), seconds));
         }
         Runtime.getRuntime().halt(0);
+    }
+
+    /** Sends until the JVM has compiled little in each of the last seconds, or for the given number of seconds. */
+    private static void loadWhileCompiling(DefaultMQProducer producer, String topic, int clients, double mostSeconds)
+        throws InterruptedException {
+        int quietSeconds = 0;
+        for (int second = 1; second <= mostSeconds && quietSeconds < QUIET_SECONDS; second++) {
+            long before = ManagementFactory.getCompilationMXBean().getTotalCompilationTime();
+            measure(producer, topic, clients, 1);
+            long compiled = ManagementFactory.getCompilationMXBean().getTotalCompilationTime() - before;
+            quietSeconds = compiled < QUIET_COMPILATION_MS ? quietSeconds + 1 : 0;
+        }
     }
 
     private static String measure(DefaultMQProducer producer, String topic, int clients, double seconds)
