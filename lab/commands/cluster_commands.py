@@ -26,7 +26,7 @@ from lab.errors import ExitCode
 @out_option
 def up(plan: Path | None, out: Path, **options: Any) -> None:
     """Start a cluster for experiments by hand; it runs in the background until `lab down`."""
-    from lab.commands.background_cluster import bring_up
+    from lab.commands.background_start import bring_up
     from lab.commands.options import RunOptions
 
     end(ExitCode.VALID, bring_up(plan, RunOptions(**options), out))

@@ -4,8 +4,10 @@ Results go to stdout, progress to stderr. Exit codes of judging commands: 0 vali
 4 set-up or machine failed, 70 bug of the lab, 141 if the reader of the output closed the pipe.
 """
 
+import atexit
 import codecs
 import contextlib
+import gc
 import importlib
 import io
 import json
@@ -120,6 +122,7 @@ class NearestGroup(click.Group):
     def main(self, *args: Any, **kwargs: Any) -> NoReturn:
         """Run the command and exit with its code. Click's code for an interrupt is 1, which means invalid here."""
         code: object = 0
+        atexit.register(gc.freeze)  # Python would search all objects for garbage several times before it exits
         _prepare_outputs()
         kwargs["obj"] = keep_others_from_writing()
         try:

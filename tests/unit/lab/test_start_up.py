@@ -41,6 +41,13 @@ def test_checking_a_small_history_imports_nothing_of_clusters(tmp_path):
     assert modules.isdisjoint(HEAVY)
 
 
+def test_a_command_on_a_running_cluster_imports_nothing_of_plans_and_faults():
+    program = "import sys, lab.commands.background_cluster; print(*sys.modules)"
+    modules = set(subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stdout.split())
+    assert "lab.background.control_socket" in modules
+    assert modules.isdisjoint({*HEAVY, "nemesis", "lab.plans.plan"})
+
+
 @pytest.mark.parametrize("name", main.commands)
 def test_each_command_is_found_in_its_module(name):
     assert main.commands[name].name == name

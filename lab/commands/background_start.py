@@ -1,0 +1,42 @@
+"""Carries out `lab up`: starts a cluster that runs in the background, and says how to use it."""
+
+from pathlib import Path
+from typing import Final
+
+from lab.background.control_socket import ask
+from lab.background.startup import start_cluster, with_spare_hosts
+from lab.commands.background_cluster import answer_text, still_running_text
+from lab.commands.options import RunOptions
+from lab.commands.run_and_judge import tables_of
+from lab.plan_checks.checked_plan import check_tables
+from lab.plan_checks.machine import refuse_lacking
+from lab.run.foreign_programs import render_foreign_programs
+from lab.show import show_for
+
+_USAGE: Final = """
+These addresses exist inside the lab only. A program reaches them from one of its hosts, where NAMESRV_ADDR is set:
+  lab exec {client} mqadmin clusterList
+  lab exec {client} YOUR-PROGRAM
+Inject a fault: `lab hurt kill:master` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
+
+_DESCRIBED_USAGE: Final = """
+These addresses exist inside the lab only. A program reaches them from one of its hosts, where BROKERS is set:
+  lab exec {client} YOUR-PROGRAM
+Inject a fault: `lab hurt kill:leader` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
+
+
+def bring_up(path: Path | None, options: RunOptions, out: Path) -> str:
+    """Start a background process with a cluster, wait until the cluster serves, and return its status and usage."""
+    checked = check_tables(*tables_of(path, options), with_spare_hosts)
+    refuse_lacking(checked.plan)
+    topology = checked.topology
+    before = still_running_text(out)
+    show = show_for()
+    for sentence in render_foreign_programs(checked.plan, watched=False):
+        show.line(sentence)
+    show.line(f"starting {topology.size_text()}")
+    with start_cluster(checked, out) as folder:
+        for warning in ask(folder, {"do": "where", "host": topology.clients[0]})["warnings"]:
+            show.line(warning)
+        usage = _DESCRIBED_USAGE if checked.plan.cluster.is_described else _USAGE
+        return f"{answer_text(ask(folder, {'do': 'status'}))}\n{usage.format(client=topology.clients[0])}{before}"
