@@ -10,8 +10,10 @@ OTHERS := $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
 LOW_PRIORITY := nice -n 19
 # the three parts of `make test` run at the same time; each prints its output when it ends
 ALL_PARTS := --no-print-directory --jobs=3 --output-sync=target test-clusters lint test-others
+# writing mypy's cache takes a third of its time, so only `make lint` makes one
+ALL_PARTS += $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
 
-.PHONY: help tools install demo test test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared reference rocketmq nats valkey kafka test-interop wheels clean
+.PHONY: help tools bytecode install demo test test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared reference rocketmq nats valkey kafka test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
@@ -27,7 +29,7 @@ demo: ## a DLedger group under load loses its leader twice, and is judged (about
 	$(BIN)/lab run plans/demo.toml
 
 lint: tools ## ruff on everything, mypy strict on the source, import contracts
-	$(BIN)/ruff check . && $(BIN)/ruff format --check . && $(LOW_PRIORITY) $(BIN)/mypy && $(BIN)/lint-imports
+	$(BIN)/ruff check . && $(BIN)/ruff format --check . && $(LOW_PRIORITY) $(BIN)/mypy $(MYPY_OPTIONS) && $(BIN)/lint-imports
 
 unit: install ## the tests that need no namespaces and no Java
 	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
@@ -35,12 +37,14 @@ unit: install ## the tests that need no namespaces and no Java
 test: tools ## everything: lint, unit, random, live in namespaces, planted flaws, Java clients
 	@$(MAKE) $(ALL_PARTS)
 
-test-clusters: tools
+# collecting writes the bytecode of the tests and of their libraries, which each process would otherwise make for itself
+bytecode: tools
+	@$(PYTEST) --collect-only -qqq >/dev/null || true
+
+test-clusters: bytecode
 	$(PYTEST) -n 4 $(CLUSTERS)
 
-# collecting first writes the bytecode of the tests, which each process would otherwise make for itself
-test-others: tools
-	@$(LOW_PRIORITY) env $(PYTEST) --collect-only -qqq $(OTHERS) >/dev/null || true
+test-others: bytecode
 	$(LOW_PRIORITY) env $(PYTEST) -n 3 $(OTHERS)
 
 test-compiled: install ## compile the nodes, and test that they behave like their sources

@@ -10,6 +10,7 @@ from collections.abc import Generator
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 from xdist.dsession import LoadScopeScheduling
 
 from tests.examples import THOROUGH, examples
@@ -18,13 +19,17 @@ from tests.live.repeated_runs import made_again
 gc.set_threshold(100_000)  # with Python's default, collections take a tenth of the tests' processor time
 settings.register_profile(
     "same-everywhere",
-    max_examples=examples(30, 100),
+    max_examples=examples(20, 100),
     deadline=None,
     derandomize=True,
     database=None,
     suppress_health_check=[HealthCheck.too_slow],
 )
 settings.load_profile("same-everywhere")
+if not THOROUGH and hasattr(providers, "_local_constants"):
+    # Hypothesis draws constants from all modules that are loaded, and has no setting against it. Each process would
+    # parse a thousand files, and the examples of a test would depend on the tests that ran before it.
+    providers._get_local_constants = lambda: providers._local_constants
 
 JOINED = {
     "tests/interop/test_python_client.py": "tests/interop/test_same_answers.py",

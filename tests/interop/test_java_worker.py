@@ -30,6 +30,9 @@ route_poll = "1s"
 rate = 60
 clients = 6
 consumers = 1
+hosts = 1
+queues = 1
+poll_pause = "100ms"
 operation_timeout = "3s"
 [[fault]]
 kind = "kill:leader"

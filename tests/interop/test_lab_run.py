@@ -9,7 +9,7 @@ import pytest
 
 from lab.cluster import abilities
 from tests.interop.conftest import release_or_skip
-from tests.live.judged import ROOT, Judged, lab
+from tests.live.judged import FEW_POLLS, ROOT, Judged, lab, lab_in_this_process
 
 pytestmark = [pytest.mark.interop, pytest.mark.live]
 
@@ -34,7 +34,7 @@ def test_4_9_with_a_slave_is_judged_and_its_replicas_agree(tmp_path: Path) -> No
     """All that was acknowledged is in both brokers' store files, record by record."""
     release_or_skip("4.9.7", "server")
     plan = tmp_path / "patient.toml"  # on a busy machine a JVM needs seconds for its first messages
-    plan.write_text('[load]\noperation_timeout = "8s"\nconsumers = 1\n')
+    plan.write_text(f'[load]\noperation_timeout = "8s"\nhosts = 1\n{FEW_POLLS}')
     judged = lab(tmp_path, *BASE, str(plan), "--version", "4.9.7", "--namesrvs", "1", "--set", "brokerRole=SYNC_MASTER")
     assert judged.code == 0, str(judged)
     counts = judged.record("C7")["counts"]
@@ -70,10 +70,10 @@ def test_4_9_elects_another_leader_and_is_judged(tmp_path: Path) -> None:
 def test_4_9_has_no_controllers_and_our_nodes_have_none(tmp_path: Path) -> None:
     """Each refusal names what there is instead."""
     release_or_skip("4.9.7", "server")
-    judged = lab(tmp_path, *BASE, "--mode", "controller", "--version", "4.9.7")
+    judged = lab_in_this_process(tmp_path, *BASE, "--mode", "controller", "--version", "4.9.7")
     assert judged.code == 2, str(judged)
     assert "RocketMQ 4.9.7 has no controller mode" in judged.err
-    judged = lab(tmp_path, "run", "--mode", "controller")
+    judged = lab_in_this_process(tmp_path, "run", "--mode", "controller")
     assert judged.code == 2, str(judged)
     assert "our own nodes have no controller; their modes are master-slave and dledger" in judged.err
     assert not list(tmp_path.iterdir())
@@ -83,7 +83,7 @@ def test_what_a_release_lacks_is_refused_before_anything_starts(tmp_path: Path) 
     """RocketMQ would ignore the key; a plan that sets it means another cluster."""
     release_or_skip("4.9.7", "server")
     for key in ("inSyncReplicas=2", "slaveReadEnabel=true"):
-        judged = lab(tmp_path, *BASE, "--version", "4.9.7", "--set", key)
+        judged = lab_in_this_process(tmp_path, *BASE, "--version", "4.9.7", "--set", key)
         assert judged.code == 2, str(judged)
         assert f"RocketMQ 4.9.7 has no broker setting '{key.partition('=')[0]}'" in judged.err
     assert not list(tmp_path.iterdir())

@@ -22,13 +22,16 @@ from typing import Any
 import pytest
 
 from lab.plans.planfile import build_plan, read_plan, write_plan
+from lab.plans.shipped_plans import shipped_text
 from tests.live.repeated_runs import made_again
+from tests.released.programs import typed
 from tests.simulated import SMALL
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 280.0
 LIGHT = ("--rate", "60")
 """A load that is enough for a verdict. Most processor time of a run goes to its load."""
+FEW_POLLS = 'consumers = 1\nqueues = 1\npoll_pause = "100ms"\n'
 SIMULATED = ("--simulated",)
 simulated_and_real = pytest.mark.parametrize(
     "lab_options",
@@ -74,7 +77,7 @@ class Judged:
 def lab(folder: Path, *arguments: str) -> Judged:
     """Run `lab ARGUMENTS --out FOLDER` to its end."""
     if "--simulated" in arguments:  # its result does not depend on the machine
-        return _run(folder, _with_small_load(folder, arguments))
+        return lab_in_this_process(folder, *_with_small_load(folder, arguments))
     with _with_others():
         judged = _run(folder, arguments)
     hidden = "slow-group" in arguments and "Overloaded:" in judged.out
@@ -83,6 +86,24 @@ def lab(folder: Path, *arguments: str) -> Judged:
         with _alone():
             judged = _run(folder, arguments)
     return judged
+
+
+def with_few_polls(folder: Path, plan: str | None = None) -> str:
+    """Write a copy of a shipped plan, or of the default one, whose consumer polls seldom. Returns its path.
+
+    By default consumers poll 400 times a second, which costs more than all else in a run with a light load.
+    """
+    text = shipped_text(plan) if plan else "[load]\n"
+    assert "[load]\n" in text
+    path = folder / "few-polls.toml"
+    path.write_text(text.replace("[load]\n", f"[load]\n{FEW_POLLS}"))
+    return str(path)
+
+
+def lab_in_this_process(folder: Path, *arguments: str) -> Judged:
+    """`lab` for a command that starts no real cluster; that saves a second of imports."""
+    with contextlib.chdir(ROOT):
+        return Judged(*typed("lab", *arguments, "--out", str(folder)), folder)
 
 
 def _with_small_load(folder: Path, arguments: tuple[str, ...]) -> tuple[str, ...]:

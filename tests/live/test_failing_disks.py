@@ -21,7 +21,7 @@ from lab.cluster.parent_thread import ParentThread
 from nemesis.disk import DiskBehaviour
 from nemesis.world import DiskFailure
 from tests.examples import thorough
-from tests.live.judged import LIGHT, lab
+from tests.live.judged import LIGHT, lab, with_few_polls
 
 pytestmark = pytest.mark.live("loop-ext4", "fuse")
 
@@ -152,5 +152,5 @@ def test_a_mapped_file_is_written_and_its_errors_are_told(disk):
     ],
 )
 def test_what_a_failed_sync_was_for_is_not_acknowledged(options, code, tmp_path):
-    judged = lab(tmp_path, "run", "failed-sync", *LIGHT, *options)
+    judged = lab(tmp_path, "run", with_few_polls(tmp_path, "failed-sync"), "--namesrvs", "1", *LIGHT, *options)
     assert judged.code == code, str(judged)

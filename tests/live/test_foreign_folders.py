@@ -22,7 +22,7 @@ from pathlib import Path
 import pytest
 
 from tests.examples import THOROUGH
-from tests.live.judged import LIGHT, UNKNOWN
+from tests.live.judged import LIGHT, UNKNOWN, with_few_polls
 
 RECORDING = Path(__file__).resolve().parents[1] / "released" / "recordings" / "valid"
 LAB = str(Path(sys.executable).with_name("lab"))
@@ -157,7 +157,7 @@ def test_modules_of_the_current_folder_are_not_run(shared: Shared) -> None:
         return done.stdout
 
     lab("doctor")
-    lab("up", "--out", runs)
+    lab("up", "--namesrvs", "1", "--replicas", "1", "--out", runs)
     try:
         program = "import os, checkers; print(checkers.WORD, [key for key in os.environ if key.startswith('PYTHON')])"
         own = ("env", "OWN_PROGRAM=yes", sys.executable, "-c", program)
@@ -165,7 +165,9 @@ def test_modules_of_the_current_folder_are_not_run(shared: Shared) -> None:
     finally:
         lab("down", "--out", runs)
     watched = ("run", *LIGHT, "--time-limit", "10s", "--seed", "3", "--nemesis", "kill:leader", "--monitor", "lab")
-    judged = lab(*watched, "--out", runs, codes=(0, UNKNOWN))  # the verdict is not the subject here
+    judged = lab(
+        *watched, with_few_polls(shared.top), "--namesrvs", "1", "--out", runs, codes=(0, UNKNOWN)
+    )  # the verdict is not the subject here
     assert re.search(r"[12] of 2 faults noticed", judged)
     if THOROUGH:
         assert "1 of 1 cells are as expected" in lab("suite", "--only", "S1,sync", "--out", runs)

@@ -55,7 +55,7 @@ def start(tmp_path: Path) -> Iterator[Callable[..., Child]]:
     [
         (),
         pytest.param(("cgroups",), marks=pytest.mark.live("cgroup2")),
-        pytest.param(("cgroups", "disk"), marks=pytest.mark.live("cgroup2", "loop-ext4")),
+        pytest.param(("cgroups", "disk"), marks=[pytest.mark.live("cgroup2", "loop-ext4"), pytest.mark.thorough]),
         pytest.param(
             ("cgroups", "disk", "faults"),
             marks=pytest.mark.live("cgroup2", "loop-ext4", "fuse", "limits", "preload"),

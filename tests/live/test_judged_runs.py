@@ -9,7 +9,7 @@ import psutil
 import pytest
 
 from tests.examples import thorough
-from tests.live.judged import LIGHT, ROOT, SIMULATED, Judged, lab, simulated_and_real
+from tests.live.judged import LIGHT, ROOT, SIMULATED, Judged, lab, lab_in_this_process, simulated_and_real
 
 pytestmark = pytest.mark.live
 
@@ -201,7 +201,7 @@ def unproven(judged: Judged, half: str) -> set[str]:
 )
 def test_bad_input_gets_one_clear_message(arguments: tuple[str, ...], says: str, tmp_path: Path) -> None:
     """Refused before anything starts, with what to do and exit code 2."""
-    judged = lab(tmp_path, *arguments)
+    judged = lab_in_this_process(tmp_path, *arguments)
     assert judged.code == 2, str(judged)
     assert says in judged.err
     assert "Traceback" not in judged.err

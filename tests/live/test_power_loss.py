@@ -3,7 +3,7 @@
 import pytest
 
 from tests.examples import thorough
-from tests.live.judged import LIGHT, lab
+from tests.live.judged import LIGHT, lab, with_few_polls
 
 pytestmark = pytest.mark.live
 
@@ -20,7 +20,8 @@ SELDOM = ("--set", "flushDiskType=ASYNC_FLUSH", "--set", "flushIntervalCommitLog
     ],
 )
 def test_what_was_synced_outlives_the_power(options, code, tmp_path):
-    judged = lab(tmp_path, "run", "power-loss", "--time-limit", "18s", *LIGHT, *options)
+    plan = with_few_polls(tmp_path, "power-loss")
+    judged = lab(tmp_path, "run", plan, "--time-limit", "16s", "--namesrvs", "1", *LIGHT, *options)
     assert judged.code == code, str(judged)
     if code == 1:
         assert "flushDiskType=SYNC_FLUSH" in judged.out, "it says what avoids the loss"

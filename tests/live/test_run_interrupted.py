@@ -12,7 +12,7 @@ import pytest
 
 from checkers.history.builder import load_history
 from lab.campaigns.leaks import list_resources
-from tests.live.judged import LIGHT, ROOT
+from tests.live.judged import LIGHT, ROOT, with_few_polls
 from tests.live.leftovers import assert_nothing_left
 
 PATIENCE_S = 120.0
@@ -21,7 +21,8 @@ PATIENCE_S = 120.0
 @contextmanager
 def running(folder: Path, plan: str) -> Iterator[subprocess.Popen[str]]:
     """A run in progress."""
-    argv = [sys.executable, "-m", "lab", "run", plan, *LIGHT, "--out", str(folder)]
+    plan = with_few_polls(folder, plan)
+    argv = [sys.executable, "-m", "lab", "run", plan, "--namesrvs", "1", *LIGHT, "--out", str(folder)]
     with subprocess.Popen(argv, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
             yield process
@@ -44,7 +45,7 @@ def wait_for(process: subprocess.Popen[str], words: str) -> None:
 def test_the_first_interrupt_ends_in_order(tmp_path: Path) -> None:
     """An open fault is healed, the queues are read, and the verdict says that the run was cut short."""
     before = list_resources(tmp_path)
-    with running(tmp_path, "plans/isolate-master.toml") as process:
+    with running(tmp_path, "isolate-master") as process:
         wait_for(process, "partition:isolate-master")
         process.send_signal(signal.SIGINT)
         out, _ = process.communicate(timeout=PATIENCE_S)
@@ -62,7 +63,7 @@ def test_the_first_interrupt_ends_in_order(tmp_path: Path) -> None:
 def test_the_second_interrupt_does_not_wait(tmp_path: Path) -> None:
     """Nothing is drained, nothing is left behind, and what was recorded is judged as unknown."""
     before = list_resources(tmp_path)
-    with running(tmp_path, "plans/isolate-master.toml") as process:
+    with running(tmp_path, "isolate-master") as process:
         wait_for(process, "partition:isolate-master")
         children = psutil.Process(process.pid).children(recursive=True)
         process.send_signal(signal.SIGINT)

@@ -1,5 +1,6 @@
 """The recorded nodes on free ports of loopback: a name server, a master with its slave, and a group of three."""
 
+import compileall
 import json
 import re
 import sys
@@ -46,7 +47,7 @@ class Cluster:
             setting = {"HOME": str(self.root), "ROCKETMQ_HOME": str(self.root)}  # nothing is left in the user's
             if released:
                 program = [sys.executable, "-m", "nodes.commands.servers", "mqbroker"]
-                setting |= {"PYTHONPATH": str(released_nodes(self.root)), "BROKERLAB_NODES": "sources"}
+                setting |= {"PYTHONPATH": str(released_nodes(self.root.parent)), "BROKERLAB_NODES": "sources"}
             self._programs[name] = Program(name, [*program, "-c", str(path)], self.root / "output" / name, setting)
             self._programs[name].start()
 
@@ -81,11 +82,12 @@ class Cluster:
 
 
 def released_nodes(root: Path) -> Path:
-    """The folder with the package `nodes` of 0.1.0."""
+    """The folder with the package `nodes` of 0.1.0, with its bytecode, which all tests below `root` share."""
     folder = root / "released"
     if not folder.exists():
         with tarfile.open(STORES / "nodes-0.1.0.tar.xz") as packed:
             packed.extractall(folder)
+        compileall.compile_dir(folder, quiet=1)
     return folder
 
 

@@ -4,6 +4,7 @@ Nothing is carried out: each command line ends with an option that no program ha
 """
 
 import re
+import runpy
 import subprocess
 import sys
 from itertools import takewhile
@@ -11,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.examples import thorough
 from tests.released.programs import typed
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -61,11 +63,20 @@ def test_commands_take_their_options(program):
 
 
 @pytest.mark.parametrize("module", [line.split()[2] for line in LINES if line.startswith("python -m ")])
-def test_programs_run_from_their_old_places(module):
+@pytest.mark.parametrize("is_own_process", [False, thorough(True)])
+@pytest.mark.filterwarnings("ignore:.*found in sys.modules:RuntimeWarning")
+def test_programs_run_from_their_old_places(module, is_own_process, monkeypatch, capsys):
     """They refuse the option, which a module that is not there cannot."""
-    done = subprocess.run([sys.executable, "-m", module, NONE], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 2, done.stderr
-    assert "usage:" in done.stderr.lower()
+    if is_own_process:
+        done = subprocess.run([sys.executable, "-m", module, NONE], cwd=ROOT, capture_output=True, text=True)
+        code, errors = done.returncode, done.stderr
+    else:
+        monkeypatch.setattr(sys, "argv", [module, NONE])
+        with pytest.raises(SystemExit) as end:
+            runpy.run_module(module, run_name="__main__", alter_sys=True)
+        code, errors = end.value.code, capsys.readouterr().err
+    assert code == 2, errors
+    assert "usage:" in errors.lower()
 
 
 @pytest.mark.parametrize("line", [line for line in LINES if line.startswith("make ")])

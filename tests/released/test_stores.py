@@ -224,8 +224,8 @@ def test_a_master_and_its_slave_may_differ_in_release(old, tmp_path):
         one_more(cluster, lambda: "master", "slave")
         assert consumed(cluster, "slave", EXPECTED["pair"]) == EXPECTED["pair"]["offsets"]
         with cluster.wire("master") as master, cluster.wire("slave") as slave:
-            for number in range(50):  # a table so large that a slave of today asks for its changes only
-                master.get(17, topic=f"{number:0100}", readQueueNums=1, writeQueueNums=1, perm=6)
+            for number in range(40):  # a table so large that a slave of today asks for its changes only
+                master.get(17, topic=f"{number:0120}", readQueueNums=1, writeQueueNums=1, perm=6)
             assert until(lambda: slave.get(21)[1] == master.get(21)[1])
 
 

@@ -11,6 +11,7 @@ import zstandard
 
 from checkers.history import Event, HistoryError, compression, load_history
 from checkers.history.compression import DamagedFileError, pieces
+from tests.examples import examples
 from tests.unit.checkers.files import encoded
 
 Pack = Callable[[bytes], bytes]
@@ -25,7 +26,7 @@ def test_every_cut_is_told(pack: Pack) -> None:
         text = b"0123456789" * (size // 10)
         packed = pack(text) + pack(text)
         first = len(pack(text))
-        for cut in {*range(1, len(packed), max(1, len(packed) // 300)), *range(first - 9, first + 9)}:
+        for cut in {*range(1, len(packed), max(1, len(packed) // examples(40, 300))), *range(first - 9, first + 9)}:
             read_pieces: list[bytes] = []
             if cut == first:
                 assert b"".join(pieces(io.BytesIO(packed[:cut]))) == text

@@ -6,6 +6,7 @@ A run here has two groups of one broker each, and `RATE` sends a second that go 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
 from typing import Any
 
 import pytest
@@ -15,6 +16,7 @@ from checkers.compose import judge
 from checkers.facts.facts import gather
 from checkers.history.event import Event
 from checkers.verdict import Record, Severity, Validity
+from tests.examples import thorough
 from tests.unit.checkers.story import LAX
 
 A, B = "broker-a-0", "broker-b-0"
@@ -44,22 +46,10 @@ FIGURES: Mapping[str, Callable[[float], float]] = {
 Row = tuple[int, int | str, str, str, Any, dict[str, Any]]
 
 
-def steady(
-    *,
-    ops: int = OPERATIONS + 2000,
-    took: Callable[[str, int], float] = lambda node, number: 1 + number % 3,
-    wait_ms: float = 0.2,
-    fault: bool = False,
-    system: str = "python",
-    beside: Sequence[Row] = (),
-    apart: bool = False,
-    clients: int = 0,
-    **figures: Callable[[float], float],
-) -> Record:
-    """Judge a run: `took` is how many milliseconds the send of a number takes at a node (above a second: it gets no
-    answer), each of `figures` what broker-a-0 uses after so many operations, and `beside` what else is seen."""
-    rows: list[Row] = list(beside)
-    end = ops * S // RATE
+@lru_cache(maxsize=2)
+def sends(ops: int, took: Callable[[str, int], float]) -> list[Row]:
+    """Return the invocations and completions of the sends of a run; most runs have the same."""
+    rows: list[Row] = []
     offsets = {A: 0, B: 0}
     for number in range(ops):
         node = (A, B)[number % 2]
@@ -74,6 +64,25 @@ def steady(
         answer = {"queue": queue, "offset": offsets[node], "status": "SEND_OK", "ack": "local", "node": node}
         rows.append((done, process, "ok", "send", value, {**answer, "attempts": 1}))
         offsets[node] += 1
+    return rows
+
+
+def steady(
+    *,
+    ops: int = OPERATIONS + 2000,
+    took: Callable[[str, int], float] = lambda node, number: 1 + number % 3,
+    wait_ms: float = 0.2,
+    fault: bool = False,
+    system: str = "python",
+    beside: Sequence[Row] = (),
+    apart: bool = False,
+    clients: int = 0,
+    **figures: Callable[[float], float],
+) -> Record:
+    """Judge a run: `took` is how many milliseconds the send of a number takes at a node (above a second: it gets no
+    answer), each of `figures` what broker-a-0 uses after so many operations, and `beside` what else is seen."""
+    rows: list[Row] = [*beside, *sends(ops, took)]
+    end = ops * S // RATE
     if fault:
         for name, at in (("inject", S), ("heal", 2 * S)):
             value = {"id": "f", "action": name, "kind": "kill", "targets": [A], "t_done": at, "verified": True}
@@ -143,10 +152,13 @@ GROWING: list[tuple[str, dict[str, Any], str]] = [
     ("latency", {"took": lambda node, number: 4 + (node == A) * number / 1000}, "time for sends grew from"),
     ("cost", {"cpu_s": lambda ops: 1e-4 * ops + 1e-8 * ops**2}, "processor time for an operation grew from 0.1"),
 ]
+FURTHER_SLOPES = (0, 9)
+"""Rows of GROWING that show a steeper growth of what another row shows."""
 
 
 @pytest.mark.parametrize(
-    ("name", "grows", "text_part"), GROWING, ids=[f"{one[0]}-{at}" for at, one in enumerate(GROWING)]
+    ("name", "grows", "text_part"),
+    [(thorough if at in FURTHER_SLOPES else pytest.param)(*one, id=f"{one[0]}-{at}") for at, one in enumerate(GROWING)],
 )
 def test_growth_with_the_operations_is_found_with_its_slope(name: str, grows: dict[str, Any], text_part: str) -> None:
     record = steady(**grows)

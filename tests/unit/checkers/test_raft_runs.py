@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import pickle
 import random
 from collections.abc import Callable
 from functools import cache
@@ -34,7 +35,7 @@ def run_of(seed: int) -> list[Event]:
 
 
 def events(seed: int) -> list[Event]:
-    return copy.deepcopy(run_of(seed))
+    return pickle.loads(pickle.dumps(run_of(seed)))  # a copy, in a tenth of the time of `deepcopy`
 
 
 def renumbered(made: list[Event]) -> list[Event]:

@@ -25,6 +25,7 @@ from lab.plans.plan import Cluster, Load, Monitor, Plan
 from lab.plans.planfile import write_plan
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Silent
+from tests.examples import thorough
 
 RECORDINGS = Path(__file__).resolve().parents[2] / "released" / "recordings"
 NAMES = ("history.jsonl.zst", "verdict.json", "report.html", "plan.toml", "manifest.json")
@@ -58,8 +59,14 @@ def test_a_report_is_written_into_the_folder_and_nowhere_else(run):
         assert not (run / name).is_symlink()
 
 
-@pytest.mark.parametrize("kind", ["link", "named pipe"])
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize(
+    ("name", "kind"),
+    [
+        *((name, "link") for name in NAMES),
+        (NAMES[0], "named pipe"),
+        *(thorough(name, "named pipe") for name in NAMES[1:]),
+    ],
+)
 def test_no_command_reads_elsewhere_or_waits_for_ever(run, name, kind):
     (run / name).unlink(missing_ok=True)
     if kind == "link":

@@ -8,12 +8,13 @@ from pathlib import Path
 import pytest
 
 from lab.interpreter import ROOT, import_path, python_command
+from tests.examples import thorough
 
 SOURCES = Path(ROOT)
 IN_THE_WAY = ("lab", "checkers", "nemesis", "nodes", "click", "msgspec", "runpy")
 
 
-@pytest.mark.parametrize("python_path", [None, "", ".", ":/nowhere", "below", "{here}"])
+@pytest.mark.parametrize("python_path", [None, ":/nowhere", "{here}", *map(thorough, ["", ".", "below"])])
 def test_modules_in_the_current_folder_are_not_the_labs(tmp_path, python_path):
     """An empty entry of PYTHONPATH is the current folder; one that is named by its whole path comes last."""
     for folder in (tmp_path, tmp_path / "below"):

@@ -16,9 +16,9 @@ from lab.plans.shipped_plans import SHIPPED, find_plan, shipped_plans
 ROOT = Path(__file__).resolve().parents[3]
 
 
-@pytest.mark.parametrize("name", shipped_plans())
-def test_every_shipped_plan_says_what_it_shows_and_is_possible(name: str) -> None:
-    assert shipped_plans()[name]
+@pytest.mark.parametrize(("name", "text"), [pytest.param(*plan, id=plan[0]) for plan in shipped_plans().items()])
+def test_every_shipped_plan_says_what_it_shows_and_is_possible(name: str, text: str) -> None:
+    assert text
     plan = plan_of(Path(name), RunOptions())
     refuse_mistakes(plan)
 

@@ -25,6 +25,7 @@ from lab.plans.plan import FaultStep, Plan
 from lab.plans.shipped_plans import SHIPPED
 from lab.show import Silent
 from lab.stored.outcome import NOT_RUN, Fault, Outcome
+from tests.examples import thorough
 
 MUST_LOSE = Cell("S7", "the master is lost", "async", "invalid", seed=7, rate=200)
 MUST_HOLD = Cell("S7", "the master is lost", "sync", "valid", seed=7, rate=200)
@@ -203,12 +204,21 @@ def dies_once(folder: Path, plan: Plan, out: str) -> tuple[Outcome, bytes]:
 
 
 @pytest.mark.filterwarnings("ignore:Creating scratch directories")  # Dask, where a disk takes more than a second
-def test_other_machines_carry_a_suite_out_though_one_of_them_dies(tmp_path):
+@pytest.mark.parametrize("are_processes", [False, thorough(True)])
+def test_other_machines_carry_a_suite_out_though_one_of_them_dies(tmp_path, are_processes):
+    """Workers that are threads of this process start sooner, but none of them can die."""
     distributed = pytest.importorskip("distributed")
+    if not are_processes:
+        (tmp_path / "died").touch()
     cells = [Cell("S1", "", f"c{number}", "valid", seed=1, rate=1) for number in range(8)]
     with (
         distributed.LocalCluster(
-            n_workers=3, threads_per_worker=1, dashboard_address=None, host="127.0.0.1"
+            n_workers=3,
+            threads_per_worker=1,
+            dashboard_address=None,
+            host="127.0.0.1",
+            protocol="tcp://",
+            processes=are_processes,
         ) as machines,
         results_of(tmp_path, Suite(cells=())) as results,
         DaskExecutor(machines.scheduler_address, tmp_path, partial(dies_once, tmp_path)) as executor,
@@ -221,7 +231,7 @@ def test_other_machines_carry_a_suite_out_though_one_of_them_dies(tmp_path):
     assert {Path(report).read_text() for report in reports} == {"the report"}
     assert (tmp_path / "died").exists()
     workers = {json.loads(line)[1] for line in (tmp_path / "done").read_text().splitlines()}
-    assert len(workers) > 1
+    assert (len(workers) > 1) is are_processes
 
 
 @pytest.mark.parametrize(("verdict", "kept"), [("invalid", "invalid"), ("unknown", NOT_RUN)])

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.recording.rundir import RunDir
+from tests.examples import thorough
 from tests.unit.checkers.files import write_lines
 from tests.unit.checkers.story import Story
 from tests.unit.terminals import on_a_terminal
@@ -27,7 +28,12 @@ def run(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.mark.parametrize(
     "command",
-    [["check", "-v"], ["show"], ["show", "acknowledged-survive"], ["check", "--checker", "acknowledged-survive"]],
+    [
+        ["check", "-v"],
+        ["show", "acknowledged-survive"],
+        thorough(["show"]),
+        thorough(["check", "--checker", "acknowledged-survive"]),
+    ],
 )
 def test_a_lost_message_is_named_without_its_escape_sequences(run: Path, command: list[str]) -> None:
     written = on_a_terminal("-m", "lab", command[0], str(run), *command[1:]).decode()

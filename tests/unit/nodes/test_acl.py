@@ -20,6 +20,7 @@ from nodes.log import EventLog
 from nodes.remoting.client import RemotingClient
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import Command, request
+from tests.examples import thorough
 from tests.unit.nodes.broker_support import name_server, pair, running, settings, until, until_true
 from tests.unit.nodes.test_broker_vip_channel import eight_ports
 
@@ -251,7 +252,8 @@ def test_files_are_found_where_rocketmq_looks(tmp_path: Path) -> None:
         (FILE + "    whiteRemoteAddress: hidden-one\n", "account 2: whiteRemoteAddress: is no address"),
         (FILE + "    topicPerms: [hidden-one]\n", "account 2: topicPerms, entry 1: is not NAME=PERMISSION"),
         ("accounts: hidden-one\n", "where a list is expected"),
-        ("[" * 100_000, "is no YAML"),
+        pytest.param("[" * 600, "is no YAML", id="nested"),
+        thorough("[" * 100_000, "is no YAML", id="deeply nested"),
         ("hidden-one\0", "is no YAML"),
         ("accounts: !!bool hidden-one\n", "is no YAML"),
         ("accounts: !!timestamp hidden-one\n", "is no YAML"),

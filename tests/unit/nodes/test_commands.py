@@ -30,6 +30,7 @@ from nodes.commands.process_records import (
     running_processes,
     start_time,
 )
+from tests.examples import thorough
 
 ROOT = Path(__file__).resolve().parents[3]
 TIMEOUT_S = 30.0
@@ -160,7 +161,7 @@ def test_the_programs_through_links_with_their_log_and_their_stop(programs: Prog
     [
         ("mqbroker -p brokerName=b", "brokerName=b\n", "nothing"),
         ("mqbroker -m -n a:1;b:2", "namesrvAddr=a:1;b:2\n", "listenPort=9876"),
-        ("mqbroker --printImportantConfig", "brokerRole=ASYNC_MASTER\n", "regionId"),
+        thorough("mqbroker --printImportantConfig", "brokerRole=ASYNC_MASTER\n", "regionId"),
         ("mqnamesrv -p", "listenPort=9876\n", "brokerName"),
         ("mqnamesrv -h", "bindAddress", "Traceback"),
     ],
@@ -204,7 +205,7 @@ def test_a_port_in_use_is_named(programs: Programs) -> None:
     ("arguments", "code", "text"),
     [
         (["namesrv", "-c", "/nonexistent"], 2, "No such file"),
-        (["namesrv", "--set", "listenPrt=1"], 2, "did you mean 'listenPort'"),
+        thorough(["namesrv", "--set", "listenPrt=1"], 2, "did you mean 'listenPort'"),
         (["broker", "--set", "transientStorePoolEnable=true"], 2, "refused"),
         (["broker", "--set", "listenPort"], 2, "is not key=value"),
         (["nonsense"], 2, "invalid choice"),

@@ -8,6 +8,7 @@ attributes to an epoch was written by that epoch. And the survivor must become a
 from __future__ import annotations
 
 import asyncio
+import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from random import Random
@@ -292,12 +293,9 @@ def test_a_table_tells_the_truth_after_a_crash_at_every_operation(keep: Keep) ->
 def test_a_wrong_order_is_caught(order: Order) -> None:
     """The same proof fails when the actions are carried out in another order, so the order matters and is tested."""
     steps, truth = whole(order)
-    caught = 0
-    for step in range(steps):
-        disk, _ = crashed_at(step, order, Truth())
-        for keep in (Keep.NOTHING, Keep.EVERYTHING):
-            caught += bool(truth.lies(Broker("replica", disk.survivor(keep, seed=step))))
-    assert caught > 0
+    disks = ((step, crashed_at(step, order, Truth())[0]) for step in random.Random(1).sample(range(steps), steps))
+    survivors = (disk.survivor(keep, seed=step) for step, disk in disks for keep in (Keep.NOTHING, Keep.EVERYTHING))
+    assert any(truth.lies(Broker("replica", survivor)) for survivor in survivors)
 
 
 def test_a_crash_while_coming_back_harms_nothing() -> None:

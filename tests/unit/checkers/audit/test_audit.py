@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from checkers.audit.audit import Audit, AuditOptions, audit
 from checkers.audit.log_text import LogError
 from lab.commands.cli import main
-from tests.examples import examples
+from tests.examples import examples, thorough
 
 SENT = """id,partition,time
 7001,0,2026-12-20T23:00:01Z
@@ -142,7 +142,7 @@ def test_one_group_is_judged_at_a_time(tmp_path, seen, options, verdict):
         ("id\n7\n" + "10\n" * 100_000 + "{0}8\n9\n", "unknown"),  # it is told, and --ids alike decides
     ],
 )
-@pytest.mark.parametrize("zeros", [3, 301, 300_000])
+@pytest.mark.parametrize("zeros", [thorough(3), 301, thorough(300_000)])
 def test_zeros_that_rotating_a_log_leaves_hide_no_message(tmp_path, seen, verdict, zeros):
     result = judged(tmp_path, "id\n7\n8\n9\n", seen.format("\0" * zeros))
     assert (result.validity.word, result.comparison.lost) == (verdict, 0)
