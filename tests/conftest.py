@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Generator
 
 import pytest
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, settings, strategies
 from hypothesis.internal.conjecture import providers
 from xdist.dsession import LoadScopeScheduling
 
@@ -33,8 +33,10 @@ if not THOROUGH and hasattr(providers, "_local_constants"):
 
 JOINED = {
     "tests/interop/test_python_client.py": "tests/interop/test_same_answers.py",
+    "tests/browser/test_hostile_text.py": "tests/browser/test_report_page.py",
+    "tests/browser/test_runs_pages.py": "tests/browser/test_report_page.py",
 }
-"""Files that belong to the group of another one; these two share Apache's brokers."""
+"""Files that belong to the group of another one, with which they share Apache's brokers or the browser."""
 FIRST = (
     "tests/interop/test_java_clients.py",
     "tests/live/test_foreign_folders.py",
@@ -82,8 +84,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items.sort(key=lambda item: _place(item.nodeid))
 
 
-def pytest_collection_finish() -> None:
+def pytest_collection_finish(session: pytest.Session) -> None:
     """Keep the modules and the items of thousands of tests out of all later garbage collections."""
+    if session.config.option.collectonly:
+        strategies.text().validate()  # stores Hypothesis's tables of Unicode, which each process would compute
     gc.freeze()
 
 

@@ -35,9 +35,9 @@ def chromium() -> str | None:
     return named or next((path for name in NAMES if (path := shutil.which(name))), None)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="package")
 def browser() -> Iterator[Browser]:
-    """One for all tests of a file, and no longer: its event loop keeps other tests of this process from theirs.
+    """One for all tests of this folder, and no longer: its event loop keeps other tests of this process from theirs.
 
     Without any the tests are skipped, but not on CI machines, which have one.
     """

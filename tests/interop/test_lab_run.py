@@ -34,7 +34,8 @@ def test_4_9_with_a_slave_is_judged_and_its_replicas_agree(tmp_path: Path) -> No
     """All that was acknowledged is in both brokers' store files, record by record."""
     release_or_skip("4.9.7", "server")
     plan = tmp_path / "patient.toml"  # on a busy machine a JVM needs seconds for its first messages
-    plan.write_text(f'[load]\noperation_timeout = "8s"\nhosts = 1\n{FEW_POLLS}')
+    load = f'operation_timeout = "8s"\nhosts = 1\nclients = 8\n{FEW_POLLS}'
+    plan.write_text(f'[broker]\nwaitTimeMillsInSendQueue = 8000\n[drain]\nready_for = "1s"\n[load]\n{load}')
     judged = lab(tmp_path, *BASE, str(plan), "--version", "4.9.7", "--namesrvs", "1", "--set", "brokerRole=SYNC_MASTER")
     assert judged.code == 0, str(judged)
     counts = judged.record("C7")["counts"]

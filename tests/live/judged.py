@@ -89,11 +89,11 @@ def lab(folder: Path, *arguments: str) -> Judged:
 
 
 def with_few_polls(folder: Path, plan: str | None = None) -> str:
-    """Write a copy of a shipped plan, or of the default one, whose consumer polls seldom. Returns its path.
+    """Write a copy of a shipped plan, or a plan of a DLedger group, whose consumer polls seldom. Returns its path.
 
     By default consumers poll 400 times a second, which costs more than all else in a run with a light load.
     """
-    text = shipped_text(plan) if plan else "[load]\n"
+    text = shipped_text(plan) if plan else '[cluster]\nmode = "dledger"\nnamesrvs = 1\n[load]\n'
     assert "[load]\n" in text
     path = folder / "few-polls.toml"
     path.write_text(text.replace("[load]\n", f"[load]\n{FEW_POLLS}"))

@@ -165,9 +165,7 @@ def test_modules_of_the_current_folder_are_not_run(shared: Shared) -> None:
     finally:
         lab("down", "--out", runs)
     watched = ("run", *LIGHT, "--time-limit", "10s", "--seed", "3", "--nemesis", "kill:leader", "--monitor", "lab")
-    judged = lab(
-        *watched, with_few_polls(shared.top), "--namesrvs", "1", "--out", runs, codes=(0, UNKNOWN)
-    )  # the verdict is not the subject here
-    assert re.search(r"[12] of 2 faults noticed", judged)
+    judged = lab(*watched, with_few_polls(shared.top), "--out", runs, codes=(0, UNKNOWN))  # whatever the verdict
+    assert re.search(r"[12] of 2 faults noticed", judged), judged
     if THOROUGH:
         assert "1 of 1 cells are as expected" in lab("suite", "--only", "S1,sync", "--out", runs)

@@ -41,7 +41,7 @@ FAULTS = ("clock:leader,step=-60s", "corrupt:leader", "starve:leader,cpu=10%")
 def test_a_group_survives_what_its_machines_do(tmp_path):
     nemesis = [word for fault in FAULTS for word in ("--nemesis", fault)]
     plan = with_few_polls(tmp_path)
-    judged = lab(tmp_path, "run", plan, "--time-limit", "16s", *LIGHT, "--namesrvs", "1", "--seed", "3", *nemesis)
+    judged = lab(tmp_path, "run", plan, "--time-limit", "16s", *LIGHT, "--seed", "3", *nemesis)
     assert judged.code == 0, str(judged)
     records = [json.loads(line) for line in (judged.run / "faults.jsonl").read_text().splitlines()]
     assert {record["kind"] for record in records} == {fault.partition(":")[0] for fault in FAULTS}

@@ -17,7 +17,7 @@ from nodes import compiled
 from tests.examples import THOROUGH, examples
 from tests.interop.conftest import release_or_skip
 from tests.interop.golang import go_for
-from tests.live.judged import ROOT, TIMEOUT_S
+from tests.live.judged import ROOT, TIMEOUT_S, with_few_polls
 from tests.live.leftovers import assert_nothing_left
 
 EXAMPLE = ROOT / "examples" / "order-service"
@@ -108,25 +108,15 @@ def test_a_program_is_tried_without_a_line_of_python(tmp_path: Path) -> None:
     """It is valid if all is there and unknown if the program ends before anything breaks, which is told at once."""
     service = (sys.executable, str(EXAMPLE / "order_service.py"), "place")
     options = ("--topic", "orders", "--acknowledged", r"^placed (\S+)", "--nemesis", "kill:leader", "--seed", "7")
-    tried = [
-        sys.executable,
-        "-m",
-        "lab",
-        "try",
-        *options,
-        "--time-limit",
-        "10s",
-        "--out",
-        str(tmp_path),
-        "--",
-        *service,
-    ]
+    options += ("--plan", with_few_polls(tmp_path), "--time-limit", "10s", "--out", str(tmp_path))
+    tried = [sys.executable, "-m", "lab", "try", *options, "--", *service]
     done = subprocess.run([*tried, "100000"], cwd=ROOT, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout[:11]) == (0, "valid: all "), done.stdout + done.stderr
     assert re.search(r"kill:leader: SIGKILL \S+ pid \d+; up to \d+\.\d s without an acknowledgement", done.stdout)
-    done = subprocess.run([*tried, "10"], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 3, done.stdout + done.stderr
-    assert "after its first acknowledged message, before kill:leader (" in done.stdout
+    if THOROUGH:  # tests/unit/lab/test_trial.py shows the same without a cluster
+        done = subprocess.run([*tried, "10"], cwd=ROOT, capture_output=True, text=True, check=False)
+        assert done.returncode == 3, done.stdout + done.stderr
+        assert "after its first acknowledged message, before kill:leader (" in done.stdout
 
 
 @pytest.mark.live

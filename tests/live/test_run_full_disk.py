@@ -20,7 +20,7 @@ def test_a_run_whose_folder_is_full_says_so_and_judges_nothing(tmp_path: Path) -
     runs = tmp_path / "runs"
     runs.mkdir()
     before = list_resources(runs)
-    options = ("--time-limit", "10s", "--namesrvs", "1", "--seed", "5", "--out", str(runs))
+    options = ("--time-limit", "10s", "--seed", "5", "--out", str(runs))
     lab = [sys.executable, "-m", "lab", "run", with_few_polls(tmp_path), *options]
     done = subprocess.run(
         ["unshare", "--mount", "sh", "-c", SMALL, str(runs), *lab],
