@@ -46,9 +46,18 @@ FIRST = (
     "tests/live/test_own_application.py",
     "tests/unit/nodes/test_raft_",
     "tests/browser/",
+    "tests/released/",
+    "tests/unit/checkers/audit/",
+    "tests/unit/checkers/test_nodes_stay_steady.py",
 )
 """The beginnings of the names of long groups. They start first, so that all processes end together."""
-LAST = ("tests/live/test_hosts.py", "tests/live/test_hosts_killed.py", "tests/live/test_hosts_machine.py")
+LAST = (
+    "tests/live/test_hosts.py",
+    "tests/live/test_hosts_killed.py",
+    "tests/live/test_hosts_machine.py",
+    "tests/unit/checkers/",
+)
+"""The same of short groups. Those of the checkers never wait, so they keep all cores busy to the end."""
 AGAIN = "made once more"
 SLOWEST = 10
 
@@ -60,7 +69,8 @@ def _group(nodeid: str) -> str:
 
 def _place(nodeid: str) -> int:
     group = _group(nodeid)
-    return next((place for place, start in enumerate(FIRST) if group.startswith(start)), len(FIRST) + (group in LAST))
+    other = len(FIRST) + group.startswith(LAST)
+    return next((place for place, start in enumerate(FIRST) if group.startswith(start)), other)
 
 
 class SideBySide(LoadScopeScheduling):  # type: ignore[misc] # pytest-xdist has no types

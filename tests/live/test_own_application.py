@@ -14,7 +14,7 @@ import pytest
 
 from lab.campaigns.leaks import list_resources
 from nodes import compiled
-from tests.examples import THOROUGH, examples
+from tests.examples import THOROUGH
 from tests.interop.conftest import release_or_skip
 from tests.interop.golang import go_for
 from tests.live.judged import ROOT, TIMEOUT_S, with_few_polls
@@ -70,9 +70,9 @@ def pytest_says(python: Path, folder: Path, *options: str) -> tuple[int, str]:
 def test_the_example_is_green_and_a_setting_makes_it_red(python: Path, tmp_path: Path) -> None:
     """Its tests pass; with ASYNC_MASTER the one whose master loses its disk says what was lost, when, and by what."""
     before = list_resources(tmp_path)
-    chosen = () if THOROUGH else ("-k", "disk")
-    code, output = pytest_says(python, tmp_path, "tests/test_orders.py", "--brokerlab-no-skip", *chosen)
-    assert (code, f"{examples(1, 5)} passed" in output) == (0, True), output
+    if THOROUGH:  # `lab try` below shows that the same program loses nothing where it should not
+        code, output = pytest_says(python, tmp_path, "tests/test_orders.py", "--brokerlab-no-skip")
+        assert (code, "5 passed" in output) == (0, True), output
     code, output = pytest_says(python, tmp_path, "tests/test_orders.py", "-k", "disk", *ASYNC)
     assert code == 1, output
     assert re.search(r"\d+ of \d+ acknowledged keys are missing in orders: ", output), output

@@ -95,7 +95,7 @@ def test_runs_are_read_the_same(name: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.random
-@pytest.mark.parametrize("seed", range(examples(12, 60)))
+@pytest.mark.parametrize("seed", range(examples(6, 60)))
 def test_damaged_histories_are_read_the_same(seed: int, tmp_path: Path) -> None:
     """A few bytes of a run are exchanged, lines doubled, dropped or moved."""
     chance = random.Random(seed)

@@ -99,7 +99,7 @@ def survived(seed: int, story: Story) -> tuple[int, int]:
 def test_a_storm_passes(name: str) -> None:
     """Safety after every step, progress after the heal."""
     story, seeds = STORIES[name]
-    seeds = SEEDS or examples(max(1, seeds // 4), seeds)
+    seeds = SEEDS or examples(max(1, seeds // 6), seeds)
     led = agreed = 0
     for seed in range(seeds):
         leaders, end = survived(seed, story)

@@ -230,14 +230,14 @@ def test_a_crash_during_recovery_harms_nothing() -> None:
 def test_a_reply_before_the_fsync_is_caught() -> None:
     """The same test with a planted flaw in the store: it must fail, and for the right reason."""
     total = run(None, frozenset({Flaw.REPLY_BEFORE_FSYNC}))[0].steps
-    caught = []
     for crash_at in range(total):
         disk, client_view, _ = run(crash_at, frozenset({Flaw.REPLY_BEFORE_FSYNC}))
         try:
             verify(disk.survivor(Keep.NOTHING), client_view)
         except AssertionError as error:
-            caught.append(str(error))
-    assert any("acknowledged message" in text for text in caught)
+            if "acknowledged message" in str(error):
+                return
+    pytest.fail("no crash lost an acknowledged message")
 
 
 @pytest.mark.flaws
