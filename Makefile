@@ -45,7 +45,7 @@ test-clusters: bytecode
 	$(PYTEST) -n 4 $(CLUSTERS)
 
 test-others: bytecode
-	$(LOW_PRIORITY) env $(PYTEST) -n 3 $(OTHERS)
+	$(LOW_PRIORITY) env $(PYTEST) -n 4 $(OTHERS)
 
 test-compiled: install ## compile the nodes, and test that they behave like their sources
 	$(PYTEST) tests/compiled
