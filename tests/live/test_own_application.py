@@ -40,7 +40,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("user")
     pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
     is_compiled = compiled.describe_modules() == compiled.COMPILED
-    env = os.environ if is_compiled else {**os.environ, compiled.SETTING: compiled.SOURCES}
+    env = {**os.environ, compiled.SETTING: compiled.ON_REQUEST if is_compiled else compiled.SOURCES}
     subprocess.run([*pip, "wheel", "--no-deps", "--wheel-dir", str(folder), str(ROOT)], check=True, env=env)
     (wheel,) = folder.glob("brokerlab-*.whl")
     venv.create(folder / "env", with_pip=False, symlinks=True)
