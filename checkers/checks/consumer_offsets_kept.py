@@ -170,6 +170,8 @@ class _GroupQueue:
     lengths: tuple[Sequence[int], Sequence[int]] | None = None
     beyond_end: int = 0
     """The largest commit that covered messages which are not in the queue at the end of the run."""
+    lowered_below: int = 0
+    """Such a commit can have been lowered to an offset below this one, which is at most that of any later commit."""
     known: set[int] = field(default_factory=set)
     unsure: set[int] = field(default_factory=set)
     committing: dict[int, int] = field(default_factory=dict)
@@ -222,6 +224,7 @@ class _GroupQueue:
                 self.known.add(value)
                 if self.lengths is not None and value > self._length_at(operation.begin):
                     self.beyond_end = max(self.beyond_end, value)
+                    self.lowered_below = max(self.lowered_below, value)
                 for offsets in self.concurrent.values():
                     offsets.add(value)
             if operation.type == "info":
@@ -237,6 +240,7 @@ class _GroupQueue:
         self.committing.pop(operation.invoked.index, None)
         if operation.type == "ok":
             self.floor = (value, operation)  # a later commit counts, even of a smaller offset
+            self.lowered_below = min(self.lowered_below, value)
 
     def _length_at(self, position: int) -> int:
         """Return how much of the queue, as it is at the end of the run, can have been written at this position."""
@@ -285,7 +289,7 @@ class _GroupQueue:
                 f"answered {value}, and at most {self.ceiling} was committed",
             )
         elif has_commits and not is_none and value not in self.known:
-            if value < self.beyond_end and value <= self._length_at(operation.end):
+            if value < self.lowered_below and value <= self._length_at(operation.end):
                 text = f"answered {value}; the commit of {self.beyond_end} lay beyond the end of the queue"
                 self._report("lowered-to-end", Severity.NOTE, operation, text)
             else:
