@@ -14,6 +14,8 @@ from nemesis.fault import Record
 AFTER_RESTART_S: Final = 20.0
 LONGEST_S: Final = 90.0
 POLL_S: Final = 0.25
+COUNT_LAG_S: Final = 0.5
+"""Workers report their counts a few times a second, so an acknowledgement may be counted this much later."""
 
 
 def needed_sends(gates: Mapping[str, float], name: str, groups: int) -> int:
@@ -41,16 +43,21 @@ class Overtime:
         self._now_ns = now_ns
         self._at_restart = 0
         self._deadline_ns = 0
+        self._counted_ns = 0  # from then on the count includes all acknowledgements from before the restart
 
     def note_healing(self, record: Record) -> None:
         """Take note of a healing that has just ended."""
         if record.kind in RESTARTING or self._recover_s is not None:
             longest_s = min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S)
             self._at_restart, self._deadline_ns = self._acknowledged(), self._now_ns() + int(longest_s * 1e9)
+            self._counted_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
 
     async def wait(self, clock: LoadClock, gates: Mapping[str, float], groups: int) -> None:
         """Return when the gates are met, `AFTER_RESTART_S` after the last restart, or when the clock is stopped.
         ``gates`` has those that differ from the defaults."""
-        goal = max(_gate(gates, "send_ok"), self._at_restart + needed_sends(gates, "recovered_send_ok", groups))
+        needed = needed_sends(gates, "recovered_send_ok", groups)
+        if needed and (lag_ns := self._counted_ns - self._now_ns()) > 0 and await clock.rest(lag_ns / 1e9):
+            self._at_restart = self._acknowledged()
+        goal = max(_gate(gates, "send_ok"), self._at_restart + needed)
         while self._acknowledged() < goal and self._now_ns() < self._deadline_ns and await clock.rest(POLL_S):
             pass

@@ -56,3 +56,12 @@ def test_weak_answers_do_not_end_the_overtime():
     overtime.note_healing(Record("f1", Action.HEAL, "kill", "slave", ("broker-a-1",), "", 0, Verified.TRUE, {}))
     asyncio.run(overtime.wait(load, {}, 1))
     assert load.seconds == 6
+
+
+def test_acknowledgements_that_are_reported_late_do_not_count_as_after_the_restart():
+    """The first report after the healing brings 50 acknowledgements from before it."""
+    load = Load(500, 10)
+    overtime = Overtime(lambda: load.acknowledged() + 50 * (load.seconds > 0), lambda: int(load.seconds * 1e9))
+    overtime.note_healing(Record("f1", Action.HEAL, "kill", "slave", ("broker-a-1",), "", 0, Verified.TRUE, {}))
+    asyncio.run(overtime.wait(load, {}, 1))
+    assert load.seconds == 6
