@@ -6,6 +6,7 @@ A crash at any step is harmless: the next start repeats the steps.
 
 from __future__ import annotations
 
+import errno
 import json
 from collections.abc import Sequence
 
@@ -92,9 +93,12 @@ def _open_locked(
         dispatched = max(state.dispatched, log.begin)
         keys.open(*state.index)
     dispatched_records = 0
+    unflushed_start = dispatched  # of the record in which the unflushed bytes begin
 
     def on_record(head: RecordHead) -> None:
-        nonlocal dispatched_records
+        nonlocal dispatched_records, unflushed_start
+        if head.offset_log <= mark.flushed:
+            unflushed_start = head.offset_log
         try:
             queue_entry = queues.dispatch(head)
         except (QueueGap, ValueError) as error:
@@ -138,6 +142,7 @@ def _open_locked(
     log.mark_dirty_from(mark.flushed)
     if end - mark.flushed <= recovery.REWRITE_MAX:
         log.rewrite(max(mark.flushed, log.begin))
+        _verify_again(log, unflushed_start, end, mark, check_crc=check_crc)
     log.sync_now()
     queues.spill()
     key_position = keys.position_at(end)
@@ -157,6 +162,21 @@ def _open_locked(
     if expected_message is not None:
         _overwrite(disk, abort, b"")
     return Recovery(clean, log.begin, end, scanned.records, dispatched_records, cut, lost, rebuild, tuple(unreadable))
+
+
+def _verify_again(log: CommitLog, start: int, end: int, mark: FlushMark, *, check_crc: bool) -> None:
+    """Raise OSError unless the log still has whole records from `start` to `end`, after they were written again.
+
+    The kernel may evict the pages of a failed sync at any time, also between the verification and the rewriting. The
+    rewriting then copies the older bytes from the disk, which must not count as flushed. The next start truncates them.
+    """
+    if max(start, mark.flushed) >= end:
+        return
+    scanned = recovery.scan(
+        log, start, check_crc=check_crc, report_from=end, on_record=lambda _: None, torn_from=mark.flushed
+    )
+    if scanned.end < end:
+        raise OSError(errno.EIO, f"unflushed bytes at {scanned.end} changed during the start; start again", log.folder)
 
 
 def _is_usable(state: QueueState, log: CommitLog, queues: QueueSet, keys: KeyIndex) -> bool:

@@ -10,6 +10,7 @@ import pytest
 
 from nodes.flaws import Flaw
 from nodes.remoting.message import SYS_BORN_HOST_V6, SYS_STORE_HOST_V6, decode_record, tag_hash
+from nodes.store.commit_log import CommitLog
 from nodes.store.consume_queue import ENTRY, TAILS_BYTES
 from nodes.store.errors import RecordDamaged, Refusal, StoreFailed, StoreRefused
 from nodes.store.results import MessageIn, ReadStatus
@@ -457,6 +458,32 @@ def test_a_failed_sync_is_not_forgotten_by_a_restart() -> None:
     assert again.flushed_end == store.written_end
     lost_power = open_store(disk.survivor(Keep.NOTHING))
     assert len(bodies(lost_power)) == 3
+
+
+def test_pages_of_a_failed_sync_that_are_evicted_during_a_start_do_not_count_as_flushed(monkeypatch) -> None:
+    disk = ForgetfulDisk()
+    store = open_store(disk)
+    fill(store, 2)
+    unsure = store.append([message("unsure")], HOST).places[0].offset_log
+    store.write_pending()
+    disk.fail_once("sync", "commitlog")
+    with pytest.raises(StoreFailed):
+        asyncio.run(store.sync())
+    disk.kill()
+    rewrite = CommitLog.rewrite
+
+    def evict_and_rewrite(log, offset):
+        segment = log.segment_of(unsure)
+        segment.file.pwrite(unsure - segment.start, bytes(log.end - unsure))
+        rewrite(log, offset)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(CommitLog, "rewrite", evict_and_rewrite)
+        with pytest.raises(OSError, match="changed during the start"):
+            open_store(disk)
+    again = open_store(disk)
+    assert len(bodies(again)) == 2
+    assert again.flushed_end == unsure
 
 
 def test_a_full_disk_refuses_writes_until_there_is_room() -> None:
