@@ -21,7 +21,14 @@ from lab.plans.synonyms import nearest
 from lab.systems.compose import drivers
 from lab.systems.compose.passwords import masked, passwords_of, spellings
 from lab.systems.compose.resolving import EXTENSION, UNSET, overrides_of, resolved
-from lab.systems.compose.service_tables import Table, has_limits, node_names, refused_keys, services_of
+from lab.systems.compose.service_tables import (
+    IGNORED_AT_STOPS,
+    Table,
+    has_limits,
+    node_names,
+    refused_keys,
+    services_of,
+)
 from lab.systems.compose.services import FILE_BYTES_MAX, HEALTHY, Service
 from lab.systems.files.system_file import ROLE_NAME, digest_of, source_of
 
@@ -258,6 +265,9 @@ def _differences(tables: Table) -> Iterator[str]:
     services = tables["services"]
     if limited := [key for key, table in services.items() if has_limits(table)]:
         yield f"the limits on memory and processors of {joined(limited)} are not applied"
+    for key in IGNORED_AT_STOPS:
+        if setting := [name for name, table in services.items() if table.get(key)]:
+            yield f"the key {key} of {joined(setting)} is not applied"
     networks = [set(table.get("networks", ())) for table in services.values()]
     if any(first.isdisjoint(second) for first in networks for second in networks if first and second):
         yield "all services are in one network, although the file separates some"

@@ -20,6 +20,8 @@ WITHOUT_EFFECT: Final = (
     "mac_address oom_kill_disable oom_score_adj platform pull_policy pull_refresh_after security_opt stdin_open "
     "stop_grace_period storage_opt tty cgroup_parent pre_stop"
 )
+IGNORED_AT_STOPS: Final = ("init", "stop_grace_period", "pre_stop")
+"""The keys without effect that an engine follows when it stops a container, so that the user must be told."""
 LIMITS: Final = re.compile(r"cpu\w*|mem\w+|pids_limit|blkio_config")
 """The keys that limit a container's resources. The lab sets no such limits."""
 _SECONDS: Final = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}

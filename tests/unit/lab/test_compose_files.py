@@ -143,6 +143,14 @@ def test_secrets_and_configs_come_from_variables_too_and_drivers_can_read_them(w
         read_project(write(text))
 
 
+def test_the_user_is_told_of_keys_that_would_change_how_a_service_stops(write):
+    text = "services: {a: {image: x, init: true, stop_grace_period: 1m}, b: {image: x, init: false}}"
+    assert read_project(write(text)).remarks == (
+        "the key init of a is not applied",
+        "the key stop_grace_period of a is not applied",
+    )
+
+
 def test_the_user_is_told_of_unset_variables_and_of_volumes_that_are_not_shared(write):
     text = """
         services:
