@@ -91,12 +91,23 @@ def replace_apaches_master(cluster):
     minute, and fails to copy them again if one has a message type."""
     cluster.fault("kill:master")
     cluster.fault("promote:slave")
+    wait_for_registered_master(cluster)
     queues = cluster.plan.load.queues
     commands = [f"updateSubGroup -g {ORDERED_GROUP} -o true"]
     commands += [f"updateTopic -t {topic} -r {queues} -w {queues} -a +message.type={TYPES[topic]}" for topic in TYPES]
     for command in commands:
         admin = cluster.spawn(MQADMIN, *command.split(), "-n", cluster.namesrv, "-c", "DefaultCluster")
         assert admin.wait() == 0, admin.output
+
+
+def wait_for_registered_master(cluster):
+    """A broker of Apache's answers as master a moment before it registers with the name server."""
+    deadline = time.monotonic() + PATIENCE_S
+    while True:
+        admin = cluster.spawn(MQADMIN, "clusterList", "-n", cluster.namesrv)
+        if admin.wait() == 0 and re.search(r"broker-a\s+0\s", admin.output):
+            return
+        assert time.monotonic() < deadline, admin.output
 
 
 def last_round(program):
