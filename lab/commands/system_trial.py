@@ -5,6 +5,7 @@ import contextlib
 import shutil
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
+from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -163,8 +164,11 @@ class _Trial:
             raise WrongMethodError(f"{methods}: expected that {expected}\n{text}{hint}") from None
         self._show.line(f"ok  {methods}: {expected}")
 
-    async def _until_done(self, attempt: Callable[[], Awaitable[Result]]) -> Result:
-        """Repeat an attempt until it succeeds. Raises its last failure at the time limit, and a mistake at once."""
+    async def _until_done(
+        self, attempt: Callable[[], Awaitable[Result]], may_repeat: Callable[[], bool] = lambda: True
+    ) -> Result:
+        """Repeat an attempt until it succeeds. Raises its last failure at the time limit; a mistake, or a failure after
+        which `may_repeat` is false, at once."""
         deadline = self._cluster.clock.monotonic() + self._limit_s
         while True:
             try:
@@ -172,7 +176,7 @@ class _Trial:
             except (CallFailedError, NotStored) as failure:
                 is_mistake = isinstance(failure, CallFailedError) and failure.is_mistake
                 self._tell([] if is_mistake else [str(failure)])
-                if is_mistake or self._cluster.clock.monotonic() >= deadline:
+                if is_mistake or not may_repeat() or self._cluster.clock.monotonic() >= deadline:
                     raise
             await asyncio.sleep(POLL_S)
 
@@ -229,11 +233,11 @@ class _Trial:
         async def receive(complaint: str) -> None:
             if self._cluster.clock.monotonic() >= deadline:
                 raise CallFailedError(f"{self._file.name}: {complaint}", is_mistake=False)
-            deliveries = await member.receive()
+            deliveries = await self._until_done(member.receive, lambda: member.survives_failure)
             for delivery in deliveries:
                 self._compare_delivery(delivery)
                 received[bytes(delivery.body)] = delivery.partition
-                await member.acknowledge(delivery)
+                await self._until_done(partial(member.acknowledge, delivery), lambda: member.survives_failure)
             await asyncio.sleep(0 if deliveries else POLL_S)
 
         try:

@@ -217,7 +217,7 @@ def test_the_trial_shows_the_first_exception_while_it_waits(tmp_path, monkeypatc
         try_contract(plan, tmp_path, SimpleNamespace(line=line))
 
 
-def tried(folder, monkeypatch, changes):
+def tried(folder, monkeypatch, changes, tables=""):
     """Return the lines of a trial of a queue without positions. Nothing checks that the killed node is silent."""
     lines = []
 
@@ -229,7 +229,9 @@ def tried(folder, monkeypatch, changes):
     monkeypatch.setattr("lab.commands.system_trial._Trial._kill", kill)
     monkeypatch.setattr("lab.commands.system_trial.TestCluster", lambda plan, _: cluster_of(plan, folder))
     plan = checked(
-        folder, {"election_s = 5": "election_s = None; positions = False", **changes}, "roles = {keeper = 0}"
+        folder,
+        {"election_s = 5": "election_s = None; positions = False", **changes},
+        f"roles = {{keeper = 0}}\n{tables}",
     )
     try_contract(plan, folder, SimpleNamespace(line=lines.append))
     return lines
@@ -255,6 +257,32 @@ def test_the_trial_says_that_the_system_may_have_lost_messages_in_the_kill(is_sy
     with pytest.raises(WrongMethodError, match="are still there") as caught:
         tried(tmp_path, monkeypatch, changes)
     assert ("try again with --set coding=hex" in str(caught.value)) is not is_synced
+
+
+SLOW_MEMBER = """\
+class Member(Client):
+    calls = 0
+    def receive(self, timeout_s):
+        self.calls += 1
+        if self.calls == 1:
+            raise TimeoutError("no partitions yet")
+        return [Delivery(body, partition) for partition, bodies in self.all().items() for body in bodies]
+    def acknowledge(self, delivery):
+        pass
+"""
+
+
+def test_the_trial_keeps_a_member_that_reconnects_by_itself(tmp_path, monkeypatch):
+    """Kafka's consumer raises until its group has rebalanced, and each new member starts another rebalance."""
+    joining = "    def consumer(self, nodes, topic, group, name):\n        return Member(self.client(nodes).node)\n"
+    changes = {
+        "Promise(1, True)": "Promise(1, True, redelivery_s=1)",
+        "    def client(": f"    consumer_reconnects = True\n{joining}    def client(",
+        "        self.path =": "        self.node = node\n        self.path =",
+        "    def close(self):\n        pass\n": f"    def close(self):\n        pass\n{SLOW_MEMBER}",
+    }
+    lines = tried(tmp_path, monkeypatch, changes, '[load]\nhandling = "1ms"')
+    assert [line for line in lines if line.startswith("ok  consumer()")]
 
 
 def process_of(cluster, folder):
