@@ -5,6 +5,7 @@ import contextlib
 import fcntl
 import os
 import shutil
+import signal
 import subprocess
 import tempfile
 import threading
@@ -116,27 +117,44 @@ def tool_output(argv: Sequence[str], folder: Path, env: Mapping[str, str] | None
     """Run a command in a folder, and return its output. Raises ToolFailed and FileNotFoundError. An interrupt or the
     time limit ends the command with its children. Their temporary files are in the folder, too."""
     lines = []
-    with subprocess.Popen(
-        argv, cwd=folder, env={**os.environ, "TMPDIR": str(folder), **(env or {})}, stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", umask=OTHERS_WRITE,
-    ) as tool:  # fmt: skip
+    with contextlib.ExitStack() as running:
+        with _interrupts_deferred():  # an interrupt before the clean-up is registered would leave the command running
+            tool = running.enter_context(subprocess.Popen(
+                argv, cwd=folder, env={**os.environ, "TMPDIR": str(folder), **(env or {})}, stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", umask=OTHERS_WRITE,
+            ))  # fmt: skip
+            running.callback(_kill_with_children, tool)
         time_limit = threading.Timer(DOWNLOAD_S, _kill_with_children, [tool])
         time_limit.daemon = True
+        running.callback(time_limit.cancel)
         time_limit.start()
-        try:
-            for line in tool.stdout or ():
-                lines.append(line)
-                if line.strip() and (progress := _progress.get()):
-                    progress(f"{Path(argv[0]).name}: {line.strip()}")
-            code = tool.wait()
-        finally:
-            time_limit.cancel()
-            _kill_with_children(tool)
+        for line in tool.stdout or ():
+            lines.append(line)
+            if line.strip() and (progress := _progress.get()):
+                progress(f"{Path(argv[0]).name}: {line.strip()}")
+        code = tool.wait()
     if code < 0:
         lines.append(f"[ERROR] it was killed, or did not finish within {DOWNLOAD_S:.0f} s")
     if code:
         raise ToolFailed("".join(lines))
     return "".join(lines)
+
+
+@contextlib.contextmanager
+def _interrupts_deferred() -> Iterator[None]:
+    """Call the handlers of SIGINT and SIGTERM only after the block. Blocking the signals would not do, since a child
+    inherits that. Handlers run only in the main thread, so other threads need nothing."""
+    is_main = threading.current_thread() is threading.main_thread()
+    handled = [number for number in (signal.SIGINT, signal.SIGTERM) if is_main and callable(signal.getsignal(number))]
+    arrived: list[int] = []
+    handlers = {number: signal.signal(number, lambda number, _: arrived.append(number)) for number in handled}
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+        if arrived:
+            signal.raise_signal(arrived[0])
 
 
 def _kill_with_children(tool: subprocess.Popen[str]) -> None:

@@ -74,6 +74,26 @@ def test_a_refusal_says_why_and_leaves_nothing(go, words, code, reason):
     assert list(cache_root().glob("*")) == []
 
 
+def test_an_interrupt_during_the_start_of_a_tool_ends_the_tool(tmp_path, monkeypatch):
+    started = []
+
+    class InterruptedStart(subprocess.Popen):
+        def __init__(self, *arguments, **options):
+            super().__init__(*arguments, **options)
+            started.append(self)
+            signal.raise_signal(signal.SIGINT)
+
+    monkeypatch.setattr(subprocess, "Popen", InterruptedStart)
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job inherits SIG_IGN
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            run_tool(["sleep", "600"], "coreutils", tmp_path)
+        assert started[0].wait(30) == -signal.SIGKILL
+    finally:
+        signal.signal(signal.SIGINT, previous)
+        started[0].kill()
+
+
 @pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 def test_an_interrupted_download_leaves_nothing(go, tmp_path, monkeypatch, ending):
     go(HANGS)
