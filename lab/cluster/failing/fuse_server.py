@@ -10,6 +10,7 @@ import ctypes
 import errno
 import gc
 import heapq
+import itertools
 import os
 import resource
 import select
@@ -27,6 +28,8 @@ Body = memoryview
 HEAD_BYTES: Final = fuse_protocol.HEAD.size
 NO_ANSWER: Final = frozenset({Op.FORGET, Op.BATCH_FORGET, Op.INTERRUPT, Op.DESTROY})
 CAPABILITIES: Final = b"security.capability"
+REQUESTS_IN_A_ROW: Final = 32
+"""After so many requests the lab's commands and delayed syncs are handled, even if further requests wait."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -54,6 +57,8 @@ class Files:
         self._nodes = {fuse_protocol.ROOT: _Node(root, _identity(os.fstat(root)))}
         self._numbers = {self._nodes[fuse_protocol.ROOT].identity: fuse_protocol.ROOT}
         self._next = fuse_protocol.ROOT
+        self._listings: dict[int, list[bytes]] = {}  # the records of each open folder, by its handle
+        self._folder_handles = itertools.count(1)
         self.caller = (0, 0)
         """The user and the group of the process whose request is carried out; they own what it creates."""
         self.answers: dict[int, Callable[[int, Body], bytes | None]] = {
@@ -84,9 +89,9 @@ class Files:
             Op.STATFS: lambda node, body: self._statfs(node),
             Op.RELEASE: lambda node, body: os.close(fuse_protocol.NUMBER.unpack_from(body)[0]),
             Op.FSYNC: self._fsync,
-            Op.OPENDIR: lambda node, body: fuse_protocol.OPENED.pack(0, 0, 0),
+            Op.OPENDIR: lambda node, body: fuse_protocol.OPENED.pack(next(self._folder_handles), 0, 0),
             Op.READDIR: self._read_folder,
-            Op.RELEASEDIR: lambda node, body: b"",
+            Op.RELEASEDIR: self._release_folder,
             Op.FSYNCDIR: lambda node, body: self._sync_folder(node),
             Op.FALLOCATE: self._fallocate,
             Op.LSEEK: self._seek,
@@ -157,22 +162,34 @@ class Files:
         return b""
 
     def _read_folder(self, node: int, body: Body) -> bytes:
-        _, begin, size, *_ = fuse_protocol.READ.unpack_from(body)
+        """Return the next records of the listing that was taken at the first request. An offset is an index in it; in a
+        new listing it would skip or repeat files after others were deleted or created."""
+        handle, begin, size, *_ = fuse_protocol.READ.unpack_from(body)
+        if begin == 0 or handle not in self._listings:
+            self._listings[handle] = self._listing(node)
         records = bytearray()
+        for record in self._listings[handle][begin:]:
+            if len(records) + len(record) > size:
+                break
+            records += record
+        return bytes(records)
+
+    def _listing(self, node: int) -> list[bytes]:
+        records = []
         folder = self._opened(node, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            entries = sorted(os.scandir(folder), key=lambda entry: entry.name)
-            for number, entry in enumerate(entries[begin:], begin + 1):
+            for number, entry in enumerate(sorted(os.scandir(folder), key=lambda entry: entry.name), 1):
                 name = os.fsencode(entry.name)
                 kind = entry.stat(follow_symlinks=False).st_mode >> 12
                 record = fuse_protocol.DIRENT.pack(entry.inode(), number, len(name), kind) + name
-                record += b"\0" * (-len(record) % 8)
-                if len(records) + len(record) > size:
-                    break
-                records += record
+                records.append(record + b"\0" * (-len(record) % 8))
         finally:
             os.close(folder)
-        return bytes(records)
+        return records
+
+    def _release_folder(self, node: int, body: Body) -> None:
+        del node
+        self._listings.pop(fuse_protocol.NUMBER.unpack_from(body)[0], None)
 
     # --- attributes
 
@@ -251,13 +268,15 @@ class Files:
         handle, offset, size, *_ = fuse_protocol.READ.unpack_from(body)
         return os.pread(handle, size, offset)
 
-    @staticmethod
-    def _write(node: int, body: Body) -> bytes:
-        del node
+    def _write(self, node: int, body: Body) -> bytes:
         handle, offset, size, *_ = fuse_protocol.WRITE.unpack_from(body)
-        return fuse_protocol.WRITTEN.pack(
-            os.pwrite(handle, body[fuse_protocol.WRITE.size : fuse_protocol.WRITE.size + size], offset), 0
-        )
+        written = 0
+        try:
+            written = os.pwrite(handle, body[fuse_protocol.WRITE.size : fuse_protocol.WRITE.size + size], offset)
+        finally:
+            if written < size:  # as on a full disk
+                self.note_refused_write(node, body)
+        return fuse_protocol.WRITTEN.pack(written, 0)
 
     @staticmethod
     def _fsync(node: int, body: Body) -> bytes:
@@ -310,23 +329,24 @@ class Server:
         poll.register(self._device, select.POLLIN)
         poll.register(self._control, select.POLLIN)
         while True:
-            try:
-                size = os.readv(self._device, buffers)
-            except BlockingIOError:
-                ready = {fd for fd, _ in poll.poll(self._until_due())}
-                if self._control.fileno() in ready and not self._receive_command():
-                    return
-                self._answer_due()
-                continue
-            except InterruptedError:
-                continue
-            except OSError as error:
-                if error.errno == errno.ENOENT:  # interrupted before it was read
+            for _ in range(REQUESTS_IN_A_ROW):
+                try:
+                    size = os.readv(self._device, buffers)
+                except BlockingIOError:
+                    break
+                except InterruptedError:
                     continue
-                if error.errno == errno.ENODEV:  # unmounted
-                    return
-                raise
-            self._take(view[:size])
+                except OSError as error:
+                    if error.errno == errno.ENOENT:  # interrupted before it was read
+                        continue
+                    if error.errno == errno.ENODEV:  # unmounted
+                        return
+                    raise
+                self._take(view[:size])
+            ready = {fd for fd, _ in poll.poll(self._until_due())}
+            if self._control.fileno() in ready and not self._receive_command():
+                return
+            self._answer_due()
 
     def _take(self, request: Body) -> None:
         _, op, number, node, uid, gid, *_ = fuse_protocol.HEAD.unpack_from(request)
@@ -425,9 +445,11 @@ class Server:
         Reads are not interrupted. One may be a page fault, and EINTR would then kill the process.
         """
         for request in self._held:
-            _, op, held_number, *_ = fuse_protocol.HEAD.unpack_from(request)
+            _, op, held_number, node, *_ = fuse_protocol.HEAD.unpack_from(request)
             if held_number == number and op in CHANGES | SYNCS:
                 self._held.remove(request)
+                if op == Op.WRITE:
+                    self._files.note_refused_write(node, memoryview(request)[HEAD_BYTES:])
                 self._reply(number, b"", errno.EINTR)
                 return
         if self._wrong.sync_delay_s < FOR_EVER_S:
