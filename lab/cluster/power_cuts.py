@@ -64,15 +64,20 @@ class PowerCuts:
         await self._parent_thread.run(_write_synced, self._disk(node).mountpoint)
 
     async def arm(self, node: str, tail: Tail | CrashState = Tail.GONE) -> None:
-        """Write both canary files; the synced one only if it is missing."""
+        """Write both canary files; the synced one only if it is missing. Raises LeverError."""
         disk = self._disk(node)
         if self._supervisor.pid(node) not in self._supervisor.running_pids().values():
             return  # its power is already cut; the canaries that prove it must stay
         self._damaged[node] = Damage()
-        if tail is not Tail.GONE:
-            await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_SYNC)
-        self._tokens[node] = token = os.urandom(16).hex()
-        await self._parent_thread.run(_arm, disk.mountpoint, token)
+        try:
+            if tail is not Tail.GONE:
+                await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_SYNC)
+            self._tokens[node] = token = os.urandom(16).hex()
+            await self._parent_thread.run(_arm, disk.mountpoint, token)
+        except (DiskError, OSError) as error:
+            if tail is not Tail.GONE:
+                await self._allow_syncs(node)
+            raise LeverError(f"the power cut of {node} cannot be prepared: {error}") from error
 
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
         """Cut the node's power, then mount its disk again. Raises LeverError."""
@@ -101,8 +106,7 @@ class PowerCuts:
             raise LeverError(f"the power of {node} cannot be cut: {error}") from error
         finally:
             if layer is not None:
-                async with self._supervisor.eased(node):  # afterwards syncs return again, even if the power cut failed
-                    pass
+                await self._allow_syncs(node)  # even if the power cut failed
         return describe_cut(node, tail, self._damaged.get(node, Damage()).unsynced_bytes)
 
     async def canaries(self, node: str) -> Canaries:
@@ -110,6 +114,11 @@ class PowerCuts:
         canaries = await self._parent_thread.run(_canaries, self._disk(node).mountpoint, self._tokens.get(node, ""))
         damaged = self._damaged.get(node, Damage())
         return dataclasses.replace(canaries, unsynced_bytes=damaged.unsynced_bytes, files=damaged.files)
+
+    async def _allow_syncs(self, node: str) -> None:
+        """End `NO_SYNC`: leaving the context sends the disk the faults that it is meant to have."""
+        async with self._supervisor.eased(node):
+            pass
 
     def _fuse_mount(self, node: str) -> FuseMount:
         layer = self._layer(node)
@@ -140,15 +149,19 @@ def _arm(folder: Path, token: str) -> None:
 
 
 def _canaries(folder: Path, token: str) -> Canaries:
-    """Return which canaries are intact. Their content is checked, because a file's name may survive its content."""
-    return Canaries(_text(folder / SYNCED) == SYNCED, _text(folder / UNSYNCED) == token)
+    """Return which canaries are intact. Their content is checked, because a file's name may survive its content. A
+    file that cannot be read proves neither that it was kept nor that it was lost."""
+    return Canaries(_text(folder / SYNCED) == SYNCED, _text(folder / UNSYNCED) in (token, None))
 
 
-def _text(path: Path) -> str:
+def _text(path: Path) -> str | None:
+    """Return the file's text: empty if it does not exist, and None if it cannot be read."""
     try:
         return read_file(path)
-    except OSError:
+    except FileNotFoundError:
         return ""
+    except OSError:
+        return None
 
 
 def _shut_down(folder: Path) -> None:

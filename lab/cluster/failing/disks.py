@@ -105,10 +105,16 @@ class FailingDisks:
         """See ``nemesis.world.FailingDisks``."""
         layer = self._layer(node)
         async with self._turns[node]:
+            was_full = self._is_full(node)
             self._troubles[node].pop(fault_id, None)
-            if not self._is_full(node):
-                await asyncio.to_thread(self._filler(layer).unlink, missing_ok=True)
-            hits = await self._apply(node, layer)
+            try:
+                if not self._is_full(node):
+                    await asyncio.to_thread(self._filler(layer).unlink, missing_ok=True)
+            except OSError as error:  # a power cut may have shut the file system down
+                if was_full:
+                    raise LeverError(f"the disk of {node} stays full: {error}") from error
+            finally:
+                hits = await self._apply(node, layer)
         met = f", after {hits} requests had met it" if hits else ""
         return f"the disk of {node} works again{met}"
 
@@ -154,7 +160,9 @@ class FailingDisks:
         return any(trouble is DiskFailure.FULL for trouble, _ in self._troubles[node].values())
 
     def _filler(self, layer: FuseMount) -> Path:
-        return self._parent_thread.view(layer.below.parent / FILLER)
+        """Return the filler's path. It leads through the store, which exists only while the disk is mounted: during a
+        power cut the mount point is a folder of the machine's own disk, which must not be filled."""
+        return self._parent_thread.view(layer.below / ".." / FILLER)
 
     async def _renew(self, node: str) -> None:
         if layer := self._layers.get(node):

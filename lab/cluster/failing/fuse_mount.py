@@ -37,6 +37,7 @@ class FuseMount:
         self._control: socket.socket | None = None
         self._wrong = DiskFaults()
         self._asking = threading.Lock()
+        self._unanswered = 0  # commands; the answer to one that timed out may still come
 
     def mount(self) -> None:
         """Mount the file system and start its server process. Raises DiskError."""
@@ -69,7 +70,7 @@ class FuseMount:
             os.close(root)
             server_end.close()
         lab_end.settimeout(ANSWER_S)
-        self._control = lab_end
+        self._control, self._unanswered = lab_end, 0
         if self._wrong.any:
             self.go_wrong(self._wrong)
 
@@ -106,6 +107,11 @@ class FuseMount:
                 return 0
             try:
                 self._control.send(message)
-                return int(self._control.recv(64) or b"0")
+                self._unanswered += 1
+                while answer := self._control.recv(64):
+                    self._unanswered -= 1
+                    if not self._unanswered:
+                        return int(answer)
             except OSError as error:
                 raise DiskError(f"the process behind {self.front} does not answer: {error}") from None
+            raise DiskError(f"the process behind {self.front} has ended")

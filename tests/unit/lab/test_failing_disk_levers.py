@@ -1,0 +1,187 @@
+"""Which faults the lab sends to a failing disk, and what its probe reports. No file system is mounted."""
+
+import asyncio
+import errno
+import os
+import socket
+import threading
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from lab.cluster.disks import DiskError
+from lab.cluster.failing import disks
+from lab.cluster.failing.disk_faults import DiskFaults
+from lab.cluster.failing.fuse_mount import FuseMount
+from nemesis.disk import DiskBehaviour
+from nemesis.world import DiskFailure, LeverError
+
+PATIENT_S = 30.0
+
+
+class Layer:
+    """Stands for a FUSE mount, and keeps the faults that it was sent last."""
+
+    def __init__(self, below, front):
+        self.below, self.front, self.faults = below, front, DiskFaults()
+
+    def mount(self):
+        self.below.mkdir(parents=True)
+        self.front.mkdir()
+
+    def go_wrong(self, faults):
+        self.faults = faults
+        return 0
+
+
+@pytest.fixture
+def failing(tmp_path, monkeypatch):
+    """The disk of ``node``. Its filler is an empty file, so that no test fills a real disk."""
+    monkeypatch.setattr(disks, "FuseMount", Layer)
+    monkeypatch.setattr(disks, "_fill", Path.touch)
+    failing = disks.FailingDisks(SimpleNamespace(run=asyncio.to_thread, view=lambda path: path))
+    asyncio.run(failing.lay("node", tmp_path / "disk" / "store", tmp_path / "seen"))
+    return failing
+
+
+def fail(code):
+    def call(*arguments, **options):
+        raise OSError(code, os.strerror(code))
+
+    return call
+
+
+def test_faults_of_one_disk_add_up_and_end_separately(failing):
+    async def story():
+        layer = failing.layer("node")
+        await failing.trouble("node", "f1", DiskFailure.FAIL_SYNCS, 9.0)
+        await failing.trouble("node", "f2", DiskFailure.SLOW, 0.5)
+        await failing.trouble("node", "f3", DiskFailure.SLOW, 0.2)
+        assert layer.faults == DiskFaults(syncs=errno.EIO, sync_delay_s=0.5)
+        await failing.mend("node", "f2")
+        assert layer.faults == DiskFaults(syncs=errno.EIO, sync_delay_s=0.2)
+        await failing.let_go()
+        assert layer.faults == DiskFaults()
+
+    asyncio.run(story())
+
+
+def test_a_fault_returns_after_the_last_kill_that_suspended_it(failing):
+    async def story():
+        layer = failing.layer("node")
+        await failing.trouble("node", "f1", DiskFailure.HUNG, 0.0)
+        async with failing.eased("node"):
+            async with failing.eased("node"):
+                await failing.trouble("node", "f2", DiskFailure.FAIL_WRITES, 0.0)
+            assert layer.faults == DiskFaults()
+        assert layer.faults == DiskFaults(writes=errno.EIO, hold=True)
+
+    asyncio.run(story())
+
+
+def test_a_disk_stays_full_until_the_last_such_fault_ends(failing, tmp_path):
+    async def story():
+        for fault in ("f1", "f2"):
+            await failing.trouble("node", fault, DiskFailure.FULL, 0.0)
+        await failing.mend("node", "f1")
+        assert sorted(os.listdir(tmp_path / "disk")) == [disks.FILLER, "store"]
+        await failing.mend("node", "f2")
+        assert os.listdir(tmp_path / "disk") == ["store"]
+
+    asyncio.run(story())
+
+
+def test_the_machine_is_not_filled_while_a_power_cut_has_unmounted_the_disk(failing, tmp_path):
+    (tmp_path / "disk" / "store").rmdir()  # an empty mount point is left, on the machine's own disk
+    with pytest.raises(LeverError, match="cannot be filled"):
+        asyncio.run(failing.trouble("node", "f1", DiskFailure.FULL, 0.0))
+    assert os.listdir(tmp_path / "disk") == []
+
+
+def test_a_hung_disk_is_released_although_the_file_system_below_is_shut_down(failing, monkeypatch):
+    asyncio.run(failing.trouble("node", "f1", DiskFailure.HUNG, 0.0))
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "unlink", fail(errno.EIO))
+        asyncio.run(failing.mend("node", "f1"))
+    assert failing.layer("node").faults == DiskFaults()
+
+
+def test_a_filler_that_cannot_be_removed_is_a_refused_healing(failing, monkeypatch):
+    asyncio.run(failing.trouble("node", "f1", DiskFailure.FULL, 0.0))
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "unlink", fail(errno.EIO))
+        with pytest.raises(LeverError, match="stays full"):
+            asyncio.run(failing.mend("node", "f1"))
+
+
+@pytest.mark.parametrize(
+    ("call", "code", "proven"),
+    [
+        (None, 0, []),
+        ("write", errno.EIO, [DiskFailure.FAIL_WRITES]),
+        ("fdatasync", errno.EIO, [DiskFailure.FAIL_SYNCS]),
+        ("write", errno.ENOSPC, [DiskFailure.FULL]),
+        ("write", errno.EROFS, [DiskFailure.READ_ONLY]),
+        ("write", errno.ENOTCONN, []),  # the FUSE process has ended
+    ],
+)
+def test_a_probe_proves_only_the_failure_that_it_met(call, code, proven, failing, tmp_path, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "fdatasync", lambda fd: None)
+        if call:
+            patch.setattr(os, call, fail(code))
+        probe = asyncio.run(failing.look("node", PATIENT_S))
+    assert [failure for failure in DiskFailure if DiskBehaviour(failure, PATIENT_S).shows(probe)] == proven
+    assert (probe.well, os.listdir(tmp_path / "seen")) == (call is None, [])
+
+
+def test_a_probe_that_does_not_return_proves_a_hung_disk_only(failing, monkeypatch):
+    released = threading.Event()
+    monkeypatch.setattr(disks, "_look", lambda path: released.wait(PATIENT_S))
+    probe = asyncio.run(failing.look("node", 0))
+    released.set()
+    assert [failure for failure in DiskFailure if DiskBehaviour(failure).shows(probe)] == [DiskFailure.HUNG]
+
+
+def test_the_filler_takes_the_last_block_although_less_is_free_than_reported(tmp_path, monkeypatch):
+    ends = []
+
+    def allocate(fd, offset, length):
+        if offset + length > 93 * 4096:
+            raise OSError(errno.ENOSPC, "full")
+        ends.append(offset + length)
+
+    monkeypatch.setattr(os, "fstatvfs", lambda fd: SimpleNamespace(f_bfree=100, f_frsize=4096))
+    monkeypatch.setattr(os, "posix_fallocate", allocate)
+    disks._fill(tmp_path / "filler")
+    assert ends[-1] == 93 * 4096
+
+
+@pytest.fixture
+def mount(tmp_path):
+    """A mount that does not wait for answers, and the server's end of its connection."""
+    mount = FuseMount(tmp_path, tmp_path)
+    mount._control, server = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    mount._control.setblocking(False)
+    with mount._control, server:
+        yield mount, server
+
+
+def test_a_late_answer_does_not_confirm_the_next_command(mount):
+    mount, server = mount
+    with pytest.raises(DiskError):
+        mount.go_wrong(DiskFaults(hold=True))
+    server.send(b"1")
+    with pytest.raises(DiskError):
+        mount.go_wrong(DiskFaults())
+    server.send(b"2")
+    server.send(b"3")
+    assert mount.hits() == 3
+
+
+def test_a_server_that_ends_without_an_answer_has_not_applied_the_faults(mount):
+    mount, server = mount
+    server.shutdown(socket.SHUT_WR)
+    with pytest.raises(DiskError):
+        mount.go_wrong(DiskFaults(hold=True))
