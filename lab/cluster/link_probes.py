@@ -30,7 +30,7 @@ BURST_BYTES: Final = 1_200
 BURST: Final = (4, 60)  # packets
 BURST_S: Final = 0.1
 BURSTS: Final = 2  # how many pairs in each direction have their bandwidth measured
-IN_BURST: Final = 0xFFFFFFFF  # replaces the pair's number in packets of a burst
+IN_BURST: Final = 0xFFFFFFFF  # replaces the round's number in packets of a burst
 
 _SO_TIMESTAMPNS: Final = 35
 _STAMP: Final = struct.Struct("qq")
@@ -38,7 +38,7 @@ _PROBE: Final = struct.Struct("IIq")  # pair, number, when it was sent
 
 
 def cross(hosts: Hosts, lines: Mapping[Pair, Impairment], expected: Impairment) -> dict[Pair, ProbeResult]:
-    """Send probes over these ordered pairs, which are expected to behave like `lines`; `question` has the properties to
+    """Send probes over these ordered pairs, which are expected to behave like `lines`; `expected` has the properties to
     be measured. Blocking, some tenths of a second."""
     with contextlib.ExitStack() as stack:
         sources = {a: stack.enter_context(hosts.socket_in(a, socket.SOCK_DGRAM)) for a in {pair[0] for pair in lines}}
@@ -73,7 +73,7 @@ class _ProbeRun:
             self._poll.register(end, select.POLLIN)
         self._by_fd = {end.fileno(): end for end in ends.values()}
         self._seen: set[tuple[int, int]] = set()
-        self._burst: list[int] = []  # when its packets arrived
+        self._bursts: list[list[int]] = [[] for _ in lines]  # when the packets of each pair's burst arrived
         self.delays: list[list[float]] = [[] for _ in lines]
         self.duplicates = [0] * len(lines)
 
@@ -94,6 +94,7 @@ class _ProbeRun:
         deadline = time.perf_counter() + max(map(_longest_s, self._lines.values())) + GRACE_S
         while (remaining_s := deadline - time.perf_counter()) > 0 and (duplicated or len(self._seen) < total):
             self._collect(remaining_s)
+        self._collect(0)  # this process may have been paused until after the deadline
 
     def bursts(self, rate_bps: float) -> dict[Pair, float]:
         """Return the measured bandwidth in bits a second of some of the pairs. Only a few are measured, because a burst
@@ -106,15 +107,15 @@ class _ProbeRun:
         rates = {}
         bits = (BURST_BYTES + _PROBE.size + WIRE_BYTES) * 8
         for pair in chosen:
-            self._burst = []
-            impairment = self._lines[pair]
+            number, impairment = self._pairs.index(pair), self._lines[pair]
             count = max(BURST[0], min(BURST[1], int(rate_bps * BURST_S / bits)))
             for _ in range(count):
-                self._send_probe(pair, IN_BURST, 0, BURST_BYTES)
+                self._send_probe(pair, number, IN_BURST, BURST_BYTES)
             deadline = time.perf_counter() + _longest_s(impairment) + 2 * count * bits / rate_bps + GRACE_S
-            while (remaining_s := deadline - time.perf_counter()) > 0 and len(self._burst) < count:
+            while (remaining_s := deadline - time.perf_counter()) > 0 and len(self._bursts[number]) < count:
                 self._collect(remaining_s)
-            arrivals = sorted(self._burst)
+            self._collect(0)
+            arrivals = sorted(self._bursts[number])
             rates[pair] = (
                 (len(arrivals) - 1) * bits * 1e9 / max(1, arrivals[-1] - arrivals[0]) if len(arrivals) > 1 else 1.0
             )
@@ -136,8 +137,8 @@ class _ProbeRun:
                 number, round_number, sent_ns = _PROBE.unpack(payload)
                 seconds, nanoseconds = _STAMP.unpack(ancillary[0][2])
                 arrived_ns = seconds * 1_000_000_000 + nanoseconds
-                if number == IN_BURST:
-                    self._burst.append(arrived_ns)
+                if round_number == IN_BURST:
+                    self._bursts[number].append(arrived_ns)
                 elif (number, round_number) in self._seen:
                     self.duplicates[number] += 1
                 else:

@@ -121,8 +121,10 @@ class ReachabilityProber:
         near = self._hosts.socket_in(a, socket.SOCK_STREAM)
         near.connect_ex((self._hosts.address(b), PROBE_PORT))
         deadline = time.monotonic() + OPEN_S
+        poll = select.poll()  # select() takes no descriptor above 1023
+        poll.register(self._listeners[b], select.POLLIN)
         while True:
-            select.select([self._listeners[b]], [], [], max(0.0, deadline - time.monotonic()))
+            poll.poll(max(0.0, deadline - time.monotonic()) * 1000)
             try:
                 far, peer = self._listeners[b].accept()
             except BlockingIOError:
