@@ -7,12 +7,13 @@ of them. Beside linearizability, the anomalies that this workload names are foun
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from checkers.linearizability.findings import Finding
 from checkers.linearizability.formats.calls import UNSET, Call, RawHistory, value_text
+from checkers.linearizability.formats.keys import is_key
 from checkers.linearizability.formats.recording import FAIL, INFO, NUMBER_MAX, OK
 from checkers.linearizability.subhistory import hashable
 
@@ -114,15 +115,29 @@ def _answers(raw_history: RawHistory, call: Call, steps: Sequence[list[Any]]) ->
     return nothing
 
 
+def _offset(raw_history: RawHistory, call: Call, offset: Any) -> int | None:
+    """Return an offset of an answer; None if it is null, or no whole number, which is a problem."""
+    if offset.__class__ is int:
+        return int(offset)
+    if offset is not None:
+        raw_history.problems.add(
+            call.completed_line or call.line, f"an offset is a whole number, not {value_text(offset)}"
+        )
+    return None
+
+
 def _send(raw_history: RawHistory, call: Call, step: list[Any], answered_step: list[Any] | None) -> Iterator[Call]:
     if len(step) != 3:
         raw_history.problems.add(call.line, f"a send is [:send key value], not {value_text(step)}")
         return
     _, key, value = step
+    if key is not None and not is_key(key):
+        raw_history.problems.add(call.line, f"a key is a string or a number, not {value_text(key)}")
+        return
     answered = answered_step[2] if answered_step is not None and len(answered_step) == 3 else value
     offset = None
     if answered.__class__ is list and len(answered) == 2 and answered[1] == value:
-        offset = answered[0]
+        offset = _offset(raw_history, call, answered[0])
     elif answered != value:
         raw_history.problems.add(
             call.completed_line or call.line,
@@ -153,7 +168,7 @@ def _poll(
         return
     for name, pairs in messages_by_key.items():
         for offset, value in pairs:
-            if offset is None:
+            if _offset(raw_history, call, offset) is None:
                 continue
             yield replace(call, f="read", key=names.get(name, name), argument=[offset, None], result=[offset, value])
 
@@ -188,13 +203,13 @@ def _uncommitted_reads(sends: Sequence[Call], reads_by_key: Mapping[Any, Sequenc
 
 def _without_unconfirmed_offsets(calls: Sequence[Call]) -> list[Call]:
     """Remove the offsets of pending sends that no poll confirms: their transaction may have been aborted."""
-    polled = {(call.key, call.result[0], value_text(call.result[1])) for call in calls if call.f == "read"}
+    polled = {(call.key, call.result[0], hashable(call.result[1])) for call in calls if call.f == "read"}
     return [
         replace(call, result=UNSET)
         if call.f == "append"
         and call.kind == INFO
         and call.result is not UNSET
-        and (call.key, call.result[0], value_text(call.result[1])) not in polled
+        and (call.key, call.result[0], hashable(call.result[1])) not in polled
         else call
         for call in calls
     ]
@@ -214,15 +229,15 @@ def _logs(calls: Sequence[Call]) -> dict[Any, _Log]:
 def _aborted(calls: Sequence[Call]) -> Iterator[Finding]:
     """Yield the findings where a poll returned a message whose send had failed."""
     sent = [call for call in calls if call.f == "append"]
-    kept = {(call.key, value_text(call.argument[1])) for call in sent if call.kind != FAIL}
-    failed = {(call.key, value_text(call.argument[1])): call for call in sent if call.kind == FAIL}
+    kept = {(call.key, hashable(call.argument[1])) for call in sent if call.kind != FAIL}
+    failed = {(call.key, hashable(call.argument[1])): call for call in sent if call.kind == FAIL}
     for call in calls if failed else ():
-        message = (call.key, value_text(call.result[1])) if call.f == "read" else None
+        message = (call.key, hashable(call.result[1])) if call.f == "read" else None
         if message in failed and message not in kept:
             send_line = failed[message].line
             text = (
-                f"{call.key}: {message[1]} was polled in line {call.completed_line}, but its send of line "
-                f"{send_line} failed"
+                f"{call.key}: {value_text(call.result[1])} was polled in line {call.completed_line}, but its send "
+                f"of line {send_line} failed"
             )
             yield _finding("G1a", (call,), text)
 
@@ -230,9 +245,9 @@ def _aborted(calls: Sequence[Call]) -> Iterator[Finding]:
 def _duplicates(logs: Mapping[Any, _Log]) -> Iterator[Finding]:
     """Yield the findings where a message has two offsets."""
     for key, log in logs.items():
-        first: dict[str, tuple[int, Call]] = {}
+        first: dict[Hashable, tuple[int, Call]] = {}
         for offset, call in sorted({**log.sent, **log.seen}.items()):
-            at, before = first.setdefault(value_text(call.result[1]), (offset, call))
+            at, before = first.setdefault(hashable(call.result[1]), (offset, call))
             if at != offset:
                 text = f"{key}: {value_text(call.result[1])} stands at offset {at} and again at offset {offset}"
                 yield _finding("duplicate", (before, call), text)
@@ -244,9 +259,9 @@ def _lost(logs: Mapping[Any, _Log]) -> Iterator[Finding]:
         if not log.seen:
             continue
         last = max(log.seen)
-        values = {value_text(call.result[1]) for call in log.seen.values()}
+        values = {hashable(call.result[1]) for call in log.seen.values()}
         for offset, call in sorted(log.sent.items()):
-            if offset < last and call.kind == OK and value_text(call.result[1]) not in values:
+            if offset < last and call.kind == OK and hashable(call.result[1]) not in values:
                 yield _finding(
                     "lost-write",
                     (call, log.seen[last]),
@@ -260,12 +275,13 @@ def _consumer_anomalies(
     logs: Mapping[Any, _Log], polls: Sequence[tuple[Call, dict[Any, list[Call]]]]
 ) -> Iterator[Finding]:
     """Yield the findings where a consumer went back, or skipped a message that exists."""
-    if any(call.f == "subscribe" for call, _ in polls):
-        return  # with subscriptions, partitions move between consumers at any time
+    has_subscriptions = any(call.f == "subscribe" for call, _ in polls)
     known_offsets = {key: sorted({*log.sent, *log.seen}) for key, log in logs.items()}
     position = {key: {offset: at for at, offset in enumerate(offsets)} for key, offsets in known_offsets.items()}
     last_read: dict[tuple[int | str, Any], Call] = {}
     for call, shows in polls:
+        if has_subscriptions:  # partitions move between consumers at any time, so only the order within a poll counts
+            last_read.clear()
         if call.f in ASSIGNMENTS:
             moved = call.f == "crash" or any(member.startswith("seek") for member in call.others or ())
             kept = call.argument if call.argument.__class__ is list and not moved else []
@@ -279,8 +295,7 @@ def _consumer_anomalies(
         for key, reads in shows.items():
             for read in reads:
                 earlier = last_read.get((call.process, key))
-                if call.kind == OK:
-                    last_read[call.process, key] = read
+                last_read[call.process, key] = read
                 if earlier is None:
                     continue
                 step = position[key][read.result[0]] - position[key][earlier.result[0]]
@@ -311,10 +326,10 @@ def _reads_of_unpolled(calls: Sequence[Call], polls: Sequence[Call]) -> list[Cal
     if not polls:
         return []
     end = max(max(call.invoked, call.completed) for call in (*calls, *polls)) + 1
-    polled = {(call.key, value_text(call.result[1])) for call in calls if call.f == "read"}
+    polled = {(call.key, hashable(call.result[1])) for call in calls if call.f == "read"}
     first_unpolled: dict[Any, int] = {}
     for call in calls:
-        if call.f == "append" and call.kind == OK and (call.key, value_text(call.argument[1])) not in polled:
+        if call.f == "append" and call.kind == OK and (call.key, hashable(call.argument[1])) not in polled:
             first_unpolled[call.key] = min(call.result[0] or 0, first_unpolled.get(call.key, NUMBER_MAX))
     last = replace(polls[-1], f="read", process="last poll", invoked=end, completed=end + 1)
     return [replace(last, key=key, argument=[at, None], result=[at, None]) for key, at in first_unpolled.items()]
