@@ -23,6 +23,7 @@ from checkers.linearizability.formats.ambiguities import (
 from checkers.linearizability.formats.edn_to_json import Irregular
 from checkers.linearizability.formats.fields import SELF_EVIDENT, normalized
 from checkers.linearizability.formats.keys import KEYED, KEYED_MODELS, QUEUES
+from checkers.linearizability.formats.queue_calls import says_empty
 from checkers.linearizability.formats.recorded_columns import ENCODED
 from checkers.linearizability.formats.recording import FAIL, INVOKE, Pairs, RecordedOperations, Recording, pair
 from checkers.linearizability.formats.shapes import functions, shape_of
@@ -171,11 +172,29 @@ def _has_plain_values(recording: Recording, pairs: Pairs, model: str) -> bool:
         batches = values.pairs or (
             values.one.kind == "plain" and any(value.__class__ is list for value in values.tolist())
         )
-        return not batches and not _has_failed(recording, pairs, "dequeue", without_error=False)
+        return not (
+            batches or _has_failed(recording, pairs, "dequeue", without_error=False) or _says_empty(values.one, pairs)
+        )
     if model == "mutex":
         return all(values[place] is None for place in pairs.invoke.tolist())
     first_value = None if model in PAIRS else values[int(pairs.invoke[0])]
     return not (first_value.__class__ is list and len(first_value) == 2)
+
+
+def _says_empty(values: Column, pairs: Pairs) -> bool:
+    """Tell whether some answer is a word for an empty queue, and not a value that was enqueued."""
+    if values.kind == "plain":
+        listed = values.tolist()
+        texts = {value for value in listed if value.__class__ is str}
+        texts.difference_update(listed[at] for at in pairs.invoke.tolist() if listed[at].__class__ is str)
+        return any(map(says_empty, texts))
+    names = values.names
+    if names is None:
+        return False
+    invoked = values.ids[pairs.invoke]
+    is_enqueued = np.zeros(len(names), dtype=bool)
+    is_enqueued[invoked[invoked != NULL]] = True
+    return any(says_empty(names[number]) for number in np.flatnonzero(~is_enqueued).tolist())
 
 
 def _has_failed(recording: Recording, pairs: Pairs, f: str, *, without_error: bool) -> bool:

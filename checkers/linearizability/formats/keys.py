@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -32,10 +33,8 @@ def has_tuples(calls: Sequence[Call], model: str) -> bool | None:
     arguments = [call.argument for call in calls]
     if not arguments or not all(map(_pair, arguments)):
         return False
-    if model in KEYED_MODELS:
-        return all(value[1].__class__ is list and len(value[1]) == 2 for value in arguments) or False
-    if model == "append-log":
-        return all(value[1].__class__ is list and len(value[1]) == 2 for value in arguments) or False
+    if model in (*KEYED_MODELS, "append-log"):
+        return all(value[1].__class__ is list and len(value[1]) == 2 for value in arguments)
     if model == "multi-register":
         return all(value[1].__class__ is list for value in arguments)
     reads = [call for call in calls if call.f in READS or model == "mutex"]
@@ -132,19 +131,90 @@ def key_candidates(calls: Sequence[Call]) -> list[str]:
     ]
 
 
-def _unexplained_values(calls: Sequence[Call]) -> dict[Hashable, list[Any]]:
-    """Return by value the queues that delivered it though it is not known to have been enqueued there."""
-    enqueued = {(hashable(call.argument), hashable(call.key)) for call in calls if call.f == "enqueue"}
-    queues_by_value: dict[Hashable, list[Any]] = {}
+def _delivered(call: Call) -> list[Any]:
+    """Return the values that a dequeue or a drain shows."""
+    if call.f == "enqueue" or call.kind == FAIL or call.result is UNSET or call.result is None:
+        return []
+    return list(call.result) if call.f == "drain" and call.result.__class__ is list else [call.result]
+
+
+def _place_enqueues(calls: Sequence[Call]) -> list[Call]:
+    """Find the queues of enqueues that name none: those that delivered the value more often than it was enqueued."""
+    enqueued = Counter(
+        (hashable(call.argument), hashable(call.key))
+        for call in calls
+        if call.f == "enqueue" and call.key is not None and call.kind != FAIL
+    )
+    delivered: Counter[tuple[Hashable, Hashable]] = Counter()
+    unexplained: dict[Hashable, list[Any]] = {}
+    repeated: dict[Hashable, list[Any]] = {}
     for call in calls:
-        if call.f == "enqueue" or call.key is None or call.kind == FAIL:
+        for value in _delivered(call) if call.key is not None else ():
+            value_and_key = hashable(value), hashable(call.key)
+            delivered[value_and_key] += 1
+            if delivered[value_and_key] > enqueued[value_and_key]:
+                queues = unexplained if delivered[value_and_key] == 1 else repeated
+                queues.setdefault(value_and_key[0], []).append(call.key)
+    placed = []
+    for call in calls:
+        if call.f == "enqueue" and call.key is None and call.kind != FAIL:
+            # A repetition may be a redelivery, so a queue that has no other explanation comes first.
+            candidates = unexplained.get(hashable(call.argument)) or repeated.get(hashable(call.argument))
+            call = replace(call, key=candidates.pop()) if candidates else call
+        placed.append(call)
+    return placed
+
+
+def _with_known_queues(raw_history: RawHistory, calls: Sequence[Call]) -> list[Call]:
+    """Find the queues of calls that name none.
+
+    A dequeued value belongs to the queue where it was enqueued. A pending dequeue and one that found nothing count for
+    every queue. Enqueues whose queue nothing tells share the queue without a name.
+    """
+    calls = _place_enqueues(calls)
+    keys = {hashable(call.key): call.key for call in calls if call.key is not None}
+    delivered = {hashable(value) for call in calls for value in _delivered(call)}
+    queues_by_value: dict[Hashable, dict[Hashable, Any]] = {}
+    doubts = []
+    consumers_name_queues = any(call.f != "enqueue" and call.key is not None for call in calls)
+    for call in calls:
+        if call.f != "enqueue" or call.kind == FAIL:
             continue
-        for value in call.result if call.f == "drain" and call.result.__class__ is list else [call.result]:
-            value_and_key = hashable(None if value is UNSET else value), hashable(call.key)
-            if value_and_key not in enqueued:
-                enqueued.add(value_and_key)
-                queues_by_value.setdefault(value_and_key[0], []).append(call.key)
-    return queues_by_value
+        is_delivered = hashable(call.argument) in delivered
+        if call.key is not None or call.kind == OK or is_delivered:
+            keys[hashable(call.key)] = call.key
+            queues_by_value.setdefault(hashable(call.argument), {})[hashable(call.key)] = call.key
+        if call.key is None and call.kind == OK and not is_delivered and consumers_name_queues:
+            doubts.append("enqueues name no queue and their values never came out, so they may be lost from any")
+    keyed: list[Call] = []
+    for call in calls:
+        if call.key is not None or call.kind == FAIL or call.f == "enqueue":
+            keyed.append(call)
+            continue
+        if call.f == "dequeue" and _delivered(call) and hashable(call.result) not in queues_by_value:
+            keyed.append(call)  # nobody enqueued its value, so nothing tells its queue
+            continue
+        values_by_queue: dict[Hashable, list[Any]] = {}
+        for value in _delivered(call):
+            queues = queues_by_value.get(hashable(value)) or [next(iter(keys))]
+            if len(queues) == 1:
+                values_by_queue.setdefault(next(iter(queues)), []).append(value)
+                continue
+            doubts.append("dequeues name no queue and show values of several, so each was taken to be of all of them")
+            pending = replace(call, f="dequeue", kind=INFO, completed=-1, result=UNSET)
+            keyed += [replace(pending, key=keys[queue]) for queue in queues]
+        if call.f == "drain" and call.result.__class__ is list:
+            keyed += [replace(call, key=key, result=values_by_queue.get(queue, [])) for queue, key in keys.items()]
+        elif _delivered(call):
+            keyed += [replace(call, key=keys[queue]) for queue in values_by_queue]
+        else:
+            keyed += [replace(call, key=key) for key in keys.values()]
+        if call.kind == INFO and len(keys) > 1 and (call.f == "drain" or not _delivered(call)):
+            doubts.append(
+                f"dequeues of unknown outcome name none of the {len(keys)} queues, so each was taken to be of all"
+            )
+    raw_history.doubts.extend(dict.fromkeys(doubts))
+    return keyed
 
 
 def _place_appends(raw_history: RawHistory, calls: Sequence[Call], keys: Sequence[Any]) -> list[Call]:
@@ -153,16 +223,20 @@ def _place_appends(raw_history: RawHistory, calls: Sequence[Call], keys: Sequenc
     If nobody read the value, the append may stand in any log with a hole.
     """
     appends = [call for call in calls if call.f == "append" and call.argument.__class__ is list and call.argument]
-    appended = {(hashable(call.argument[-1]), hashable(call.key)) for call in appends if call.key is not None}
+    appended = Counter(
+        (hashable(call.argument[-1]), hashable(call.key))
+        for call in appends
+        if call.key is not None and call.kind != FAIL
+    )
     logs_by_value: dict[Hashable, list[Any]] = {}
     offsets: dict[Hashable, set[Any]] = {hashable(key): set() for key in keys}
     for call in calls:
         if call.key is not None and call.kind == OK and call.result.__class__ is list and len(call.result) == 2:
             offset, value = call.result
-            if value is not None and offset.__class__ is int:
+            if value is not None and offset.__class__ is int and offset not in offsets[hashable(call.key)]:
                 offsets[hashable(call.key)].add(offset)
-                if call.f == "read" and (hashable(value), hashable(call.key)) not in appended:
-                    appended.add((hashable(value), hashable(call.key)))
+                appended[hashable(value), hashable(call.key)] -= 1
+                if appended[hashable(value), hashable(call.key)] < 0:  # more offsets have the value than appends
                     logs_by_value.setdefault(hashable(value), []).append(call.key)
     holes = any(len(known_offsets) < max(known_offsets, default=-1) + 1 for known_offsets in offsets.values())
     placed: list[Call] = []
@@ -189,50 +263,13 @@ def _place_appends(raw_history: RawHistory, calls: Sequence[Call], keys: Sequenc
 
 
 def with_known_keys(raw_history: RawHistory, calls: Sequence[Call], model: str) -> list[Call]:
-    """Find the objects of calls that name none, if other calls name theirs.
-
-    A dequeued value belongs to the queue where it was enqueued. A pending dequeue and one that found nothing count for
-    every queue.
-    """
+    """Find the objects of calls that name none, if other calls name theirs."""
     keys = {hashable(call.key): call.key for call in calls if call.key is not None}
     if not keys or all(call.key is not None for call in calls):
         return list(calls)
-    keyed: list[Call] = []
     if model in QUEUES:
-        queue_of_value = {
-            hashable(call.argument): call.key for call in calls if call.f == "enqueue" and call.key is not None
-        }
-        unexplained = _unexplained_values(calls)
-        has_pending = False
-        for call in calls:
-            if call.key is not None or call.kind == FAIL:
-                keyed.append(call)
-            elif call.f == "enqueue" and unexplained.get(
-                hashable(call.argument)
-            ):  # its completion, which names the queue, is missing
-                keyed.append(replace(call, key=unexplained[hashable(call.argument)].pop()))
-            elif call.f == "dequeue" and call.result is not UNSET and hashable(call.result) in queue_of_value:
-                keyed.append(replace(call, key=queue_of_value[hashable(call.result)]))
-            elif call.f == "drain" and call.result.__class__ is list:
-                values_by_queue: dict[Hashable, list[Any]] = {key: [] for key in keys}
-                for value in call.result:
-                    queue = (
-                        hashable(queue_of_value[hashable(value)])
-                        if hashable(value) in queue_of_value
-                        else next(iter(keys))
-                    )
-                    values_by_queue[queue].append(value)
-                keyed += [replace(call, key=key, result=values_by_queue[queue]) for queue, key in keys.items()]
-            elif call.f in ("dequeue", "drain") and (call.kind == INFO or call.result is None):
-                has_pending = has_pending or call.kind == INFO
-                keyed += [replace(call, key=key) for key in keys.values()]
-            else:
-                keyed.append(call)
-        if has_pending and len(keys) > 1:
-            raw_history.doubts.append(
-                f"dequeues of unknown outcome name none of the {len(keys)} queues, so each was taken to be of all"
-            )
-        return keyed
+        return _with_known_queues(raw_history, calls)
+    keyed: list[Call] = []
     if model == "append-log":
         calls = _place_appends(raw_history, calls, list(keys.values()))
     for call in calls:

@@ -44,24 +44,32 @@ def single_value_calls(raw_history: RawHistory, calls: Iterable[Call], *, lenien
     return single_calls
 
 
-def drains_as_dequeues(calls: Sequence[Call]) -> list[Call]:
+def drains_as_dequeues(raw_history: RawHistory, calls: Sequence[Call]) -> list[Call]:
     """Return the drains of a FIFO queue as dequeues: one for each value in turn, and one that found nothing.
 
     A drain that crashed may have taken all values that nobody else saw.
     """
     if not any(call.f == "drain" for call in calls):
         return list(calls)
-    value_count = sum(
-        len(call.argument) if call.argument.__class__ is list else 1 for call in calls if call.f == "enqueue"
+    value_count = sum(  # an enqueue may still have another name here, but no dequeue has an argument
+        len(call.argument) if call.argument.__class__ is list else 1
+        for call in calls
+        if call.f == "enqueue" or call.argument not in (None, UNSET)
     )
+    without_inner = [
+        part
+        for call in calls
+        for part in (_without_inner(raw_history, call) if call.inner_calls or call.kind == OK else [call])
+    ]
     dequeues = []
-    for call in calls:
+    for call in without_inner:
         if call.f != "drain" or call.kind == FAIL:
             dequeues += [call] if call.f != "drain" else []
             continue
-        if call.inner_calls is not None or (call.kind == OK and call.result.__class__ is not list):
-            dequeues.append(call)  # its dequeues stand beside it, or `_without_inner` deals with it
-            continue
+        if call.kind == OK and call.result is not None and call.result.__class__ is not list:
+            raw_history.problems.add(
+                call.completed_line or call.line, f"the answer must be a list, not {value_text(call.result)}"
+            )
         values = call.result if call.result.__class__ is list else []
         dequeue = replace(call, f="dequeue", argument=None, kind=OK)
         dequeues += [replace(dequeue, result=value, batch=(call.line, place)) for place, value in enumerate(values)]

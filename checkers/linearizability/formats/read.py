@@ -189,6 +189,7 @@ def for_engine(
         not isinstance(operations, RecordedOperations)
         or len(operations) < COLUMNS_FROM
         or (columns := encode(operations, model)) is None
+        or (operations.keyed and not len(columns))  # all operations failed, so there would be no part to decide
     ):
         return list(operations), None, None
     return (operations, None, split_by_key(columns, operations)) if operations.keyed else (operations, columns, None)

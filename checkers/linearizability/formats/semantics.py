@@ -129,7 +129,7 @@ class Semantics:
             if model in keys.QUEUES:
                 self._take_keys_of_queues()
             if model == "fifo-queue":
-                self.calls = queue_calls.drains_as_dequeues(self.calls)
+                self.calls = queue_calls.drains_as_dequeues(self.raw_history, self.calls)
             self.calls = self._known_calls(self.calls)
             if self.raw_history.go_members is not None:
                 self.calls = go_structs.interpreted(self.raw_history, self.calls)
@@ -355,14 +355,14 @@ class Semantics:
             calls = keys.keyed_by_member(calls, resolutions["key"])
         if model is not None:
             calls = [_without_acknowledgement(call) for call in calls]
-        if model in keys.KEYED_MODELS or (model is None and self.format != "jsonl"):
-            calls = keys.with_key_in_value(calls)
-        elif model is not None:
-            calls = keys.with_known_keys(raw_history, calls, model)
         if model in keys.QUEUES:
             calls = queue_calls.interpret_failures(
                 calls, resolutions.get("failed-dequeue"), resolutions.get("failed-enqueue")
             )
+        if model in keys.KEYED_MODELS or (model is None and self.format != "jsonl"):
+            calls = keys.with_key_in_value(calls)
+        elif model is not None:
+            calls = keys.with_known_keys(raw_history, calls, model)
         if model == "fifo-queue":
             calls = batches.with_batch_order(raw_history, calls)
         if resolutions.get("set-reads") == "last":
