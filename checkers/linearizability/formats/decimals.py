@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from decimal import Decimal
+from decimal import Decimal, InvalidOperation
 from typing import Final
 
 DIGITS_MAX: Final = 4000
@@ -21,9 +21,12 @@ def decimal(text: str) -> float | int | str:
         raise ValueError(f"the number {text[:40]} is too large")
     if len(text) > DIGITS_MAX:
         raise ValueError(f"a number of {len(text)} digits")
-    if len(text) < 16 and number:  # every decimal of 15 digits has a float of its own
+    if len(text) < 16 and 1e-300 < abs(number) < 2**53:  # here every decimal of 15 digits has a float of its own
         return int(number) if number.is_integer() else number
-    exact = Decimal(text)
+    try:
+        exact = Decimal(text)
+    except InvalidOperation:
+        raise ValueError(f"the exponent of the number {text[:40]} is too long") from None
     if exact and not number:
         raise ValueError(f"the number {text[:40]} is too close to 0")
     if exact == exact.to_integral_value():
