@@ -59,7 +59,7 @@ def totals_differ(operations: Sequence[Operation]) -> bool:
 def _balances(result: Any) -> Balances:
     return (
         (tuple(result), tuple(result.values()))
-        if result.__class__ is dict
+        if isinstance(result, dict)
         else (tuple(range(len(result))), tuple(result))
     )
 

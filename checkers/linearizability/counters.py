@@ -84,7 +84,7 @@ class CounterChecker:
                 return replace(decision, promise=FINAL_PROMISE)
             return replace(decision, notes=(FINAL_NOTE,)) if _ends_well(source, witnesses) else decision
         grows = all(op.argument >= 0 for op in source if op.f == "add")
-        decision = UserModelChecker(Counter(initial, grows=grows)).decide(source, options)
+        decision = UserModelChecker(Counter(initial, grows=grows), ignores_clients=True).decide(source, options)
         decision.model, decision.why = self.name, "a counter is searched"
         return decision
 

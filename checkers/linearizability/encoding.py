@@ -21,6 +21,14 @@ from checkers.linearizability.operations import NEVER, NULL, Code, HistoryError,
 _MADE_UP: Final = "initial state"
 
 
+def _whole_as_integer(text: str) -> int | float:
+    number = float(text)
+    return int(number) if number.is_integer() else number
+
+
+_WHOLE_AS_INTEGERS: Final[msgspec.json.Decoder[Any]] = msgspec.json.Decoder(float_hook=_whole_as_integer)
+
+
 class Ids:
     """Numbers for values of any JSON type; true is not 1, 1 is 1.0, null is `NULL`."""
 
@@ -42,13 +50,15 @@ class Ids:
 
 
 def canonical(value: Any) -> tuple[str, bytes]:
-    """Return a hashable form of a JSON value; equal values have equal forms."""
+    """Return a hashable form of a JSON value; equal values, such as [1] and [1.0], have equal forms."""
     try:
-        return "j", msgspec.json.encode(value, order="sorted")
+        text = msgspec.json.encode(value, order="sorted")
+        if b".0" not in text and value.__class__ is not float:
+            return "j", text
     except (TypeError, ValueError):
         pass  # it may be numbers that are keys, which only the unsorted form of JSON has
     try:
-        return "j", msgspec.json.encode(msgspec.json.decode(msgspec.json.encode(value)), order="sorted")
+        return "j", msgspec.json.encode(_WHOLE_AS_INTEGERS.decode(msgspec.json.encode(value)), order="sorted")
     except (TypeError, ValueError) as error:
         raise HistoryError(f"a value is not plain data: {value!r}: {error}") from None
 
@@ -476,8 +486,9 @@ def value_id(ops: Operations, value: Any) -> tuple[Operations, int]:
             raise HistoryError(f"the values are numbers, the initial state is {value!r}")
         return ops, int(value)
     canonical_value = canonical(value)
+    is_nested = isinstance(value, list | tuple | dict)  # a tuple is the same value as a list, but not equal to it
     for number, name in enumerate(ops.names):
-        if name == value and canonical(name) == canonical_value:
+        if (is_nested or name == value) and canonical(name) == canonical_value:
             return ops, number
     return replace(ops, names=[*ops.names, value]), len(ops.names)
 

@@ -6,6 +6,7 @@ from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+import msgspec
 import numpy as np
 
 from checkers.linearizability import python_search
@@ -178,21 +179,35 @@ def _with_original_rows(detail: Any, rows: Int, table: TransitionTable) -> Any:
 
 
 class UserModelChecker:
-    """Decides histories of a model that a user wrote as a Python class."""
+    """Decides histories of a model that a user wrote as a Python class.
 
-    def __init__(self, model: Any) -> None:
+    `ignores_clients` says that the model is known to read neither the process nor the node of an operation.
+    """
+
+    def __init__(self, model: Any, *, ignores_clients: bool = False) -> None:
         self.model = model
+        self.ignores_clients = ignores_clients
         self.name = type(model).__name__
 
     def decide(self, operations: Operations | Sequence[Operation], options: Options) -> Decision:
         """Search for an order.
 
-        The model's `step` is called once for each pair of state and operation class that occurs.
+        The model's `step` is called once for each pair of state and operation class that occurs. Operations of
+        different clients share a class, unless the model turns out to ask for the client: then the search is repeated.
         """
         if isinstance(operations, Operations):
             if operations.source is None:
                 raise HistoryError("a model of your own needs operations as objects, not columns of numbers")
             operations = operations.source
+        asked: set[str] = set()
+        decision = self._search(operations, options, asked)
+        return self._search(operations, options, None) if asked else decision
+
+    def _search(self, operations: Sequence[Operation], options: Options, asked: set[str] | None) -> Decision:
+        """Search with classes that ignore clients, and add to `asked` what the model asks about a client.
+
+        If `asked` is None, each client has classes of its own.
+        """
         model = self.model
         index: Sequence[int] = [i for i, op in enumerate(operations) if op.outcome != "fail"]
         source = operations if len(index) == len(operations) else [operations[i] for i in index]
@@ -217,7 +232,9 @@ class UserModelChecker:
                 np.int64
             )
             call, ret, rows = call[sorted_rows], ret[sorted_rows], [source[i] for i in sorted_rows.tolist()]
-        classes, samples = _operation_classes(rows)
+        classes, samples = _operation_classes(rows, by_client=asked is None)
+        if asked is not None and not self.ignores_clients:
+            samples = _watched(samples, asked)
         is_pure = getattr(model, "pure", None)
         class_is_pure = [bool(is_pure(op)) if is_pure is not None else False for op in samples]
         pure = [class_is_pure[k] for k in classes]
@@ -271,26 +288,52 @@ _COMPARED_DIRECTLY: Final = frozenset({str, int, type(None)})
 """Types whose equal values are the same value. Values of other types are compared by `canonical`, since True == 1."""
 
 
-def _operation_classes(rows: Sequence[Operation]) -> tuple[list[int], list[Operation]]:
+def _compared_result(result: Any, *, is_pending: bool) -> Hashable:
+    """Return the form in which a result is compared. A pending operation may have any object, such as an exception."""
+    try:
+        return canonical(result)
+    except HistoryError:
+        if not is_pending:
+            raise
+        return type(result)
+
+
+def _watched(operations: Sequence[Operation], asked: set[str]) -> list[Operation]:
+    """Return copies of operations that add the names `process` and `node` to `asked` when these are read."""
+
+    def watching(name: str) -> property:
+        read = getattr(Operation, name).__get__
+
+        def value(op: Operation) -> Any:
+            asked.add(name)
+            return read(op)
+
+        return property(value)
+
+    watched: Any = type("Operation", (Operation,), {name: watching(name) for name in ("process", "node")})
+    return [watched(**msgspec.structs.asdict(op)) for op in operations]
+
+
+def _operation_classes(rows: Sequence[Operation], *, by_client: bool) -> tuple[list[int], list[Operation]]:
     """Return the class number of each operation, and one sample operation for each class.
 
     Operations are of one class if they have the same name, argument, result and key, and both are pending or neither
-    is.
+    is; `by_client`, they must also have the same process and node.
     """
     numbers: dict[Any, int] = {}
     classes: list[int] = []
     samples: list[Operation] = []
     for op in rows:
-        argument, key = op.argument, op.key
+        argument, result, key = op.argument, op.result, op.key
         unknown = op.outcome == "info" or op.returned is None
-        result = None if unknown else op.result
         number = numbers.setdefault(
             (
                 op.f,
                 argument if argument.__class__ in _COMPARED_DIRECTLY else canonical(argument),
-                result if result.__class__ in _COMPARED_DIRECTLY else canonical(result),
+                result if result.__class__ in _COMPARED_DIRECTLY else _compared_result(result, is_pending=unknown),
                 unknown,
                 key if key.__class__ in _COMPARED_DIRECTLY else canonical(key),
+                (op.process, op.node) if by_client else None,
             ),
             len(samples),
         )
