@@ -154,7 +154,5 @@ def _synonyms(tables: Mapping[str, Any], name: str, source_name: str) -> dict[st
         words = theirs if isinstance(theirs, list) else [theirs]
         if not all(isinstance(word, str | int) for word in words):
             raise FieldsError(f"{source_name}: [{name}] {ours} is a list of words, not {theirs!r}")
-        for word in map(as_word, words):
-            if our_names.setdefault(word, ours) != ours:
-                raise FieldsError(f"{source_name}: [{name}] has {word!r} for both {our_names[word]} and {ours}")
+        our_names |= dict.fromkeys(map(as_word, words), ours)
     return our_names

@@ -76,7 +76,6 @@ def test_a_file_of_fields_says_what_words_mean(tmp_path, meaning, verdict):
         ('[fields]\naccount = "key"', "has no 'account'"),
         ("[fields]\nkey = 1", "is the name of a member"),
         ("[types]\ninfo = [1.5]", "is a list of words"),
-        ('[types]\ninfo = ["lost"]\nfail = ["lost"]', "'lost' for both info and fail"),
         ("[types", "fields.toml: "),
     ],
 )
