@@ -74,27 +74,33 @@ class Power(Kill):
         On a busy machine it takes a while until the disks are shut down. A node that went on meanwhile would sync what
         a power cut takes.
         """
-        disks = _disks(world)
-        for target in targets:
-            await disks.arm(target.node, self._tail)
-        if self.damages:
-            await asyncio.sleep(world.patience.unsynced_s)
+        disks, armed = _disks(world), []
+        try:
+            for target in targets:
+                await disks.arm(target.node, self._tail)
+                armed.append(target)
+            if self.damages:
+                await asyncio.sleep(world.patience.unsynced_s)
+            self._pairs = await self._silence(world, targets)
+        except Exception:
+            for target in armed:
+                await disks.disarm(target.node)
+                await self._let_go(world, target)
+            raise
+        return self._pairs
+
+    async def _silence(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
+        """Pause the targets and cut their links; return the pairs that are cut."""
         pairs = grudge.isolate_each(
             list(world.network.hosts()), [*(target.node for target in targets), *self._clients_in_zone]
         )
         async with world.ledger.network_lock:
-            try:
-                for target in targets:
-                    if world.processes.state(target.node) is NodeState.RUNNING:
-                        await world.processes.pause(target.node)
-                        self._stopped.add(target.node)
-                await world.network.cut(self._fault_id, pairs)
-            except Exception:
-                for target in targets:
-                    await self._let_go(world, target)
-                raise
+            for target in targets:
+                if world.processes.state(target.node) is NodeState.RUNNING:
+                    await world.processes.pause(target.node)
+                    self._stopped.add(target.node)
+            await world.network.cut(self._fault_id, pairs)
             world.ledger.cut(self._fault_id, pairs)
-        self._pairs = pairs
         return pairs
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:

@@ -309,6 +309,10 @@ class Disks(Protocol):
         """
         ...
 
+    async def disarm(self, node: str) -> None:
+        """Let the node's syncs succeed again, since the power cut for which it was armed does not take place."""
+        ...
+
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
         """Stop the node and its disk in one moment; return what was done. The disk is back for the node's next start.
 

@@ -76,8 +76,13 @@ class PowerCuts:
             await self._parent_thread.run(_arm, disk.mountpoint, token)
         except (DiskError, OSError) as error:
             if tail is not Tail.GONE:
-                await self._allow_syncs(node)
+                await self.disarm(node)
             raise LeverError(f"the power cut of {node} cannot be prepared: {error}") from error
+
+    async def disarm(self, node: str) -> None:
+        """End `NO_SYNC`: leaving the context sends the disk the faults that it is meant to have."""
+        async with self._supervisor.eased(node):
+            pass
 
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
         """Cut the node's power, then mount its disk again. Raises LeverError."""
@@ -106,7 +111,7 @@ class PowerCuts:
             raise LeverError(f"the power of {node} cannot be cut: {error}") from error
         finally:
             if layer is not None:
-                await self._allow_syncs(node)  # even if the power cut failed
+                await self.disarm(node)  # even if the power cut failed
         return describe_cut(node, tail, self._damaged.get(node, Damage()).unsynced_bytes)
 
     async def canaries(self, node: str) -> Canaries:
@@ -114,11 +119,6 @@ class PowerCuts:
         canaries = await self._parent_thread.run(_canaries, self._disk(node).mountpoint, self._tokens.get(node, ""))
         damaged = self._damaged.get(node, Damage())
         return dataclasses.replace(canaries, unsynced_bytes=damaged.unsynced_bytes, files=damaged.files)
-
-    async def _allow_syncs(self, node: str) -> None:
-        """End `NO_SYNC`: leaving the context sends the disk the faults that it is meant to have."""
-        async with self._supervisor.eased(node):
-            pass
 
     def _fuse_mount(self, node: str) -> FuseMount:
         layer = self._layer(node)

@@ -40,6 +40,11 @@ class SimulatedPower:
             if name == SYNCED:
                 canary.sync(canary.version)
 
+    async def disarm(self, node: str) -> None:
+        """See ``nemesis.world.Disks``."""
+        self._volumes[node].holds_syncs = False
+        self._volumes[node].changed()
+
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
         """See ``nemesis.world.Disks``. Names that were not synced are lost in every crash state."""
         volume, ranks = self._volumes[node], itertools.count()

@@ -272,15 +272,21 @@ class FakeDisks:
     def __init__(self, processes):
         self.processes = processes
         self.unsynced = {}
+        self.armed = set()
         self.unsynced_bytes = 300
         self.keeps = False  # what was not synced was written out all the same
 
     async def arm(self, node, tail=Tail.GONE):
         self.unsynced[node] = True
+        self.armed.add(node)
+
+    async def disarm(self, node):
+        self.armed.discard(node)
 
     async def lose_power(self, node, fault_id, tail=Tail.GONE):
         await self.processes.kill(node, fault_id)
         self.unsynced[node] = self.keeps
+        self.armed.discard(node)
         return f"cut the power of {node}"
 
     async def canaries(self, node):

@@ -206,6 +206,21 @@ def test_nobody_syncs_while_the_power_goes(error, monkeypatch):
     assert (record.verified is Verified.TRUE) is (error is None)
     left = NodeState.DEAD if error is None else NodeState.RUNNING
     assert {fake.processes.states[node] for node in ("broker-a-0", "broker-a-1")} == {left}
+    assert not fake.disks.armed
+
+
+def test_a_disk_that_cannot_be_armed_leaves_the_syncs_of_the_others_working(monkeypatch):
+    fake = FakeWorld()
+    arm = fake.disks.arm
+
+    async def arm_only_one(node, tail):
+        if fake.disks.armed:
+            raise LeverError("the disk is full")
+        await arm(node, tail)
+
+    monkeypatch.setattr(fake.disks, "arm", arm_only_one)
+    record = asyncio.run(fault_run(fake, "power:all,tail=torn").inject())
+    assert (record.verified is Verified.TRUE, len(fake.disks.unsynced), fake.disks.armed) == (False, 1, set())
 
 
 def test_a_damaged_tail_is_not_proven_where_everything_was_synced():
