@@ -295,7 +295,7 @@ def _compared_result(result: Any, *, is_pending: bool) -> Hashable:
     except HistoryError:
         if not is_pending:
             raise
-        return type(result)
+        return "object", type(result).__qualname__
 
 
 def _watched(operations: Sequence[Operation], asked: set[str]) -> list[Operation]:
