@@ -5,7 +5,6 @@ import contextlib
 import shutil
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
-from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
 
