@@ -28,6 +28,7 @@ RECOVERY_VERSION: Final = 3
 """The version of the check recovery-time. Version 1 took weaker answers than SEND_OK for service. Versions 1 and 2 cut
 an outage at the healing and at the next fault (the state `censored`)."""
 
+NOT_RECOVERED: Final = "was not ready again when the run ended"
 TOPIC_GONE: Final = "is gone: every node is up, and answers that it does not exist."
 """The end of the sentence in `Summary.why` about a topic that was lost as a whole."""
 

@@ -15,6 +15,7 @@ from checkers.facts.drain import split_queue, unhealed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof, Window
 from checkers.history.columns import DRAIN
+from checkers.summary import NOT_RECOVERED
 from checkers.verdict import Record, Validity
 
 _COVERED: Final[Mapping[str, tuple[str, ...]]] = {
@@ -122,7 +123,7 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
             unread.append((facts.queue_name(queue), reasons[0].partition(": ")[2]))
     for group, why in groups.items():
         remedy = "More time would show whether it recovers: recover_within in the plan's [drain]."
-        yield f"{group or 'The cluster'} was not ready again when the run ended ({why}). {remedy}"
+        yield f"{group or 'The cluster'} {NOT_RECOVERED} ({why}). {remedy}"
     if trimmed:
         setting = ": fileReservedTime" if meta.declared is None else ""
         remedy_text = f"A run that keeps them decides{setting}."

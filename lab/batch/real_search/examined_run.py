@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from checkers.check_names import name_of
 from checkers.report.escaping import clipped
 from checkers.safe_files import read_regular
-from checkers.summary import TOPIC_GONE
+from checkers.summary import NOT_RECOVERED, TOPIC_GONE
 from lab.batch.real_search.log_lines import STORE, log_kinds
 from lab.batch.repeatable_plans import injections, repeatable_plan
 from lab.errors import PlanError
@@ -192,6 +192,8 @@ def _doubts(outcome: Outcome, verdict: _Verdict) -> dict[str, str]:
         if record.checker in verdict.required
         for anomaly in reversed(record.anomalies_of("undecided"))
     }
+    if sentence := next((sentence for sentence in outcome.why if NOT_RECOVERED in sentence), ""):
+        doubts = {"the cluster had not recovered at the end, which may be a defect": clipped(sentence)} | doubts
     if outcome.undecided:
         doubts = {"acknowledged messages are missing, without proof of a loss": outcome.reason} | doubts
     return doubts or {"undecided": clipped(" ".join(outcome.why))}
