@@ -29,6 +29,8 @@ RECOVERY_VERSION: Final = 3
 an outage at the healing and at the next fault (the state `censored`)."""
 
 NOT_RECOVERED: Final = "was not ready again when the run ended"
+"""A part of the sentence in `Summary.why` about a group that did not serve again after all healings."""
+
 TOPIC_GONE: Final = "is gone: every node is up, and answers that it does not exist."
 """The end of the sentence in `Summary.why` about a topic that was lost as a whole."""
 

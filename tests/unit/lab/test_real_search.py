@@ -259,6 +259,16 @@ def test_a_run_is_examined_and_only_a_failed_one_keeps_its_folder(tmp_path, flus
         assert [step.kind for step in build_plan(tomllib.loads(run.schedule), "").fault] == ["power:all"]
 
 
+def test_a_cluster_that_does_not_recover_is_named_among_the_reasons_of_an_unknown_run(tmp_path):
+    faults = [{"kind": "destroy:master", "at": "3s"}]
+    tables = {**SMALL, "cluster": {"replicas": 1}, "fault": faults}
+    run = examine(outcome_of(simulate(tables, tmp_path).folder))
+    assert run.verdict == "unknown"
+    assert [
+        example for reason, example in run.doubts.items() if "had not recovered" in reason and "broker-a" in example
+    ]
+
+
 def test_only_the_folders_of_kept_runs_stay(tmp_path):
     for name in ("kept", "interrupted"):
         (tmp_path / "plan" / name).mkdir(parents=True)
