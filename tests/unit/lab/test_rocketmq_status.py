@@ -151,7 +151,11 @@ def test_an_index_is_complete_or_stands_still_or_nobody_knows(
     assert len(slave.asked) == asked
 
 
-@pytest.mark.parametrize("code", [errno.ENOENT, errno.EIO], ids=["destroyed", "without power"])
+@pytest.mark.parametrize(
+    "code",
+    [errno.ENOENT, errno.EIO, errno.ENOSPC, errno.EROFS, errno.ENOTCONN],
+    ids=["destroyed", "without power", "full", "read-only", "being unmounted"],
+)
 def test_a_store_that_is_taken_away_while_it_is_read_is_one_that_does_not_answer(
     code: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

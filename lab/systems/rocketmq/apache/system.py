@@ -327,12 +327,13 @@ class RocketMQSystem(PythonSystem):
         """Read files in a separate thread, so that the event loop can poll other nodes meanwhile.
 
         One thread does all reads, so that no files are read twice at the same time; a cancelled read is completed
-        there. The files on a disk whose power is being cut raise FileNotFoundError.
+        there. The files on a disk that fails, or whose power is being cut, raise FileNotFoundError. Closing a file
+        reports a failed write-back of the broker's pages, so a reader also gets the errors of writes.
         """
         try:
             return await asyncio.wrap_future(self._reader.submit(function, *args, **kwargs))
         except OSError as error:
-            if error.errno != errno.EIO:
+            if error.errno not in (errno.EIO, errno.ENOSPC, errno.EROFS, errno.ENOTCONN):
                 raise
             raise FileNotFoundError(errno.ENOENT, "the disk does not answer", error.filename) from error
 
