@@ -26,6 +26,8 @@ html_theme = "furo"
 html_title = f"brokerlab {release}"
 html_show_copyright = False
 html_copy_source = False
+html_static_path = ["site.css"]
+html_css_files = ["site.css"]
 templates_path = ["."]
 html_additional_pages = {"index": "index.html"}
 
