@@ -329,6 +329,13 @@ async def test_administration(told: Story) -> None:
     inbox = Inbox()
     consumer = await told.push(inbox)
     await inbox.has(1)
+
+    async def is_committed() -> bool:
+        """The broker's threads may handle an earlier one-way commit after a later one."""
+        await consumer.commit()
+        return any(row.consumer_offset for row in await admin.consume_stats(told.group))
+
+    await eventually(is_committed, "a committed offset")
     await consumer.close()
     info = await admin.cluster_info()
     assert info.brokers == {GROUP: {0: told.cluster.master}}

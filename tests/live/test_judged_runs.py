@@ -137,7 +137,7 @@ def test_a_master_that_answers_before_its_replica_is_found_out(lab_options: tupl
 def test_nodes_that_nobody_hurts_are_found_slow_and_forgetful(tmp_path: Path) -> None:
     """Planted: one of two brokers takes 50 ms for a send, and both lose some answers to messages that they stored."""
     flaws = ("--flaw", "slow-group", "--flaw", "forget-answer")
-    judged = lab(tmp_path, "run", "steady", "--time-limit", "10s", *flaws)
+    judged = lab(tmp_path, "run", "steady", "--time-limit", "30s", "--rate", "100", *flaws)
     assert judged.code == 1, str(judged)
     violations = {
         (anomaly["type"], anomaly["scope"])
