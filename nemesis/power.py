@@ -14,7 +14,7 @@ from nemesis.fault import Done, Proof, UnsupportedError, Verified
 from nemesis.partition import prove_matrix
 from nemesis.process import Kill, TargetNode
 from nemesis.vocabulary import STATES
-from nemesis.world import CrashState, Disks, LeverError, NodeState, Pair, Tail, World
+from nemesis.world import CrashState, DisarmableDisks, Disks, LeverError, NodeState, Pair, Tail, World
 
 FILES_MOST = 40
 """The record of a power cut describes at most so many files of each node."""
@@ -84,7 +84,8 @@ class Power(Kill):
             self._pairs = await self._silence(world, targets)
         except Exception:
             for target in armed:
-                await disks.disarm(target.node)
+                if isinstance(disks, DisarmableDisks):
+                    await disks.disarm(target.node)
                 await self._let_go(world, target)
             raise
         return self._pairs

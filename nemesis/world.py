@@ -13,7 +13,7 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from nemesis.active_faults import ActiveFaults
 from nemesis.impairment import Impairment, ProbeResult
@@ -299,6 +299,15 @@ class Canaries:
     files: Mapping[str, str] = field(default_factory=dict)  # what each file with such bytes has kept, by its path
 
 
+@runtime_checkable
+class DisarmableDisks(Protocol):
+    """`Disks` that can undo `arm`. It is a protocol of its own, since implementations of `Disks` need not have it."""
+
+    async def disarm(self, node: str) -> None:
+        """Let the node's syncs succeed again, since the power cut for which it was armed does not take place."""
+        ...
+
+
 class Disks(Protocol):
     """Disks of single nodes, each of which loses with its power whatever was not synced."""
 
@@ -307,10 +316,6 @@ class Disks(Protocol):
 
         If a part of what is not synced shall be left, no sync succeeds from now on, so that there is something.
         """
-        ...
-
-    async def disarm(self, node: str) -> None:
-        """Let the node's syncs succeed again, since the power cut for which it was armed does not take place."""
         ...
 
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:

@@ -41,7 +41,7 @@ class SimulatedPower:
                 canary.sync(canary.version)
 
     async def disarm(self, node: str) -> None:
-        """See ``nemesis.world.Disks``."""
+        """See ``nemesis.world.DisarmableDisks``."""
         self._volumes[node].holds_syncs = False
         self._volumes[node].changed()
 
