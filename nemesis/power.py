@@ -83,10 +83,11 @@ class Power(Kill):
                 await asyncio.sleep(world.patience.unsynced_s)
             self._pairs = await self._silence(world, targets)
         except Exception:
-            for target in armed:
-                if isinstance(disks, DisarmableDisks):
-                    await disks.disarm(target.node)
+            for target in armed:  # first, so that a disk that cannot be disarmed leaves no node paused
                 await self._let_go(world, target)
+            if isinstance(disks, DisarmableDisks):
+                for target in armed:
+                    await disks.disarm(target.node)
             raise
         return self._pairs
 

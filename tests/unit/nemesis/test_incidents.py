@@ -209,6 +209,18 @@ def test_nobody_syncs_while_the_power_goes(error, monkeypatch):
     assert not fake.disks.armed
 
 
+def test_a_failed_power_cut_resumes_its_nodes_although_no_disk_can_be_disarmed(monkeypatch):
+    fake = FakeWorld()
+
+    async def refuse(*_):
+        raise LeverError("refused")
+
+    monkeypatch.setattr(fake.network, "cut", refuse)
+    monkeypatch.setattr(fake.disks, "disarm", refuse)
+    assert asyncio.run(fault_run(fake, "power:all").inject()).verified is not Verified.TRUE
+    assert {fake.processes.states[node] for node in ("broker-a-0", "broker-a-1")} == {NodeState.RUNNING}
+
+
 def test_a_disk_that_cannot_be_armed_leaves_the_syncs_of_the_others_working(monkeypatch):
     fake = FakeWorld()
     arm = fake.disks.arm
