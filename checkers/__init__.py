@@ -6,7 +6,7 @@ nothing.
 
 The names below are the stable interface (see checkers/api.py); each is imported when it is first used.
 
-`history` reads the recording, `facts` derives what several checks need, `checks` has the checks, `compose` runs them
+`history` reads the recording, `facts` derives what several checks need, `checks` has the checks, `judgement` runs them
 and makes the verdict, `explanation` explains it, and `report` renders it. `linearizability` judges histories of any
 system, and `audit` compares the logs of a producer and a consumer.
 """
@@ -89,6 +89,7 @@ serve_moved(
 )
 serve_paths(
     {
+        "checkers.compose": "checkers.judgement",
         "checkers.names": "checkers.check_names",
         "checkers.checks.noticed": "checkers.checks.monitoring_notices",
         "checkers.checks.steadiness": "checkers.checks.nodes_stay_steady",
@@ -103,6 +104,26 @@ serve_paths(
         "SPARED=TOLERATED_FAULTS NETWORK=NETWORK_FAULTS LASTING=NEVER_PERMANENT",
         "checkers.facts.dumps": "replicas_decide=values_on_replicas",
     },
+)
+serve_paths(
+    {
+        f"checkers.checks.{name}": f"checkers.checks.{subject}.{name}"
+        for subject, names in (
+            ("soundness", "history_sound faults_proven processes_healthy invariants_hold"),
+            ("messages", "acknowledged_messages_survive acknowledgement_levels_hold loss_per_fault no_dirty_reads"),
+            ("messages", "transactions_hold"),
+            ("order", "contradicting_offsets first_in_first_out linearizable_sets_and_registers log_follows_time"),
+            ("order", "poll_and_send_order read_as_written"),
+            ("replication", "one_leader_per_term positions_go_forward replicas_agree replicas_match_clients"),
+            ("consumers", "consumer_offsets_kept delivery_to_consumer_groups received_until_acknowledged redeliveries"),
+            ("consumers", "unhandled_messages"),
+            ("service", "progress_with_quorum follower_catch_up waiting_consumers recovery_time consumer_standstill"),
+            ("service", "deregistration_time routes_lead_to_leaders name_server_disagreement monitoring_notices"),
+            ("performance", "latency nodes_stay_steady cpu_shortage delivery_delay growth partial_slowdown"),
+            ("performance", "replication_lag response_times"),
+        )
+        for name in names.split()
+    }
 )
 serve_benches(
     {

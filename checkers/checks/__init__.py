@@ -1,4 +1,5 @@
-"""The checks. Each takes the facts of a run and returns a record; checkers/compose.py runs them.
+"""The checks, in one package for each subject. A check takes the facts of a run and returns a record;
+checkers/judgement.py runs them.
 
 The file of a check has the name of the check, as `lab check` prints it. The other files hold parts of larger checks and
 name the check that they belong to.

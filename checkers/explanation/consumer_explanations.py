@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from checkers.checks.redeliveries import BY_FAULT, REDELIVERED
-from checkers.checks.unhandled_messages import KILLED, NEVER_HANDLED, RECEIVED, REFUSED
+from checkers.checks.consumers.redeliveries import BY_FAULT, REDELIVERED
+from checkers.checks.consumers.unhandled_messages import KILLED, NEVER_HANDLED, RECEIVED, REFUSED
 from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.responsible_settings import missing_settings
 from checkers.facts.facts import Facts

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from checkers.checks.history_sound import last_change, send_groups, unanswered_outside_faults
+from checkers.checks.soundness.history_sound import last_change, send_groups, unanswered_outside_faults
 from checkers.explanation.formatting import at, between, joined, many
 from checkers.facts.client_waits import SECOND, ClientWaits
 from checkers.facts.facts import Facts

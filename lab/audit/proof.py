@@ -111,7 +111,7 @@ def prove(
                 why = str(error).splitlines()[0]
                 yield Row(domain.title, domain.nodes, "", 0, 0, "", None, 0, 0, "", "", command, why)
                 continue
-            from checkers.compose import INTERRUPTED  # imported late, since it loads numpy
+            from checkers.judgement import INTERRUPTED  # imported late, since it loads numpy
 
             if INTERRUPTED in verdict.why:
                 raise InterruptedJudgingError(

@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from checkers.compose import judge
+from checkers.judgement import judge
 from checkers.verdict import Validity, Verdict
 from lab.batch.attempts import plan_digest
 from lab.errors import LabError

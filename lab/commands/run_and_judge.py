@@ -177,7 +177,7 @@ def judge_history(path: Path, only: Sequence[str]) -> tuple[Verdict, RunDir | No
     Returns the verdict, and the run's folder if the history belongs to one. Raises PlanError.
     """
     from checkers.check_names import NAMES
-    from checkers.compose import check_words
+    from checkers.judgement import check_words
     from lab.run.judging import judge_file
 
     for name in only:

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from checkers.compose import judge
 from checkers.history.builder import load_history
+from checkers.judgement import judge
 from checkers.report.html import write_report
 from checkers.safe_files import replace_file
 from checkers.summary import Summary

@@ -92,9 +92,9 @@ def _read_judged(folder: RunDir, notes: list[str]) -> StoredRun:
     if not run.outcome.outdated:
         return run
     # imported late, since they load numpy
-    from checkers.compose import judge
     from checkers.history.builder import load_history
     from checkers.history.event import HistoryError
+    from checkers.judgement import judge
 
     try:
         without = stored_plan(folder).judge.remove

@@ -18,8 +18,8 @@ from playwright.sync_api import Browser, sync_playwright
 
 from benches.browser import QUIET, READY, chromium
 from benches.checks import synthetic_events
-from checkers.compose import judge
 from checkers.history.builder import build_history
+from checkers.judgement import judge
 from checkers.report.html import write_report
 
 OPERATIONS = 100_000

@@ -15,9 +15,9 @@ import numpy as np
 import pytest
 from playwright.sync_api import Page, expect
 
-from checkers.compose import judge
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history
+from checkers.judgement import judge
 from checkers.report.html import write_report
 from tests.browser.conftest import Open
 from tests.browser.large import write_page

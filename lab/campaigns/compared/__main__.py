@@ -5,7 +5,7 @@ from pathlib import Path
 
 import click
 
-from checkers.compose import INTERRUPTED
+from checkers.judgement import INTERRUPTED
 from lab.campaigns.compared.cells import read_cells
 from lab.campaigns.compared.page import page, result_text
 from lab.campaigns.compared.results import read_machine, read_results, run_cell, write_results

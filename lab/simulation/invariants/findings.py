@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Final
 
-from checkers.checks.invariants_hold import BROKEN, SUSPENDED, TOTALS
+from checkers.checks.soundness.invariants_hold import BROKEN, SUSPENDED, TOTALS
 
 RECORDED_MAX: Final = 3
 """How often one invariant is recorded for one node; a defect usually breaks it again with every message."""

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from benches.checks import MESSAGES, judge_run, write_run
-from checkers.compose import REQUIRED
+from checkers.judgement import REQUIRED
 
 
 def test_the_run_of_a_master_is_valid(tmp_path: Path) -> None:

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from checkers.compose import judge
 from checkers.history import Event
 from checkers.history.meta import MetaError
+from checkers.judgement import judge
 from checkers.verdict import Validity
 from tests.unit.checkers.simulated_runs import SimulatedRun, simulate_run
 from tests.unit.checkers.story import NODES, Story

@@ -8,9 +8,9 @@ from itertools import pairwise
 import numpy as np
 import pytest
 
-from checkers.checks.consumer_offsets_kept import check_consumer_offsets
-from checkers.checks.one_leader_per_term import _inside, check_leaders
-from checkers.checks.progress_with_quorum import gaps
+from checkers.checks.consumers.consumer_offsets_kept import check_consumer_offsets
+from checkers.checks.replication.one_leader_per_term import _inside, check_leaders
+from checkers.checks.service.progress_with_quorum import gaps
 from checkers.facts.facts import gather
 from checkers.facts.serving_conditions import merge_spans
 from checkers.facts.term_leaders import prefix_maximum

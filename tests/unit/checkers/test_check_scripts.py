@@ -24,11 +24,11 @@ from pathlib import Path
 from typing import Any
 
 from checkers.check_names import code_of
-from checkers.compose import CHECKERS, judge
 from checkers.explanation.loss_evidence import losses
 from checkers.explanation.loss_explanations import explain_loss
 from checkers.facts.facts import Facts, gather
 from checkers.history.event import Event
+from checkers.judgement import CHECKERS, judge
 from checkers.verdict import Anomaly, Record, Severity
 from tests.unit.checkers.phrases import Teller, split_fields, split_outside_quotes
 from tests.unit.checkers.raft import THREE, RaftStory, declared_story

@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from checkers.checks.consumer_offsets_kept import check_consumer_offsets
-from checkers.compose import judge
+from checkers.checks.consumers.consumer_offsets_kept import check_consumer_offsets
 from checkers.facts.facts import gather
+from checkers.judgement import judge
 from checkers.report.tables import tables
 from checkers.report.terminal import render_text
 from checkers.verdict import Record, Severity, Validity

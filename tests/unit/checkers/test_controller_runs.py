@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from checkers.checks.acknowledgement_levels_hold import (
+from checkers.checks.messages.acknowledgement_levels_hold import (
     LOCAL,
     REPLICATED,
     Level,
     level_promise_text,
 )
-from checkers.compose import required_checkers
 from checkers.history.meta import GroupMeta, Meta
+from checkers.judgement import required_checkers
 from tests.unit.checkers.raft import THREE, A, RaftStory
 from tests.unit.checkers.story import GROUP
 

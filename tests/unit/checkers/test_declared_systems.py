@@ -5,11 +5,11 @@ import json
 import numpy as np
 import pytest
 
-from checkers.checks.history_sound import unanswered_outside_faults
-from checkers.checks.response_times import STATE, response_times
-from checkers.compose import judge
+from checkers.checks.performance.response_times import STATE, response_times
+from checkers.checks.soundness.history_sound import unanswered_outside_faults
 from checkers.facts.facts import gather
 from checkers.history.meta import parse_meta
+from checkers.judgement import judge
 from tests.unit.checkers.raft import A, declared_story
 from tests.unit.checkers.story import GROUP, QUEUE, value
 

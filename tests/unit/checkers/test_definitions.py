@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from checkers.checks.acknowledged_messages_survive import check_acknowledged_survive
-from checkers.checks.no_dirty_reads import check_dirty_reads
-from checkers.checks.positions_go_forward import check_positions
-from checkers.checks.read_as_written import check_read_as_written
+from checkers.checks.messages.acknowledged_messages_survive import check_acknowledged_survive
+from checkers.checks.messages.no_dirty_reads import check_dirty_reads
+from checkers.checks.order.read_as_written import check_read_as_written
+from checkers.checks.replication.positions_go_forward import check_positions
 from checkers.facts.facts import gather
 from checkers.verdict import Severity
 from tests.examples import examples

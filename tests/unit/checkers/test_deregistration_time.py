@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from checkers.compose import judge
+from checkers.judgement import judge
 from checkers.report.tables import tables
 from tests.unit.checkers.raft import A, B, C, RaftStory, apart
 

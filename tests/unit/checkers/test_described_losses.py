@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from checkers.compose import judge
+from checkers.judgement import judge
 from tests.unit.checkers.phrases import Teller
 from tests.unit.checkers.story import GROUP, QUEUE, Story, value
 

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from checkers.compose import judge
 from checkers.explanation.explain_verdict import command_with
 from checkers.facts.facts import gather
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.history.meta import Meta, Started
+from checkers.judgement import judge
 from lab.commands.cli import main
 from tests.unit.checkers.raft import RaftStory
 from tests.unit.checkers.story import MS, NODES, QUEUE, Story

@@ -19,8 +19,8 @@ from typing import Any
 
 import pytest
 
-from checkers.compose import judge
 from checkers.history.event import Event, EventType
+from checkers.judgement import judge
 from checkers.verdict import Record, Validity, Verdict
 from tests.unit.checkers.files import write_lines
 from tests.unit.checkers.raft import ADDRESS, THREE, SimulatedRaftRun, simulate_raft_run

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from checkers.checks import first_in_first_out
-from checkers.checks.first_in_first_out import check_first_in_first_out
-from checkers.compose import judge
+from checkers.checks.order import first_in_first_out
+from checkers.checks.order.first_in_first_out import check_first_in_first_out
 from checkers.facts.facts import gather
 from checkers.history.event import EventType
+from checkers.judgement import judge
 from checkers.linearizability.operations import Operation
 from checkers.verdict import Record, Severity, Validity
 from tests.examples import examples

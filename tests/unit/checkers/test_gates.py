@@ -5,9 +5,9 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from checkers.compose import judge
 from checkers.facts.facts import gather
 from checkers.facts.serving_conditions import restarts
+from checkers.judgement import judge
 from checkers.verdict import Validity, Verdict
 from tests.unit.checkers.story import QUEUE, Story
 

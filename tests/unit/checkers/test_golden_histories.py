@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from checkers.compose import judge
 from checkers.history import Event
+from checkers.judgement import judge
 from checkers.verdict import Severity
 from tests.unit.checkers.files import write_lines
 from tests.unit.checkers.raft import ADDRESS, SimulatedRaftRun, simulate_raft_run

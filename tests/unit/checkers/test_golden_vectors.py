@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from checkers.compose import judge
 from checkers.history import History
+from checkers.judgement import judge
 from checkers.verdict import ExitCode, Validity, exit_code
 from tests.unit.checkers.story import MS, Story
 from tests.unit.lab.test_check_model import GOLDEN_VECTORS

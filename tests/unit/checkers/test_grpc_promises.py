@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from checkers.compose import judge
+from checkers.judgement import judge
 from checkers.verdict import Severity, Validity
 from tests.unit.checkers.story import GROUP, NODES, QUEUE, Story, value
 

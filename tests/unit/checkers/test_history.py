@@ -12,8 +12,8 @@ import numpy as np
 import pytest
 import zstandard
 
-from checkers.compose import judge
 from checkers.history import Event, HistoryError, MetaError, build_history, compiled_reader, load_history, read_events
+from checkers.judgement import judge
 from checkers.verdict import Validity
 from lab.recording.merge import write_history
 from tests.unit.checkers.files import encoded, write_lines

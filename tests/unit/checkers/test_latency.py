@@ -7,9 +7,9 @@ from typing import Any
 import numpy as np
 import pytest
 
-from checkers.checks.latency import BIN, check_latency, phases_of
-from checkers.compose import judge
+from checkers.checks.performance.latency import BIN, check_latency, phases_of
 from checkers.facts.facts import gather
+from checkers.judgement import judge
 from checkers.report.operations import LATE_NS, operations
 from checkers.report.series import read_series
 from checkers.verdict import Record, Severity, Validity

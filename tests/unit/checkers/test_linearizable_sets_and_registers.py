@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from checkers.checks import linearizable_sets_and_registers
-from checkers.checks.linearizable_sets_and_registers import check_registers, check_set, check_set_full
-from checkers.compose import judge
+from checkers.checks.order import linearizable_sets_and_registers
+from checkers.checks.order.linearizable_sets_and_registers import check_registers, check_set, check_set_full
 from checkers.facts.facts import gather
+from checkers.judgement import judge
 from checkers.linearizability.decision import Budget
 from checkers.verdict import Severity, Validity
 from tests.unit.checkers.story import MS, TYPE, Story

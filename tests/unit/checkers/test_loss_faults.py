@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.compose import judge
+from checkers.judgement import judge
 from checkers.report.terminal import loss_text, render_text
 from checkers.verdict import Verdict
 from lab.commands.result_screen import Screen, render_screen

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from checkers.compose import judge
+from checkers.judgement import judge
 from checkers.report.terminal import render_text
 from tests.unit.checkers.raft import THREE, A, B, RaftStory
 from tests.unit.checkers.story import MS

@@ -2,9 +2,9 @@
 
 import pytest
 
-from checkers.checks.latency import check_latency
-from checkers.checks.progress_with_quorum import check_progress
-from checkers.checks.recovery_time import check_recovery_time
+from checkers.checks.performance.latency import check_latency
+from checkers.checks.service.progress_with_quorum import check_progress
+from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.explanation.explain_verdict import explain
 from checkers.facts.facts import gather
 from checkers.facts.machine_pauses import machine_pauses, subtract_spans, total_seconds

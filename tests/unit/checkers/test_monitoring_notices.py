@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from checkers.compose import judge
 from checkers.facts.alerts import alerts
+from checkers.judgement import judge
 from checkers.verdict import Severity, Validity, Verdict
 from tests.unit.checkers.planted import types
 from tests.unit.checkers.story import NODES, Story

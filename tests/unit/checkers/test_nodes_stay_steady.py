@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from checkers.checks.nodes_stay_steady import OPERATIONS, check_nodes_steady
-from checkers.compose import judge
+from checkers.checks.performance.nodes_stay_steady import OPERATIONS, check_nodes_steady
 from checkers.facts.facts import gather
 from checkers.history.event import Event
+from checkers.judgement import judge
 from checkers.verdict import Record, Severity, Validity
 from tests.examples import thorough
 from tests.unit.checkers.story import LAX

@@ -16,11 +16,11 @@ from math import inf
 import numpy as np
 import pytest
 
-from checkers.checks.recovery_time import recoveries, service_recovery
-from checkers.compose import judge
+from checkers.checks.service.recovery_time import recoveries, service_recovery
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.outages import Scope
 from checkers.facts.send_answers import PROMISED, REFUSED, UNANSWERED, WEAKER
+from checkers.judgement import judge
 from checkers.report.first_screen import first_screen
 from checkers.report.terminal import recovery_text
 from checkers.summary import outage_text

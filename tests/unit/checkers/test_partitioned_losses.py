@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.compose import judge
+from checkers.judgement import judge
 from tests.unit.checkers.partitioned import BROKERS, PartitionedStory, failover
 from tests.unit.checkers.story import pairs, value
 

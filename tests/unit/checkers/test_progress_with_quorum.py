@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from checkers.checks.progress_with_quorum import check_progress
+from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.facts.facts import gather
 from checkers.facts.serving_conditions import FaultState, Participants, must_serve, possible_leaders
 from checkers.verdict import Record, Severity

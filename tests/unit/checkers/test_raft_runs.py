@@ -13,9 +13,9 @@ import msgspec
 import pytest
 
 from checkers.check_names import name_of
-from checkers.compose import judge
 from checkers.history.builder import build_history, load_history
 from checkers.history.event import Event
+from checkers.judgement import judge
 from checkers.report.html import render_html
 from checkers.report.terminal import render_text
 from checkers.verdict import Validity, Verdict

@@ -11,12 +11,12 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from checkers.checks.acknowledged_messages_survive import check_acknowledged_survive
-from checkers.checks.log_follows_time import Ranged, inversions
-from checkers.compose import judge
+from checkers.checks.messages.acknowledged_messages_survive import check_acknowledged_survive
+from checkers.checks.order.log_follows_time import Ranged, inversions
 from checkers.facts.facts import gather
 from checkers.history import Event
 from checkers.history.columns import NEVER
+from checkers.judgement import judge
 from checkers.verdict import Validity
 from tests.examples import examples
 from tests.unit.checkers.simulated_runs import SimulatedRun, simulate_run

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from checkers.checks.replicas_agree import check_replicas_agree
+from checkers.checks.replication.replicas_agree import check_replicas_agree
 from checkers.facts.facts import gather
 from checkers.verdict import Record, Severity, Validity
 from tests.unit.checkers.files import write_lines

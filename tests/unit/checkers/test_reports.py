@@ -11,9 +11,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from checkers.compose import judge
 from checkers.facts.text import term_text
 from checkers.history.builder import build_history
+from checkers.judgement import judge
 from checkers.report.charts import lanes, ticks, timeline
 from checkers.report.first_screen import first_screen
 from checkers.report.html import render_html, write_report

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from checkers.checks.routes_lead_to_leaders import check_routes
+from checkers.checks.service.routes_lead_to_leaders import check_routes
 from checkers.facts.facts import gather
 from checkers.verdict import Record, Severity, Validity
 from tests.unit.checkers.raft import A, B, RaftStory

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from checkers.check_names import NAMES, code_of, name_of
-from checkers.compose import CHECKERS, judge
+from checkers.judgement import CHECKERS, judge
 from checkers.summary import worst_recovery
 from checkers.verdict import Validity
 from tests.unit.checkers.story import Story

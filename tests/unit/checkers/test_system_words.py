@@ -8,7 +8,7 @@ import zlib
 import pytest
 
 from checkers.check_descriptions import DESCRIPTIONS, meaning_of
-from checkers.compose import judge
+from checkers.judgement import judge
 from checkers.report.html import render_html
 from checkers.report.terminal import render_text
 from checkers.words import Words

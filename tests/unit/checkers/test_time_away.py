@@ -6,9 +6,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from checkers.compose import judge
 from checkers.history import load_history
 from checkers.history.meta import Bounds
+from checkers.judgement import judge
 from checkers.summary import time_away
 from checkers.verdict import Severity, Validity
 from tests.unit.checkers.story import NODES, QUEUE, Story

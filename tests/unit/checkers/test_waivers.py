@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from checkers.compose import ALWAYS, judge, required_checkers
+from checkers.judgement import ALWAYS, judge, required_checkers
 from checkers.verdict import Validity
 from tests.unit.checkers.raft import RaftStory, SimulatedRaftRun, simulate_raft_run
 from tests.unit.checkers.story import Story

@@ -6,7 +6,7 @@ import signal
 import sys
 from pathlib import Path
 
-from checkers.compose import INTERRUPTED
+from checkers.judgement import INTERRUPTED
 from checkers.verdict import Validity, Verdict
 from lab.errors import PlanError, SetupError
 

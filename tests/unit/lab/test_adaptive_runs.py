@@ -7,7 +7,7 @@ from itertools import combinations
 import pytest
 import zstandard
 
-from checkers.compose import judge
+from checkers.judgement import judge
 from checkers.verdict import Validity
 from lab.commands.result_screen import result_text
 from lab.generator.faults import FaultPlan, with_leader

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from checkers import compose
+from checkers import judgement
 from checkers.history.builder import build_history
 from checkers.history.event import Event
 from lab.background.application_history import Acknowledgement, Reading, application_events, application_meta
@@ -45,7 +45,7 @@ def judged(acknowledgements, readings, *, programs=("shop-1",), faults=(), comma
             [application_meta(CLUSTER, "test_orders", {"command": command}, programs), *merged]
         )
     ]
-    return compose.judge(build_history(msgspec.convert(numbered, list[Event])))
+    return judgement.judge(build_history(msgspec.convert(numbered, list[Event])))
 
 
 @pytest.mark.parametrize(

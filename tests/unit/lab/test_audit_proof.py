@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.compose import INTERRUPTED
+from checkers.judgement import INTERRUPTED
 from checkers.verdict import Validity, Verdict
 from lab.audit.cluster import read_cluster
 from lab.audit.failure_domains import failure_domains, lab_clusters, one_of_each_kind, plan_tables_of

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from checkers.compose import judge
 from checkers.history import build_history
+from checkers.judgement import judge
 from lab.commands.cli import main
 from lab.errors import ExitCode
 from lab.recording.rundir import RunDir

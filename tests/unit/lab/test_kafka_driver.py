@@ -9,7 +9,7 @@ import pytest
 
 from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import NotReadyError, UnsupportedError
-from lab.systems.compose.drivers.kafka import DRIVER, sasl
+from lab.systems.kafka.compose import DRIVER, sasl
 from tests.unit.lab.played_servers import Ports, promise_of, running, service, surveyed
 
 JAVA = ("java", "kafka.Kafka")

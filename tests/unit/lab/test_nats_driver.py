@@ -7,10 +7,10 @@ import pytest
 
 from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import NotReadyError, UnsupportedError
-from lab.systems.compose.drivers.nats import DRIVER
-from lab.systems.compose.drivers.nats.configuration import configuration, logins, sync_interval
-from lab.systems.compose.drivers.nats.system import status_from
 from lab.systems.files.api import NoSuchTopic
+from lab.systems.nats.compose import DRIVER
+from lab.systems.nats.compose.configuration import configuration, logins, sync_interval
+from lab.systems.nats.compose.system import status_from
 from tests.unit.lab.played_servers import Ports, promise_of, running, service, surveyed
 
 

@@ -8,11 +8,11 @@ import pytest
 from aio_pika.exceptions import ProbableAuthenticationError
 
 from lab.systems.compose.drivers.interface import NotReadyError
-from lab.systems.compose.drivers.rabbitmq import DRIVER
-from lab.systems.compose.drivers.rabbitmq.definitions import accounts, cookies
 from lab.systems.compose.services import RunningService, Service, Volume
 from lab.systems.files.api import Node, Settings
 from lab.systems.rabbitmq import erlang
+from lab.systems.rabbitmq.compose import DRIVER
+from lab.systems.rabbitmq.compose.definitions import accounts, cookies
 
 NAMES = ("one", "two", "three")
 ENVIRONMENT = {"RABBITMQ_ERLANG_COOKIE": "biscuit", "RABBITMQ_DEFAULT_USER": "me", "RABBITMQ_DEFAULT_PASS": "p@ss/word"}

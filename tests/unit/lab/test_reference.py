@@ -23,7 +23,7 @@ from tests.unit.nodes.broker_support import running, settings
 ROOT = Path(__file__).resolve().parents[3]
 FINDINGS = {finding for description in DESCRIPTIONS.values() for finding in description.findings}
 CHECKS_FOLDERS = ("checkers/checks", "lab/simulation/invariants")
-CHECKS_SOURCE = "".join(path.read_text() for folder in CHECKS_FOLDERS for path in (ROOT / folder).glob("*.py"))
+CHECKS_SOURCE = "".join(path.read_text() for folder in CHECKS_FOLDERS for path in (ROOT / folder).rglob("*.py"))
 
 
 @pytest.mark.parametrize("name", PAGES)
@@ -45,7 +45,7 @@ def test_every_check_has_system_file():
 def test_every_finding_that_a_check_names_has_system_file():
     calls = (
         node
-        for path in (ROOT / "checkers" / "checks").glob("*.py")
+        for path in (ROOT / "checkers" / "checks").rglob("*.py")
         for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.Call) and ast.unparse(node.func) in ("Anomaly", "findings.more")
     )

@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
-from lab.systems.compose.drivers.rocketmq import DRIVER
-from lab.systems.compose.drivers.rocketmq.calls import Calls
-from lab.systems.compose.drivers.rocketmq.definitions import configuration_path
-from lab.systems.compose.drivers.rocketmq.guarantee import promise_of, weakest_settings, weakness_remarks
 from lab.systems.compose.services import RunningService, Service, Volume
 from lab.systems.files.api import Node, NoSuchTopic, NotStored, Settings
 from lab.systems.rocketmq.apache import controller_port, raft_port
+from lab.systems.rocketmq.compose import DRIVER
+from lab.systems.rocketmq.compose.calls import Calls
+from lab.systems.rocketmq.compose.definitions import configuration_path
+from lab.systems.rocketmq.compose.guarantee import promise_of, weakest_settings, weakness_remarks
 from nodes.config import FlushDiskType
 from nodes.remoting.codes import RequestCode
 from tests.unit.nodes.broker_support import SLAVE, SYNC, name_server, running, settings, until, until_true

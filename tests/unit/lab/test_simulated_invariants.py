@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.compose import judge
+from checkers.judgement import judge
 from lab.batch.simulated_runs import judge_simulated
 from lab.commands.options import RunOptions
 from lab.commands.search_run import SearchOptions, run_search

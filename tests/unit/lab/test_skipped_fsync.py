@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.checks.acknowledgement_levels_hold import check_acknowledgement_levels
+from checkers.checks.messages.acknowledgement_levels_hold import check_acknowledgement_levels
 from checkers.facts.facts import gather
 from checkers.verdict import Record, Validity
 from nodes.flaws import Flaw

@@ -18,8 +18,8 @@ from click.testing import CliRunner, Result
 from hypothesis import given
 from hypothesis import strategies as st
 
-from checkers.compose import INTERRUPTED as PLAINLY
 from checkers.explanation.undecided import _cut_short
+from checkers.judgement import INTERRUPTED as PLAINLY
 from lab.cluster.manifest import Owner
 from lab.commands.cli import main
 from lab.errors import ExitCode, PlanError

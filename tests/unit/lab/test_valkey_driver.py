@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from lab.systems.compose.drivers.interface import NotReadyError, UnsupportedError
-from lab.systems.compose.drivers.valkey import DRIVER
 from lab.systems.files.api import Node, Settings
+from lab.systems.valkey.compose import DRIVER
 from tests.unit.lab.played_servers import Ports, promise_of, running, service, surveyed
 
 SAFE = {"appendonly": "yes", "appendfsync": "always"}

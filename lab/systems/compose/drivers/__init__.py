@@ -6,10 +6,10 @@ from typing import Final
 from lab.systems.compose.drivers.interface import Driver
 
 NAMES: Final[tuple[str, ...]] = ("nats", "valkey", "kafka", "rocketmq", "rabbitmq")
-"""Each is a module of this package with an instance DRIVER. A port is offered to them in this order."""
+"""Each has a package lab.systems.NAME.compose with an instance DRIVER. A port is offered to them in this order."""
 
 
 def driver_named(name: str) -> Driver:
     """Return one of `NAMES`. Only its `survey` and its `system` need a client library."""
-    driver: Driver = import_module(f"{__name__}.{name}").DRIVER
+    driver: Driver = import_module(f"lab.systems.{name}.compose").DRIVER
     return driver

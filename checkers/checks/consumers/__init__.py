@@ -1,0 +1,1 @@
+"""Does a consumer group handle every message, and keep its progress?"""

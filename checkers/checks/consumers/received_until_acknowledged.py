@@ -1,0 +1,236 @@
+"""C24, received-until-acknowledged: do consumers that receive and acknowledge (POP) get what RocketMQ 5 promises them?
+
+Every stored message comes until it is acknowledged, and a delayed one not before its time. While nothing is broken, a
+message is invisible to its group for the time that was asked for, and in an ordered group none comes before its
+predecessor is acknowledged. An acknowledged message may come again; that is only counted.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
+from checkers.checks.soundness.history_sound import is_broken
+from checkers.facts.facts import Facts
+from checkers.facts.group_deliveries import TIMER_PRECISION_NS
+from checkers.facts.machine_pauses import machine_pauses, pause_excuse
+from checkers.history.columns import FAIL
+from checkers.history.rare_operations import operations_of
+from checkers.summary import outage_text
+from checkers.verdict import Anomaly, Findings, Record, Severity
+
+NAME: Final = "C24"
+TITLE: Final = "messages come until they are acknowledged"
+
+LATENESS: Final = "timer lateness s"
+"""The name of the metric: the longest time from when a timer message was due to its first delivery."""
+
+SECOND_NS: Final = 1_000_000_000
+AFTERMATH_NS: Final = 30 * SECOND_NS
+"""How long after a fault or an election a master may still lack what its predecessor knew of deliveries."""
+QUIET_TIMES: Final = 3
+"""A message that is still due would have come while consumers got nothing for so many invisible times."""
+
+
+class _Delivery(NamedTuple):
+    """One message in the answer to one receive, with the times at which the receive began and returned."""
+
+    begin_ns: int
+    end_ns: int
+    ops: tuple[int, ...]
+
+
+class _Consumption:
+    """What the consumers of a run did, by the value of each message."""
+
+    def __init__(self, facts: Facts) -> None:
+        self.deliveries: dict[str | None, list[_Delivery]] = defaultdict(list)
+        self.first_ack_ns: dict[str, int] = {}  # when the first ack began that may have taken effect
+        self.acknowledged_ns: dict[str, int] = {}  # when the first successful ack returned
+        self.failures: Counter[str] = Counter()  # of acks, by their error
+        last_eventful_ns = max((window.heal_end for window in facts.windows if window.heal_seen), default=0)
+        last_eventful_ns = max(last_eventful_ns, facts.span.load_end)
+        empty: list[tuple[int, int]] = []  # when each receive without a message began and returned
+        for receive in operations_of(facts.history, "receive"):
+            if receive.returned is None or (receive.type != "ok" and receive.returned.error is None):
+                continue  # the run ended during its long poll
+            if receive.type == "ok" and not receive.result:
+                empty.append((receive.invoked.time, receive.returned.time))
+                continue
+            last_eventful_ns = max(last_eventful_ns, receive.returned.time)
+            for value, _attempt in receive.result or ():
+                self.deliveries[value].append(_Delivery(receive.invoked.time, receive.returned.time, receive.ops))
+        quiet_times = [time_ns for span in empty if span[0] >= last_eventful_ns for time_ns in span]
+        self.quiet_ns = max(quiet_times, default=0) - min(quiet_times, default=0)
+        """For how long, at the end of the run, all receives succeeded and were empty."""
+        for ack in operations_of(facts.history, "ack"):
+            self.first_ack_ns[ack.argument] = min(ack.invoked.time, self.first_ack_ns.get(ack.argument, 1 << 62))
+            if ack.type == "ok" and ack.returned is not None:
+                self.acknowledged_ns.setdefault(ack.argument, ack.returned.time)
+            elif error := ack.field("error"):
+                self.failures[f"{error['code']} {error['text']}"] += 1
+
+
+def check_received(facts: Facts) -> Record:
+    """Run C24."""
+    findings = Findings(NAME, TITLE)
+    consumption = _Consumption(facts)
+    is_calm = _calm_test(facts)
+    _report_foreign_and_early(facts, consumption, findings)
+    _report_missing(facts, consumption, findings)
+    _report_lateness(facts, consumption, findings)
+    _report_overlaps(facts, consumption, is_calm, findings)
+    if facts.history.meta.workload == "ordered":
+        _report_overtaking(facts, consumption, is_calm, findings)
+    for text, count in consumption.failures.most_common(3):
+        findings.found(Anomaly("ack-failed", Severity.NOTE, f"ack() failed {count} times: {text}"))
+    findings.counts["failed acks"] = consumption.failures.total()
+    findings.counts["received"] = len(consumption.deliveries)
+    findings.counts["acknowledged"] = len(consumption.acknowledged_ns)
+    if not consumption.acknowledged_ns:
+        findings.doubt("no consumer acknowledged a message")
+    return findings.record()
+
+
+def _calm_test(facts: Facts) -> Callable[[int, int], bool]:
+    """Return a test for spans of time that no fault and no election touches, nor follows closely.
+
+    The kill of a client changes nothing that a broker promises. A pause may change the order in which answers arrive.
+    """
+    faults = [w for w in facts.windows if w.family != "kill" or w in facts.cluster_windows]
+    troubles = [(w.inject_begin, w.inject_end if w.permanent else w.heal_end) for w in faults]
+    elected_ns = (event.value["t"] for event in facts.history.lab("election") if event.value["event"] == "elected")
+    troubles += [(t_ns, t_ns) for t_ns in elected_ns if t_ns > facts.span.load_begin]
+    return lambda begin_ns, end_ns: not any(end_ns >= on and begin_ns <= off + AFTERMATH_NS for on, off in troubles)
+
+
+def _report(findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> None:
+    findings.found(Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops))
+
+
+def _report_foreign_and_early(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
+    """Report deliveries of messages that nobody sent, that were rolled back, or whose time had not come."""
+    history, sends = facts.history, facts.history.sends
+    row_of = {history.values[number]: row for row, number in enumerate(sends.value.tolist())}
+    clocks_hold = all(window.family != "clock" for window in facts.windows)
+    for value, (first, *_) in consumption.deliveries.items():
+        row = row_of.get(value) if value is not None else None
+        if value is None or row is None or sends.type[row] == FAIL:
+            text = "was received, although nobody sent it or it was rolled back"
+            _report(findings, "never-sent", Severity.VIOLATION, value or "an unreadable body", text, first.ops)
+        elif history.meta.delay_ns and clocks_hold and not sends.sentinel[row]:
+            early_ns = int(history.events.time[sends.invoked[row]]) + history.meta.delay_ns - first.end_ns
+            if early_ns > TIMER_PRECISION_NS:
+                text = f"was received {early_ns / 1e9:.1f} s before its time"
+                _report(findings, "too-early", Severity.VIOLATION, value, text, (int(sends.invoked[row]), *first.ops))
+
+
+def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
+    """Report promised messages that are in the topic and that no consumer even tried to acknowledge."""
+    history, sends = facts.history, facts.history.sends
+    is_proven = consumption.quiet_ns >= QUIET_TIMES * history.meta.invisible_ns > 0
+    severity = Severity.VIOLATION if is_proven else Severity.UNDECIDED
+    ending = (
+        f"consumers got nothing for the last {consumption.quiet_ns / 1e9:.0f} s"
+        if is_proven
+        else "consumers may have needed more time (drain.consume_within)"
+    )
+    stored = np.flatnonzero(facts.promised & (sends.sentinel == 0) & facts.logs.drained[sends.value]).tolist()
+    missing = [row for row in stored if history.values[int(sends.value[row])] not in consumption.first_ack_ns]
+    findings.counts[NEVER_HANDLED] = len(missing) if is_proven and not is_broken(history) else 0
+    if is_proven and len(missing) <= (history.meta.bounds.never_handled or 0):
+        severity = Severity.NOTE
+    for row in missing:
+        value = str(history.values[int(sends.value[row])])
+        if deliveries := consumption.deliveries.get(value):
+            text = f"was not acknowledged, and did not come again; {ending}"
+            _report(findings, "not-redelivered", severity, value, text, deliveries[-1].ops)
+        else:
+            ops = (int(sends.invoked[row]), int(sends.returned[row]))
+            _report(findings, "never-received", severity, value, f"is in its topic, and never came; {ending}", ops)
+
+
+def _report_lateness(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
+    """Measure how long after their time the timer messages first came, and report those that exceed the bound.
+
+    The client rounds that time up to a whole second, which the history does not have, so the figure is an interval. The
+    time after the load does not count, since the lab then lets its consumers pause.
+    """
+    history, sends, bound = facts.history, facts.history.sends, facts.history.meta.bounds.timer_lateness_s
+    timers = np.flatnonzero(facts.promised & (sends.sentinel == 0)).tolist() if history.meta.delay_ns else []
+    arrivals = [  # the earliest time at which a message was due, the row of its send, and its first delivery
+        (due_ns, row, deliveries[0]._replace(end_ns=min(deliveries[0].end_ns, facts.span.load_end)))
+        for row in timers
+        if (due_ns := history.time_of(int(sends.invoked[row])) + history.meta.delay_ns) < facts.span.load_end
+        and (deliveries := consumption.deliveries.get(history.values[int(sends.value[row])]))
+    ]
+    if not arrivals or any(window.family == "clock" for window in facts.windows):
+        if bound is not None:
+            findings.doubt(
+                "timer_lateness_s was not measured: no message was due under load, or a fault changed a clock"
+            )
+        return
+    arrivals.sort(key=lambda arrival: arrival[0] - arrival[2].end_ns)
+    lateness = [
+        (round(max(0, late_ns - SECOND_NS) / 1e9, 3), round(max(0, late_ns) / 1e9, 3))
+        for late_ns in (first.end_ns - due_ns for due_ns, _, first in arrivals)
+    ]
+    findings.metrics[LATENESS], findings.metrics[f"median {LATENESS}"] = lateness[0], lateness[len(lateness) // 2]
+    pauses = machine_pauses(facts) if bound is not None else ()
+    for (lower, upper), (due_ns, row, first) in zip(lateness, arrivals, strict=True):
+        if bound is None or upper <= bound:
+            break
+        excuse = pause_excuse(pauses, due_ns, first.end_ns, lower - bound) if lower > bound else "too close to tell"
+        text = f"came {outage_text((lower, upper))} after its time, allowed are {bound:g} s"
+        severity, value = Severity.UNDECIDED if excuse else Severity.VIOLATION, history.values[int(sends.value[row])]
+        ops = (int(sends.invoked[row]), *first.ops)
+        _report(findings, "too-late", severity, value, f"{text} ({excuse})" if excuse else text, ops)
+
+
+def _report_overlaps(
+    facts: Facts, consumption: _Consumption, is_calm: Callable[[int, int], bool], findings: Findings
+) -> None:
+    """Report messages that came again within their invisible time, or after their acknowledgement. A message that is
+    stored more than once may rightly do both, and a promotion may have taken one of its copies away."""
+    history, logs = facts.history, facts.logs
+    copies = np.bincount(logs.value[logs.observed & (logs.value >= 0)], minlength=len(history.values))
+    for value, deliveries in consumption.deliveries.items():
+        if value is None or len(deliveries) < 2 or value not in history.value_numbers:
+            continue
+        if copies[history.value_numbers[value]] != 1:
+            continue
+        for earlier, later in pairwise(deliveries):
+            ops, span_ns = (*earlier.ops, *later.ops), (min(earlier.begin_ns, later.begin_ns), later.end_ns)
+            if span_ns[1] - span_ns[0] < history.meta.invisible_ns - TIMER_PRECISION_NS:
+                severity = Severity.VIOLATION if is_calm(*span_ns) else Severity.NOTE
+                text = f"came twice within {(span_ns[1] - span_ns[0]) / 1e9:.1f} s, less than its invisible time"
+                _report(findings, "overlap", severity, value, text, ops)
+            elif consumption.acknowledged_ns.get(value, later.begin_ns) < later.begin_ns:
+                _report(findings, "acknowledged-again", Severity.NOTE, value, "came after its acknowledgement", ops)
+
+
+def _report_overtaking(
+    facts: Facts, consumption: _Consumption, is_calm: Callable[[int, int], bool], findings: Findings
+) -> None:
+    """Report messages of an ordered group that came before their predecessor was acknowledged, unless both came in one
+    answer, in order. Each sending thread is a message group, and a value is `run/thread/counter`."""
+    history, sends = facts.history, facts.history.sends
+    place = {value: number for number, value in enumerate(consumption.deliveries)}  # in the order of first deliveries
+    predecessors: dict[str, tuple[str, int]] = {}
+    for row in np.flatnonzero(facts.promised & (sends.sentinel == 0) & facts.logs.drained[sends.value]).tolist():
+        value = str(history.values[int(sends.value[row])])
+        message_group = value.rpartition("/")[0]
+        before, sent_ns = predecessors.get(message_group, ("", 0))
+        predecessors[message_group] = (value, int(history.events.time[sends.invoked[row]]))
+        if not before or value not in consumption.deliveries:
+            continue
+        first = consumption.deliveries[value][0]
+        in_one_answer = first in consumption.deliveries.get(before, ()) and place[before] < place[value]
+        if not in_one_answer and consumption.first_ack_ns.get(before, first.end_ns) >= first.end_ns:
+            severity = Severity.VIOLATION if is_calm(sent_ns, first.end_ns) else Severity.NOTE
+            _report(findings, "overtook", severity, value, f"came before {before} was acknowledged", first.ops)

@@ -1,0 +1,1 @@
+"""Is every message there that was promised, and none that was not?"""

@@ -1,0 +1,364 @@
+"""C22, nodes-stay-steady: do nodes that no fault touches stay as small and as fast as they were, and as fast as their
+peers?
+
+Memory, open files, threads, waiting requests and latency must not grow with the number of operations (`growth.py`). No
+request may end by its timeout while the node that has its answer serves others (`response_times.py`). No node may be
+much slower than those that do the same. In a run with faults all of these are notes. So is what a shortage of CPUs
+explains (`cpu_shortage.py`), and what other systems than the lab's own nodes do, such as RocketMQ releases, whose pools
+grow until they are full.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import numpy as np
+
+from checkers.checks.performance.cpu_shortage import DEARER, CpuTimes
+from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
+from checkers.checks.performance.growth import FIGURES, POINTS, Figure, Limit, Trend, growth, later_trend, trend
+from checkers.checks.performance.partial_slowdown import Course, courses
+from checkers.checks.performance.replication_lag import replication_lags
+from checkers.checks.performance.response_times import (
+    BLOCK,
+    BLOCKS,
+    FOLLOWING,
+    LEADING,
+    QUICK,
+    SENT,
+    ResponseTimes,
+    UnansweredRequest,
+    crosses_network,
+    response_times,
+    unanswered_requests,
+)
+from checkers.facts.facts import Facts
+from checkers.facts.node_samples import Float, NodeSamples, all_samples
+from checkers.facts.text import names_text, seconds_text
+from checkers.history.columns import OK, Int, Mask
+from checkers.verdict import Anomaly, Findings, Record, Severity
+
+NAME: Final = "C22"
+TITLE: Final = "nodes without faults stay steady"
+
+OPERATIONS: Final = 10_000
+"""With fewer operations under load, growth is not judged."""
+
+WARM: Final = 0.25
+"""Share of the operations at the beginning that is left out: caches, connections and compiled code are still being
+made."""
+
+LONGER: Final = 2.0
+LONGER_MS: Final = 0.02
+"""Response times grow if in the end they are `LONGER` times as long, beyond the growth on nodes with other work, and
+if they rise by at least `LONGER_MS` for 1,000 operations."""
+CLEAR_MS: Final = 0.001
+"""The rise for 1,000 operations that is enough where there are nodes with other work to compare with."""
+
+SLOWER: Final = 4.0
+CLEARLY: Final = 8.0
+"""A node is slow if it takes `SLOWER` times as long as its peers. If it takes `CLEARLY` times as long, a smaller
+difference is enough among nodes that do the same."""
+OTHER_ROLE: Final = {LEADING: FOLLOWING, FOLLOWING: LEADING}
+BETWEEN_ROLES: Final = 2.0
+"""A leader is compared with followers if there is no other leader, and followers with leaders if there is no other
+follower or if all are slow. Then this many times as much is allowed."""
+COMPARED: Final = 30
+"""With fewer answers of a node, it is not compared with others."""
+
+FORGETFUL: Final = 3
+"""Fewer unanswered requests than this may be accidents, and are notes."""
+
+WORK: Final = Figure("cost-growth", "processor time for an operation", Limit(1e-4, 0.05, 1.5), "ms")
+"""The CPU time that a node needs for each operation, as far as it does not grow with what clients need."""
+
+
+def check_nodes_steady(facts: Facts) -> Record:
+    """Run C22."""
+    findings = Findings(NAME, TITLE)
+    sampled, unreadable = all_samples(facts.history)
+    if unreadable:
+        findings.doubt(f"{unreadable} node-samples events could not be read")
+    calm = outside_faults(facts)
+    must_be_steady = facts.history.meta.abilities.steady_without_faults and not facts.windows
+    severity = Severity.VIOLATION if must_be_steady else Severity.NOTE
+    if not must_be_steady:
+        findings.judged_nothing = f"it only takes notes {'in a run with faults' if facts.windows else 'on this system'}"
+    done = operations(facts)
+    findings.counts["operations"] = len(done)
+    nodes = [samples for samples in sampled if samples.node not in facts.history.meta.clients]
+    members = {node for group in facts.history.meta.groups.values() for node in group.nodes}
+    if unsampled := sorted(members - {samples.node for samples in nodes}):
+        findings.doubt(f"it was not recorded what {names_text(unsampled)} used of the machine")
+    delivered = deliveries(facts, calm)
+    all_times = [*response_times(facts, calm), *replication_lags(facts, calm), *delivered]
+    machine = CpuTimes(sampled, done, facts.history.meta.clients)
+    if len(done) >= OPERATIONS:
+        findings.details["growth"] = [
+            *_report_resources(findings, severity, facts, nodes, done),
+            *_report_cpu_time(findings, severity, nodes, done, machine),
+            *_report_slowing(findings, severity, all_times, done, machine),
+            *_report_partly_slowing(
+                findings, severity, courses(facts, calm, int(done[int(WARM * len(done))])), all_times, done, machine
+            ),
+        ]
+    alike = [times for times in all_times if not (facts.history.meta.apart and crosses_network(times.kind))]
+    slow: set[tuple[str, str]] = set()
+    findings.details["answers ms"] = _report_slower(findings, severity, alike, machine, slow)
+    # A node that becomes slow in the second half has quick answers before, which hide it in the comparison above.
+    middle = (facts.span.load_begin + facts.span.load_end) // 2
+    _report_slower(findings, severity, [times.later(middle) for times in alike], machine, slow)
+    _report_unanswered(findings, severity, "unanswered", unanswered_requests(facts, calm, all_times))
+    _report_unanswered(findings, severity, "held-back", held_back_messages(delivered, all_times))
+    return findings.record()
+
+
+def outside_faults(facts: Facts) -> Mask:
+    """Mark the events under load that are outside of all faults, and further from each fault than the time that an
+    operation may take."""
+    time = facts.history.events.time
+    calm: Mask = (time >= facts.span.load_begin) & (time <= facts.span.load_end)
+    for window in facts.windows:
+        calm &= (time < window.inject_begin - facts.history.meta.operation_timeout_ns) | (
+            time > window.heal_end + facts.history.meta.operation_timeout_ns
+        )
+    return calm
+
+
+def operations(facts: Facts) -> Int:
+    """Return when the operations of clients under load ended ok. The handling of a message does not count, since it
+    asks no node for anything."""
+    events, functions = facts.history.events, facts.history.functions
+    handling = functions.index("handle") if "handle" in functions else -1
+    inside = (events.time >= facts.span.load_begin) & (events.time <= facts.span.load_end)
+    ended: Int = events.time[inside & (events.type == OK) & (events.process >= 0) & (events.f != handling)]
+    return ended
+
+
+def _thousands(done: Int, time: Int) -> Float:
+    return np.searchsorted(done, time).astype(np.float64) / 1e3
+
+
+def _report_resources(
+    findings: Findings, severity: Severity, facts: Facts, nodes: Iterable[NodeSamples], done: Int
+) -> list[dict[str, Any]]:
+    """Report nodes whose use of the machine grows."""
+    rows = []
+    for samples in nodes:
+        inside = (samples.time >= facts.span.load_begin) & (samples.time <= facts.span.load_end)
+        place = _thousands(done, samples.time)
+        inside &= place >= WARM * len(done) / 1e3
+        for name, figure in FIGURES.items():
+            values = samples.figures.get(name)
+            limit = figure.limit
+            if name == "sockets":
+                limit = replace(limit, total=limit.total + facts.history.meta.threads)
+            judged = None if values is None else growth(place[inside], values[inside], limit)
+            if judged is None:
+                continue
+            rows.append(_grown(findings, severity, samples, figure, *judged))
+    return rows
+
+
+def _report_cpu_time(
+    findings: Findings, severity: Severity, nodes: Iterable[NodeSamples], done: Int, machine: CpuTimes
+) -> list[dict[str, Any]]:
+    """Report nodes that need ever more CPU time for each operation, as one does that searches all that it has
+    stored."""
+    rows = []
+    warm = done[int(WARM * len(done)) :]
+    for samples in nodes:
+        if samples.time[0] > warm[0] or samples.time[-1] < warm[-(len(warm) // BLOCKS)]:  # it did not run all the time
+            continue
+        when, cost = machine.costs(samples, warm)
+        judged = growth(_thousands(done, when), cost, WORK.limit)
+        if judged is None:
+            continue
+        rows.append(_grown(findings, severity, samples, WORK, *judged))
+    return rows
+
+
+def _grown(
+    findings: Findings, severity: Severity, samples: NodeSamples, figure: Figure, moved: Trend, growing: bool
+) -> dict[str, Any]:
+    if growing:
+        _report(
+            findings, severity, figure.finding, samples.node, _grew(samples.node, figure, moved), False, samples.index
+        )
+    return _row(samples.node, figure, moved, growing)
+
+
+def _report_slowing(
+    findings: Findings, severity: Severity, all_times: Iterable[ResponseTimes], done: Int, machine: CpuTimes
+) -> list[dict[str, Any]]:
+    """Report nodes whose answers take longer and longer, in the whole run or in its later half."""
+    rows: dict[tuple[str, str], dict[str, Any]] = {}
+    quick = [(times, points) for times in all_times if (points := _quick(times, done)) is not None]
+    for course in (trend, later_trend):
+        trends = [(times, moved) for times, points in quick if (moved := course(*points)) is not None]
+        for times, moved in trends:
+            alike = {other.node for other, _ in trends if other.kind == times.kind}
+            other_ratios = [
+                other.ratio for other_times, other in trends if other_times.node not in alike and other.ratio > 0
+            ]
+            longer = LONGER * max(float(np.median(other_ratios or [1.0])), 1.0)
+            limits = [Limit(LONGER_MS, times.least_ms, longer)]
+            if other_ratios:
+                limits.append(Limit(CLEAR_MS, times.clear_ms, longer))
+            figure = Figure("latency-growth", f"time for {times.kind}", limits[0], "ms")
+            growing, key = any(moved.beyond(limit) for limit in limits), (times.node, times.kind)
+            if key in rows and (rows[key]["growing"] or not growing):
+                continue
+            rows[key] = _row(times.node, figure, moved, growing)
+            if growing:
+                _slowed(findings, severity, times, figure, moved, done, machine)
+    return list(rows.values())
+
+
+def _quick(times: ResponseTimes, done: Int) -> tuple[Float, Float] | None:
+    """Return the times and the durations of the quick answers, one of each for every block of answers; None if there
+    are too few."""
+    place = _thousands(done, times.asked)
+    warm = place >= WARM * len(done) / 1e3
+    place, took = place[warm], times.took_ms[warm]
+    blocks = min(BLOCKS, len(took) // BLOCK)
+    if blocks < POINTS:
+        return None
+    parts = zip(np.array_split(place, blocks), np.array_split(took, blocks), strict=True)
+    when, quick = np.array([(np.median(when), np.quantile(ms, QUICK)) for when, ms in parts]).T
+    return when, quick
+
+
+def _report_partly_slowing(
+    findings: Findings,
+    severity: Severity,
+    slowdowns: Iterable[Course],
+    all_times: Iterable[ResponseTimes],
+    done: Int,
+    machine: CpuTimes,
+) -> list[dict[str, Any]]:
+    """Report sends that take longer and longer although most sends do not."""
+    rows = []
+    sends = {times.node: times for times in all_times if times.kind == SENT}
+    for course in slowdowns:
+        limit = Limit(LONGER_MS, course.least_ms, LONGER * course.longer)
+        judged = growth(_thousands(done, course.time), course.ms, limit)
+        if judged is None or not judged[1]:
+            continue
+        figure = Figure("latency-growth", f"time for {course.label}", limit, "ms")
+        rows.append(_row(course.node, figure, judged[0], True))
+        _slowed(findings, severity, sends[course.node], figure, judged[0], done, machine)
+    return rows
+
+
+def _slowed(
+    findings: Findings,
+    severity: Severity,
+    times: ResponseTimes,
+    figure: Figure,
+    moved: Trend,
+    done: Int,
+    machine: CpuTimes,
+) -> None:
+    asked = times.asked[_thousands(done, times.asked) >= moved.since]
+    excused = machine.explains_growth(times, asked, moved.end - moved.begin)
+    _report(findings, severity, figure.finding, times.node, _grew(times.node, figure, moved), excused)
+
+
+def _row(node: str, figure: Figure, moved: Trend, growing: bool) -> dict[str, Any]:
+    return {
+        "node": node,
+        "what": f"{figure.label} {figure.unit}".strip(),
+        "from": round(max(moved.begin, 0) / figure.size, 3),
+        "to": round(moved.end / figure.size, 3),
+        "for 1,000 operations": round(moved.slope / figure.size, 4),
+        "growing": growing,
+    }
+
+
+def _grew(node: str, figure: Figure, moved: Trend) -> str:
+    begin, end, slope = (f"{value / figure.size:,.3g}" for value in (max(moved.begin, 0), moved.end, moved.slope))
+    grew = f"{node}: {figure.label} grew from {begin} to {end} {figure.unit}".rstrip()
+    return f"{grew}, by {slope} for 1,000 operations"
+
+
+def _report_slower(
+    findings: Findings,
+    severity: Severity,
+    known: Sequence[ResponseTimes],
+    machine: CpuTimes,
+    found_slow: set[tuple[str, str]],
+) -> list[dict[str, Any]]:
+    """Report nodes that are much slower than their peers. `found_slow` has the nodes that were reported before, and
+    gets the new ones."""
+    rows = []
+    by_kind: dict[str, list[ResponseTimes]] = {}
+    for times in known:
+        if len(times.asked) >= COMPARED:
+            by_kind.setdefault(times.kind, []).append(times)
+    for kind, same_kind in sorted(by_kind.items()):
+        for times in sorted(same_kind, key=lambda times: times.node):
+            median = float(np.median(times.took_ms))
+            rows.append({"node": times.node, "what": kind, "median": round(median, 3), "answers": len(times.asked)})
+            peers, margin = [other for other in same_kind if other.node != times.node], 1.0
+            if kind == FOLLOWING and all(_slow(other, by_kind.get(LEADING, []), BETWEEN_ROLES) for other in same_kind):
+                peers = []  # they are all as bad
+            if not peers and kind in OTHER_ROLE:  # a leader has more to do than a follower, and never so much more
+                peers, margin = by_kind.get(OTHER_ROLE[kind], []), BETWEEN_ROLES
+            slow = _slow(times, peers, margin)
+            if slow is None or (times.node, kind) in found_slow:
+                continue
+            found_slow.add((times.node, kind))
+            mine_ms, usual, label = slow
+            text = f"{times.node}: {kind} took {mine_ms:,.3g} ms, those of its peers {usual:,.3g} ms"
+            text += f" ({mine_ms / max(usual, 1e-3):,.0f} times as long; {label})"
+            begin, end = int(times.asked[0]), int(times.answered[-1])
+            costs = [machine.cost(other.node, begin, end) for other in peers]
+            dearer = margin == 1 and machine.cost(times.node, begin, end) >= DEARER * float(np.median(costs))
+            excused = mine_ms - usual <= machine.explains(times.node, begin, end) * margin and not dearer
+            _report(findings, severity, "slower", times.node, text, excused)
+    return rows
+
+
+def _slow(times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float) -> tuple[float, float, str] | None:
+    """Return the response time of a node, the usual one of its peers (both in milliseconds) and the name of the
+    quantile that was compared, if the node is so much slower that it is no chance; else None.
+
+    The quantiles are the medians, for example, or the quickest quarters, which other work on the machine delays less.
+    """
+    if not peers:
+        return None
+    for share, label in times.shares:
+        mine = float(np.quantile(times.took_ms, share))
+        usual = float(np.median([np.quantile(other.took_ms, share) for other in peers]))
+        clear = margin == 1 and mine >= CLEARLY * usual and mine - usual >= times.clear_ms
+        if clear or (mine >= SLOWER * margin * usual and mine - usual >= times.least_ms * margin**2):
+            return mine, usual, label
+    return None
+
+
+def _report_unanswered(
+    findings: Findings, severity: Severity, kind: str, requests: Sequence[UnansweredRequest]
+) -> None:
+    """Report requests that waited in vain."""
+    if len(requests) < FORGETFUL:
+        severity = Severity.NOTE
+    for request in requests:
+        text = (
+            f"{request.node}: {request.kind} waited for {(request.ended - request.asked) / 1e9:.2f} s from "
+            f"{seconds_text(request.asked)} on"
+        )
+        text += f", while others were served{', ' + request.text if request.text else ''}"
+        _report(findings, severity, kind, request.node, text, False, request.index)
+
+
+def _report(
+    findings: Findings, severity: Severity, kind: str, node: str, text: str, excused: bool, index: int | None = None
+) -> None:
+    """Add a finding. If a shortage of CPUs explains it, it is a note."""
+    if excused:
+        severity, text = Severity.NOTE, f"{text}; a shortage of CPUs explains it"
+    ops = () if index is None else (index,)
+    findings.found(Anomaly(kind, severity, text, scope=node, ops=ops, core=ops))

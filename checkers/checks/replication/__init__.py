@@ -1,0 +1,1 @@
+"""Do the replicas of a group agree on their leader and on their log?"""

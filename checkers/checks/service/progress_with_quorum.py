@@ -1,0 +1,448 @@
+"""C15, progress-with-quorum: does a group work whenever it must?
+
+The topology and the faults determine at each instant whether a group has to serve (`serving_conditions.must_serve`).
+Once that has held for the grace period, every window of a fixed length must see a send answered SEND_OK, and a delivery
+where messages wait; otherwise the group has stalled. A group that was not ready at the drain's deadline never
+recovered, unless it served and its followers were still catching up (`follower_catch_up.py`). Takes O(n log n) time in
+operations, plus the number of changes of conditions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from itertools import pairwise
+from typing import Any, Final
+
+import numpy as np
+
+from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
+from checkers.checks.service.waiting_consumers import readers_of
+from checkers.facts.client_absences import absent_hosts, runs_on
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import ROLE_CHANGES, Window
+from checkers.facts.load_shortfall import shortfall_text
+from checkers.facts.machine_pauses import machine_pauses, subtract_spans, total_seconds
+from checkers.facts.send_answers import groups_without_promises, has_slave
+from checkers.facts.serving_conditions import (
+    MAX_VOTERS,
+    FaultState,
+    Participants,
+    Span,
+    after_restarts,
+    fault_states,
+    leadership_spans,
+    merge_spans,
+    must_serve,
+    restarts,
+    stuck_voters,
+)
+from checkers.facts.text import seconds_text
+from checkers.history.columns import NEVER, Int, Mask
+from checkers.history.meta import GRACE_MOST_S
+from checkers.verdict import Anomaly, Findings, Record, Severity
+
+NAME: Final = "C15"
+TITLE: Final = "progress whenever a quorum is reachable"
+
+IDLE_MOST: Final = 0.1
+"""Share of the time in which a group must serve that may pass without any request; more leaves too much unseen."""
+
+STARVED: Final = 0.8
+"""A node that waits for a CPU for this share of the time runs at a fifth of its speed, so its timers mean nothing."""
+
+SYNC_S: Final = 5.0
+"""How long a disk that has too much to write may take for one sync. Meanwhile nothing is committed."""
+
+PERIODS: Final = 3
+"""A window is at least this many periods of the load long."""
+
+
+@dataclass(frozen=True, slots=True)
+class Obligation:
+    """A span in which a group must make progress: from the end of the grace period until the conditions change."""
+
+    group: str
+    begin: int
+    end: int
+
+
+@dataclass(frozen=True, slots=True)
+class Stall:
+    """A span within an obligation without any success, although something was requested all the time.
+
+    `what` is `send` or `delivery`, and `count` the number of sends that were tried, or of messages that waited to be
+    delivered. If `what` is `idle`, nothing was requested.
+    """
+
+    group: str
+    what: str
+    begin: int
+    end: int
+    count: int = 0
+
+
+def check_progress(facts: Facts) -> Record:
+    """Run C15."""
+    findings = Findings(NAME, TITLE)
+    meta = facts.history.meta
+    settings = meta.progress
+    findings.metrics["grace s"], findings.metrics["window s"] = settings.grace_s, settings.window_s
+    if settings.grace_s > GRACE_MOST_S and not settings.because:
+        findings.doubt(
+            f"a grace period of {settings.grace_s:g} s hides stalls: more than {GRACE_MOST_S:g} s must be explained by "
+            "the timers it follows from"
+        )
+    if not (settings.grace_s >= 0 and settings.window_s > 0):
+        findings.doubt("the grace period and the window must be positive")
+        return findings.record()
+    if not meta.groups:
+        findings.doubt("the run names no broker group")
+    if not meta.clients or not meta.entry_nodes():
+        findings.doubt("the run does not name its client hosts and name servers, so nobody knows who could be served")
+    if count := facts.observed.unreadable.get("membership", 0):
+        findings.doubt(f"{count} membership events could not be read")
+    silent = facts.span.load_end - _last_send(facts)
+    if silent > 2 * meta.operation_timeout_ns + settings.window_s * 1e9:
+        findings.doubt(f"nobody sent anything in the last {silent / 1e9:.1f} s of the load")
+    ready = _recovered(facts, findings)
+    owed = kept = idle = 0
+    rows: list[dict[str, Any]] = []
+    for group in sorted(meta.groups):
+        voters, votes = len(meta.groups[group].electors), meta.groups[group].votes
+        if voters > MAX_VOTERS:
+            findings.doubt(f"{group} has more than {MAX_VOTERS} voters, which is not judged")
+        if not voters // 2 < votes <= voters:
+            findings.doubt(f"{group}: {votes} votes are not a majority of {voters} voters")
+        group_obligations, stalls = _judge(facts, group, findings)
+        length = sum(obligation.end - obligation.begin for obligation in group_obligations)
+        missed = sum(stall.end - stall.begin for stall in stalls if stall.what == "send")
+        owed, kept = owed + length, kept + length - missed
+        idle += sum(stall.end - stall.begin for stall in stalls if stall.what == "idle")
+        rows += [
+            {"group": obligation.group, "from": round(obligation.begin / 1e9, 3), "to": round(obligation.end / 1e9, 3),
+             "stalls": [[s.what, round(s.begin / 1e9, 3), round(s.end / 1e9, 3)] for s in stalls
+                        if obligation.begin <= s.begin and s.end <= obligation.end]}
+            for obligation in group_obligations
+        ]  # fmt: skip
+        if not group_obligations and not ready.get(group):
+            findings.doubt(f"{group} never owed progress for as long as a window, and nothing shows that it recovered")
+    findings.details["obligations"] = rows
+    findings.counts["obligations"] = len(rows)
+    if not rows:
+        findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
+    load = max(1, (facts.span.load_end - facts.span.load_begin) * max(1, len(meta.groups)))
+    findings.metrics["load under obligation"] = round(owed / load, 4)
+    if owed:
+        findings.metrics["satisfied"] = round(kept / owed, 4)
+        findings.metrics["idle s"] = round(idle / 1e9, 3)
+    if idle > IDLE_MOST * owed:
+        findings.doubt(f"for {idle / 1e9:.1f} of {owed / 1e9:.1f} s in which progress was owed nobody asked for any")
+    if opaque := sorted({w.id for w in facts.windows if w.cut is None}):
+        findings.doubt(f"what {', '.join(opaque)} cut is not recorded, so it is not known when progress was owed")
+    for window in facts.windows:
+        if not window.injected.holds:
+            findings.doubt(f"{window.kind} ({window.id}) is not proven, so it is not known when progress was owed")
+    return findings.record()
+
+
+def participants(facts: Facts, group: str, at: int) -> Participants:
+    """Return who takes part in serving a group at an instant: the configured nodes, or those of the last committed
+    configuration."""
+    meta = facts.history.meta
+    configured = meta.groups[group]
+    voters, quorum = tuple(configured.electors), configured.votes
+    for change in sorted(facts.observed.memberships, key=lambda membership: membership.time):
+        if change.group == group and change.time <= at:
+            voters, quorum = change.voters, change.quorum
+    if configured.needed_replicas is not None and configured.needed_replicas != configured.votes:
+        quorum = configured.needed_replicas
+    elif not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections
+        quorum = min(max(quorum, configured.copies), len(voters))
+    needed_roles = tuple((tuple(meta.roles.get(role, ())), count) for role, count in configured.needed_roles.items())
+    return Participants(voters, quorum, tuple(meta.clients), tuple(meta.entry_nodes()), needed_roles)
+
+
+def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list[Obligation]:
+    """Return the spans in which a group must acknowledge sends, or with `every_client` deliver messages.
+
+    Where faults take clients away, each host that sends is judged by itself, so that the absence of another one starts
+    no grace period. Deliveries may wait until the group has given the messages of an absent consumer to another one.
+    """
+    history, clients = facts.history, tuple(facts.history.meta.clients)
+    absences = [window for window in facts.windows if absent_hosts(history, window)]
+    if not absences:
+        return _obligations_to(facts, group, clients, every_client=every_client)
+    if every_client:
+        declared = history.meta.declared
+        wait_ns = round(((declared and declared.redelivery_s) or 0) * 1e9)
+        waits = merge_spans((window.inject_begin, window.heal_end + wait_ns) for window in absences)
+        owed = _obligations_to(facts, group, clients, every_client=True)
+        spans = [span for obligation in owed for span in subtract_spans(waits, obligation.begin, obligation.end)]
+    else:
+        senders = history.sends.process[history.sends.sentinel == 0]
+        hosts = [host for host in clients if runs_on(history, senders, [host]).any()] or clients
+        spans = merge_spans((o.begin, o.end) for host in hosts for o in _obligations_to(facts, group, (host,)))
+    return [Obligation(group, *span) for span in spans]
+
+
+def _obligations_to(
+    facts: Facts, group: str, clients: tuple[str, ...], *, every_client: bool = False
+) -> list[Obligation]:
+    """Return the spans in which a group must serve one of these client hosts, or every one. Each change that concerns
+    the group or these hosts starts a new grace period."""
+    begin, end = facts.span.load_begin, _last_send(facts)
+    if participants(facts, group, begin).quorum > 1:  # the replaced leader need not become a follower
+        end = min([end, *(window.inject_begin for window in _promotions(facts, group))])
+    changes = sorted({c.time for c in facts.observed.memberships if c.group == group and begin < c.time < end})
+    grace = round(facts.history.meta.progress.grace_s * 1e9)
+    starting = restarts(facts)
+    result: list[Obligation] = []
+    edges = [begin, *changes, end]
+    for low, high in pairwise(edges):
+        roles = replace(participants(facts, group, low), clients=clients)
+        for state in fault_states(facts, roles.names, low, high):
+            if must_serve(facts, state, roles, every_client=every_client):
+                serving_state = after_restarts(facts, state, roles, starting, every_client=every_client)
+                spans = _under_healthy_leaders(facts, group, serving_state, roles)
+                result += [Obligation(group, begin + grace, end) for begin, end in spans]
+    return [obligation for obligation in result if obligation.begin < obligation.end]
+
+
+def _under_healthy_leaders(facts: Facts, group: str, state: FaultState, roles: Participants) -> list[tuple[int, int]]:
+    """Return when in a state no node can have led that cannot serve and is not replaced."""
+    if not (stuck := stuck_voters(facts, state, roles, facts.history.meta.elects(group))):
+        return [(state.begin, state.end)]
+    healthy = [node for node in roles.voters if node not in stuck]
+    spans = [(max(begin, state.begin), min(end, state.end)) for begin, end in leadership_spans(facts, group, healthy)]
+    return [(begin, end) for begin, end in spans if begin < end]
+
+
+def _promotions(facts: Facts, group: str) -> list[Window]:
+    """Return the promotions of a group's nodes by an operator."""
+    nodes = facts.history.meta.groups[group].nodes
+    return [window for window in facts.windows if window.family in ROLE_CHANGES and window.touches(nodes)]
+
+
+def _last_send(facts: Facts) -> int:
+    """Return when the load sent its last message. After that it only waits for the last answers."""
+    sends, time = facts.history.sends, facts.history.events.time
+    begun = time[sends.invoked[sends.sentinel == 0]]
+    begun = begun[begun <= facts.span.load_end]
+    return int(begun.max()) if len(begun) else facts.span.load_end
+
+
+def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligation], list[Stall]]:
+    done, tried = _sends(facts, group)
+    period = float(np.median(np.diff(tried))) if len(tried) > 2 else 0.0
+    window = max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * period))
+    group_obligations = [
+        obligation for obligation in obligations(facts, group) if obligation.end - obligation.begin > window
+    ]
+    stalls: list[Stall] = []
+    for obligation in group_obligations:
+        for low, high in gaps(done, obligation.begin, obligation.end, window):
+            asked = tried[np.searchsorted(tried, low, side="right") : np.searchsorted(tried, high)]
+            begin = max(low, int(asked[0])) if len(asked) else high
+            if high - begin > window:
+                stalls.append(Stall(group, "send", begin, high, len(asked)))
+            else:
+                stalls.append(Stall(group, "idle", low, begin))
+    readers = readers_of(facts, _queues_of(facts, group))
+    window += readers.usual_ns
+    for obligation in obligations(facts, group, every_client=True) if readers.there else ():
+        for low, high in (
+            gaps(readers.got, obligation.begin, obligation.end, window)
+            if obligation.end - obligation.begin > window
+            else ()
+        ):
+            begin, count = readers.waited(low, high, window)
+            if high - begin > window:
+                stalls.append(Stall(group, "delivery", begin, high, count))
+    reported = sorted((stall for stall in stalls if stall.what != "idle"), key=lambda s: s.begin - s.end)
+    pauses = machine_pauses(facts) if reported else ()
+    for stall in reported:
+        _report(facts, stall, pauses, findings)
+    return group_obligations, stalls
+
+
+def gaps(done: Int, begin: int, end: int, window: int) -> list[tuple[int, int]]:
+    """Return the spans longer than a window within `[begin, end]` that hold none of the (sorted) instants."""
+    inside = done[np.searchsorted(done, begin, side="left") : np.searchsorted(done, end, side="right")]
+    edges = np.concatenate([[begin], inside, [end]])
+    wide = np.flatnonzero(np.diff(edges) > window)
+    return [(int(edges[place]), int(edges[place + 1])) for place in wide]
+
+
+def _sends(facts: Facts, group: str) -> tuple[Int, Int]:
+    """Return when promises of a group were given, and when any send that might go to it was invoked. A group that
+    promises nothing because it has no slave by plan makes progress with every message that it stores."""
+    sends, time = facts.history.sends, facts.history.events.time
+    mine = _queues_of(facts, group)[facts.send_queue]
+    alone = not has_slave(facts, group) and group in groups_without_promises(facts)
+    progress = facts.promised | facts.weak if alone else facts.promised
+    good = np.flatnonzero(progress & mine & (sends.returned >= 0))
+    tried = np.sort(time[sends.invoked[mine | (facts.send_queue < 0)]])
+    return np.sort(time[sends.returned[good]]), tried
+
+
+def _queues_of(facts: Facts, group: str) -> Mask:
+    """Mark the queues of a group; the last place is that of no queue."""
+    return np.array([facts.group_of(number) == group for number in range(len(facts.history.queues))] + [False])
+
+
+def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findings) -> None:
+    length = (
+        f"for {(stall.end - stall.begin) / 1e9:.2f} s, from {seconds_text(stall.begin)} to {seconds_text(stall.end)}"
+    )
+    roles_text = _last_roles_text(facts, stall)
+    window = next((w for w in facts.cluster_windows if w.inject_begin <= stall.begin <= w.heal_end), None)
+    summary = (
+        (
+            f"{stall.group} answered none of {stall.count} sends with {name}"
+            if (name := facts.history.meta.words.acknowledgement)
+            else f"{stall.group} acknowledged none of {stall.count} sends"
+        )
+        if stall.what == "send"
+        else f"nothing was delivered from {stall.group} although {stall.count} acknowledged messages waited"
+    )
+    excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, pauses) or _overload_excuse(facts, stall)
+    text = f"{summary} {length}, although a quorum ran and was reachable{roles_text}{excuse}"
+    ops = _stalled_sends(facts, stall)
+    severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
+    findings.found(
+        Anomaly("stall", severity, text, stall.group, ops=ops, core=ops,
+                fault=window.id if window is not None else None)
+    )  # fmt: skip
+
+
+def starved(facts: Facts, group: str, begin: int, end: int) -> dict[str, float]:
+    """Return for each node the share of a span in which it had no CPU although it was ready to run, where the lab
+    knows it."""
+    marks: dict[tuple[str, str | None], list[tuple[int, int]]] = {}
+    for status in (*facts.observed.statuses, *facts.observed.appointed):
+        if status.group == group and status.starved is not None:
+            marks.setdefault((status.node, status.incarnation), []).append((status.time, status.starved))
+    shares: dict[str, float] = {}
+    for (node, _), samples in marks.items():
+        before = [mark for mark in samples if mark[0] <= begin]
+        after = [mark for mark in samples if mark[0] >= end]
+        if before and after:
+            (first, low), (last, high) = before[-1], after[0]
+            shares[node] = (high - low) / max(1, last - first)
+    return shares
+
+
+def _starvation_excuse(facts: Facts, stall: Stall) -> str:
+    """Return a text that excuses a stall because too few nodes for a quorum had a CPU; empty if that is not shown."""
+    shares = starved(facts, stall.group, stall.begin, stall.end)
+    roles = participants(facts, stall.group, stall.begin)
+    starved_nodes = [node for node in roles.voters if shares.get(node, 0.0) >= STARVED]
+    if len(roles.voters) - len(starved_nodes) >= roles.quorum:
+        return ""
+    shares_text = ", ".join(f"{node} for {shares[node]:.0%} of it" for node in starved_nodes)
+    return (
+        f"; but this machine had no CPU for {shares_text}, though they were ready to run: the machine may be the reason"
+    )
+
+
+def _pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
+    """Return a text that excuses a stall because the machine stood still; empty if that does not explain it.
+
+    All timers have run out after a pause, so that groups elect anew. What remains of the stall without the pauses, and
+    a grace period after each, must be no longer than a window.
+    """
+    settings = facts.history.meta.progress
+    grace = round(settings.grace_s * 1e9)
+    near_pauses = [pause for pause in pauses if pause[0] < stall.end and pause[1] + grace > stall.begin]
+    remaining = subtract_spans(merge_spans((begin, end + grace) for begin, end in near_pauses), stall.begin, stall.end)
+    if not near_pauses or any(end - begin > settings.window_s * 1e9 for begin, end in remaining):
+        return ""
+    pause_text = f"stood still for {total_seconds(near_pauses):.1f} s until {seconds_text(near_pauses[-1][1])}"
+    return f"; but this machine {pause_text}: the machine may be the reason"
+
+
+def _overload_excuse(facts: Facts, stall: Stall) -> str:
+    """Return a text that excuses a stall because the load was too high before it; empty if it was not.
+
+    Too much load makes a group slow. But a group hangs if it commits no message for longer than it may take to elect a
+    leader and to sync.
+    """
+    settings, roles = facts.history.meta.progress, participants(facts, stall.group, stall.begin)
+    span = (stall.begin - round(settings.grace_s * 1e9), stall.end)
+    longest = (settings.grace_s + settings.window_s + SYNC_S) * 1e9
+    if stall.what == "send" and longest_without_commit(facts, stall.group, roles.voters, roles.quorum, span) > longest:
+        return ""
+    shortfall = shortfall_text(facts, stall.begin)
+    return (
+        f"; but before that, with nothing broken, the load was too much ({shortfall}): less of it decides"
+        if shortfall
+        else ""
+    )
+
+
+def _last_roles_text(facts: Facts, stall: Stall) -> str:
+    """Return a text with the last role that each node reported before the stall ended."""
+    last: dict[str, str] = {}
+    words = facts.history.meta.words
+    for status in facts.observed.statuses:
+        if status.group == stall.group and status.time <= stall.end and status.answered:
+            role = {"leader": words.leader, "follower": words.follower}.get(status.role, status.role)
+            last[status.node] = f"{status.node} {role}" + (f" of {words.term} {status.term}" if status.term else "")
+    return f"; {', '.join(last[node] for node in sorted(last))}" if last else ""
+
+
+def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
+    """Return the events of the first sends inside a stall, none of which got its promise while the stall lasted."""
+    sends, time = facts.history.sends, facts.history.events.time
+    mine = np.flatnonzero(_queues_of(facts, stall.group)[facts.send_queue])
+    begun = time[sends.invoked[mine]]
+    inside = mine[(begun >= stall.begin) & (begun < stall.end)]
+    return tuple(
+        index
+        for row in inside[:2].tolist()
+        for index in (int(sends.invoked[row]), int(sends.returned[row]))
+        if index >= 0
+    )
+
+
+def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
+    """Return which groups became ready in the drain (D4), and report those that never did."""
+    ready_groups: dict[str, bool] = {}
+    for group in sorted(facts.history.meta.groups):
+        was_ready = facts.drain.step("D4", ("*", "", group))
+        ready_groups[group] = was_ready is True
+        if was_ready is None:
+            findings.doubt(f"{group}: the drain never said whether it became ready")
+        elif not was_ready:
+            detail = facts.drain.detail("D4", ("*", "", group))
+            healed = facts.drain.step("D2", ("*", "", group)) and facts.drain.step("D3", ("*", "", group))
+            proven = all(
+                (window.healed.holds and (window.injected.holds or not window.permanent))
+                or set(window.targets) <= facts.drain.excluded
+                for window in facts.windows
+            )
+            lost = _lost_for_good(facts, group)
+            is_proven = bool(healed) and proven and not lost
+            catching_up = catch_up_text(facts, group, facts.drain.time("D4", ("*", "", group)))
+            steps = [step.index for (rule, _), step in facts.drain.steps.items() if rule == "D4" and not step.ok]
+            why = lost or ("" if is_proven else "whether everything was healed is not proven")
+            text = f"{group} did not become ready after everything was healed: {detail}{f'; {why}' if why else ''}"
+            text += f"; it served, and was only late: {catching_up}" if catching_up else ""
+            severity = Severity.VIOLATION if is_proven and not catching_up else Severity.UNDECIDED
+            findings.found(Anomaly("never-recovered", severity, text, group, ops=tuple(steps), core=tuple(steps)))
+    return ready_groups
+
+
+def _lost_for_good(facts: Facts, group: str) -> str:
+    """Return why a group need not recover by itself, whatever is healed, for example since too many of its voters lost
+    their disks. Empty if it must."""
+    meta, roles = facts.history.meta, participants(facts, group, int(NEVER))
+    destroyed = {node for window in facts.windows if window.family == "destroy" for node in window.targets}
+    for nodes, needed in ((roles.voters, roles.quorum), *roles.needed_roles):
+        gone = [node for node in nodes if node in destroyed and node in facts.drain.excluded]
+        if gone and len(nodes) - len(gone) < needed:
+            return f"{', '.join(gone)} lost their disks for good, and no quorum of {needed} is left to agree on others"
+    if meta.elects(group) in ("by-hand", "never") and (destroyed & set(roles.voters) or _promotions(facts, group)):
+        return f"a node was destroyed or promoted, and only an operator can give the {meta.words.leader} its role"
+    return ""

@@ -1,0 +1,390 @@
+"""C14, recovery-time: for how long was the service down? RTO per fault and scope as an interval, and the largest gaps.
+
+The figure of a fault is its longest outage (`checkers/facts/outages.py`). The lower end is what the history proves, the
+upper end what it allows. Every table, summary and bound takes the figure from here.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from itertools import chain
+from typing import Any, Final
+
+import numpy as np
+
+from checkers.checks.service.consumer_standstill import DELIVERY, waiting_scopes
+from checkers.checks.service.deregistration_time import deregistrations, longest_listing
+from checkers.facts.client_absences import absences
+from checkers.facts.drain import split_queue
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
+from checkers.facts.machine_pauses import machine_pauses, pause_excuse
+from checkers.facts.outages import (
+    HOLD_NS,
+    WAIT_NS,
+    FaultPeriod,
+    Outage,
+    Scope,
+    disruptions,
+    fault_periods,
+    outages,
+    outages_of,
+)
+from checkers.facts.send_answers import (
+    REFUSED,
+    UNANSWERED,
+    WEAKER,
+    answers_of,
+    groups_without_promises,
+    has_slave,
+    send_answers,
+    sends_to,
+)
+from checkers.facts.serving_conditions import Span
+from checkers.history.columns import HANDLE, NEVER, OK, POLL, READ, Int, Mask
+from checkers.summary import RECOVERY_VERSION, Interval, outage_text
+from checkers.verdict import Anomaly, Findings, Record, Severity
+
+NAME: Final = "C14"
+TITLE: Final = "time to recover"
+
+ALL_SENDS: Final = "send"
+
+NONE_VISIBLE: Final = "none visible"
+RECOVERED: Final = "recovered"
+AFTER_HEAL: Final = "after heal"
+NEVER_BACK: Final = "never"
+NO_DATA: Final = "no data"
+
+
+@dataclass(frozen=True, slots=True)
+class Recovery:
+    """The longest outage of one fault in one scope: the service was down during `certain`, and at most during
+    `possible`, in nanoseconds.
+
+    `gap` is the longest time without a success from the injection on. `answers` counts the operations that were
+    refused, answered with a weaker status, and not answered, until the next fault. `has_later_faults` is set if another
+    fault began during the outage.
+    """
+
+    window: Window
+    scope: str
+    state: str
+    certain: Span
+    possible: Span
+    gap: Span
+    answers: tuple[int, int, int]
+    has_later_faults: bool = False
+    cut_short: bool = False
+
+    @property
+    def lower(self) -> float:
+        """Return the seconds for which the service was certainly down."""
+        return _seconds(self.certain)
+
+    @property
+    def upper(self) -> float:
+        """Return the seconds for which the service may have been down; infinite if it was not seen to return."""
+        return _seconds(self.possible)
+
+    @property
+    def has_outage(self) -> bool:
+        """Tell whether an operation failed or waited."""
+        return self.state not in (NONE_VISIBLE, NO_DATA)
+
+    @property
+    def interval(self) -> Interval:
+        """Return the figure as it is stored and shown; an open upper end is None."""
+        return round(self.lower, 3), None if self.possible[1] == NEVER else round(self.upper, 3)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return plain values in seconds; an open upper end is null."""
+        window = self.window
+        after_heal = (max(0, self.certain[1] - window.heal_end), self.possible[1] - window.heal_begin)
+        return {
+            "fault": window.id,
+            "scope": self.scope,
+            "state": self.state,
+            "rto": list(self.interval),
+            "certain": _plain(self.certain) if self.has_outage else None,
+            "possible": _plain(self.possible),
+            "gap": round(_seconds(self.gap), 3),
+            "failing": sum(self.answers),
+            "refused": self.answers[0],
+            "weaker": self.answers[1],
+            "unanswered": self.answers[2],
+            "after_heal": _plain(after_heal) if self.state == AFTER_HEAL else None,
+            "with_later_faults": list(self.interval) if self.has_later_faults else None,
+            "cut_short": self.cut_short,
+            "since": round(max(0, self.possible[0] - window.inject_begin) / 1e9, 3) if self.has_outage else 0.0,
+        }
+
+
+def _seconds(span: Span) -> float:
+    return float("inf") if span[1] == NEVER else (span[1] - span[0]) / 1e9
+
+
+def _plain(span: Span) -> list[float | None]:
+    return [None if instant == NEVER else round(instant / 1e9, 3) for instant in span]
+
+
+def send_scope(facts: Facts, answer: Int) -> Scope:
+    """Return the scope of all sends of the load. `answer` is from `send_answers`."""
+    load, begin, end, answer = _load_sends(facts, answer)
+    return Scope(ALL_SENDS, begin[load], end[load], answer[load])
+
+
+def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
+    """Mark the sends of the load, and return when each send was invoked, and when and how it was answered.
+
+    The sends of an absent client show nothing of the service. One that was under way counts until its client left.
+    """
+    sends, time = facts.history.sends, facts.history.events.time
+    begin = time[sends.invoked]
+    load = (sends.sentinel == 0) & (begin <= facts.span.load_end)
+    end = np.where(sends.returned >= 0, time[sends.returned], NEVER)
+    for window, is_hit in absences(facts.history, facts.windows, sends.process):
+        left = window.inject_begin
+        is_cut = is_hit & (begin < left) & (end > left)
+        load &= ~(is_hit & (begin >= left) & (begin <= window.heal_end)) & ~(is_cut & (left - begin < WAIT_NS))
+        end, answer = np.where(is_cut, left, end), np.where(is_cut, UNANSWERED, answer)
+    return load, begin, end, answer
+
+
+def scopes(facts: Facts) -> list[Scope]:
+    """Build the scopes of a history: all sends, each group, each queue, and what consumers received."""
+    queue_names = facts.history.queues
+    load, begin, end, answer = _load_sends(facts, send_answers(facts))
+    groups = sorted({split_queue(queue)[1] for queue in queue_names} - {""})
+    queues = [queue for queue in np.unique(facts.send_queue[load]).tolist() if queue >= 0]
+    parts = chain(
+        ((group, sends_to(facts, group)) for group in groups),
+        ((queue_names[queue], facts.send_queue == queue) for queue in queues),
+    )
+    result = [Scope(ALL_SENDS, begin[load], end[load], answer[load])]
+    for name, sends in parts:
+        mine = load & sends
+        result.append(Scope(f"send {name}", begin[mine], end[mine], answer[mine]))
+    result += waiting_scopes(facts) or [_deliveries(facts)]
+    return [scope for scope in result if len(scope)]
+
+
+def _deliveries(facts: Facts) -> Scope:
+    """Return the deliveries to consumers as a scope: reads with a new message succeed, failing ones fail, and empty
+    ones do not count."""
+    history, logs = facts.history, facts.logs
+    reads, entries, time = history.reads, history.entries, history.events.time
+    wanted = ((reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)) & (
+        time[reads.invoked] <= facts.span.load_end if len(reads) else np.zeros(0, bool)
+    )
+    newest = np.full(len(logs.queue), NEVER, dtype=np.int64)
+    usable = (logs.entry_row >= 0) & wanted[entries.read]
+    position = history.events.position[reads.returned[entries.read]]
+    np.minimum.at(newest, logs.entry_row[usable], position[usable])
+    fresh = np.zeros(len(reads), dtype=bool)
+    new = usable.copy()
+    new[usable] = newest[logs.entry_row[usable]] == position[usable]
+    fresh[entries.read[new]] = True
+    rows = np.flatnonzero(wanted & (((reads.type == OK) & fresh) | (reads.type != OK)))
+    _, first = np.unique(reads.invoked[rows], return_index=True)
+    rows = rows[np.sort(first)]
+    begin, end = time[reads.invoked[rows]], time[reads.returned[rows]]
+    return Scope(DELIVERY, begin, end, answers_of(reads.type[rows]), may_wait=True)
+
+
+def recoveries(scope: Scope, windows: Sequence[Window], load: Span, last_send: int) -> list[Recovery]:
+    """Measure every fault in one scope. `load` has the begin and the end of the load. After `last_send`, when
+    the last send ended, a time without a success means nothing."""
+    found = outages(scope, windows, load)
+    injections = [*(fault.inject_begin for fault in disruptions(windows)), int(NEVER)]
+    failures = [np.sort(scope.end[scope.failed & (scope.answer == kind)]) for kind in (REFUSED, WEAKER, UNANSWERED)]
+    last_begin = int(scope.begin.max(initial=-1))
+    result = []
+    for window, period in zip(windows, fault_periods(windows, load[1]), strict=True):
+        next_fault = injections[bisect_right(injections, period.begin)]
+        refused, weaker, unanswered = (
+            int(np.searchsorted(ends, next_fault, side="right") - np.searchsorted(ends, period.begin, side="right"))
+            for ends in failures
+        )
+        gap = _longest_gap(scope, period, last_send)
+        whole_gap = _longest_gap(scope, replace(period, begin=scope.success_before(period.begin)), last_send)
+        nothing = (period.begin, period.begin)
+        row = Recovery(window, scope.name, NONE_VISIBLE, nothing, whole_gap, gap, (refused, weaker, unanswered))
+        if own := outages_of(period, found):
+            row = _with_outages(row, own, next_fault, load[1])
+        elif last_begin < period.begin:
+            row = replace(row, state=NO_DATA, possible=(period.begin, int(NEVER)))
+        result.append(row)
+    return result
+
+
+def _longest_gap(scope: Scope, period: FaultPeriod, last_send: int) -> Span:
+    """Return the longest time without a success during a fault. Consumers that stall show no failure, so for them the
+    time until the next event counts, too."""
+    gaps = [scope.longest_gap(period.begin, period.end, last_send)]
+    if scope.may_wait:
+        gaps.append(scope.longest_gap(period.begin, period.next_event, last_send, is_cut=True))
+    return max(gaps, key=_seconds)
+
+
+def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_end: int) -> Recovery:
+    """Return the row of a fault with the longest of its outages.
+
+    Clients choose the queues, so that a gap in one queue may be chance. A gap in all sends or in all deliveries is not.
+    """
+    window = row.window
+    longest = max(own, key=lambda outage: _seconds(outage.possible))
+    back = longest.possible[1]
+    outlasts = window.heal_seen and longest.certain[0] < window.heal_begin < back
+    gaps = [row.gap] if row.scope in (ALL_SENDS, DELIVERY) else []
+    return replace(
+        row,
+        state=NEVER_BACK if back == NEVER else AFTER_HEAL if outlasts else RECOVERED,
+        certain=max((outage.certain for outage in own), key=_seconds),
+        possible=max([longest.possible, *gaps], key=_seconds),
+        has_later_faults=longest.possible[0] < next_fault < back,
+        cut_short=load_end - HOLD_NS < back < int(NEVER),
+    )
+
+
+def service_recovery(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> Recovery | None:
+    """Return the figure of one fault from its rows: the longest outage of any queue, or of the whole scope."""
+    whole = [row for row in rows if row.scope == scope]
+    candidates = [*_queues_of(rows, scope), *whole]
+    measured = (
+        [row for row in candidates if row.has_outage]
+        or [row for row in candidates if row.state != NO_DATA]
+        or candidates
+    )
+    if not measured:
+        return None
+    worst = max(measured, key=lambda row: (row.upper, row.lower))
+    return replace(
+        worst,
+        certain=max((row.certain for row in [worst, *measured]), key=_seconds),
+        possible=max([worst.possible, *(row.gap for row in whole)], key=_seconds),
+    )
+
+
+def _queues_of(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> list[Recovery]:
+    return [row for row in rows if row.scope.startswith(f"{scope} ") and row.scope.count("/") >= 2]
+
+
+def _with_one_delivery_row(rows: list[Recovery]) -> list[Recovery]:
+    """Return the rows of a fault, with the longest outage of its consumers in place of those of single queues."""
+    if not _queues_of(rows, DELIVERY) or (worst := service_recovery(rows, DELIVERY)) is None:
+        return rows
+    return [*(row for row in rows if not row.scope.startswith(DELIVERY)), replace(worst, scope=DELIVERY)]
+
+
+def check_recovery_time(facts: Facts) -> Record:
+    """Run C14."""
+    findings = Findings(NAME, TITLE)
+    if not facts.windows:
+        findings.judged_nothing = "the run had no fault"
+    among = scopes(facts)
+    load = (facts.span.load_begin, facts.span.load_end)
+    last_send = min(load[1], next((int(scope.end.max()) for scope in among if scope.name == ALL_SENDS), load[1]))
+    measured = [row for scope in among for row in recoveries(scope, facts.windows, load, last_send)]
+    by_fault: dict[str, list[Recovery]] = {}
+    for row in measured:
+        by_fault.setdefault(row.window.id, []).append(row)
+    by_fault = {fault: _with_one_delivery_row(rows) for fault, rows in by_fault.items()}
+    of_sends = [row for row in measured if not row.scope.startswith(DELIVERY)]
+    of_consumers = [row for rows in by_fault.values() for row in rows if row.scope == DELIVERY]
+    findings.details["recoveries"] = [row.to_json() for row in (*of_sends, *of_consumers)]
+    _shares(facts, among, findings)
+    bounds = facts.history.meta.bounds
+    pauses = machine_pauses(facts) if (bounds.rto_s, bounds.consumer_rto_s) != (None, None) else ()
+    if bounds.rto_s is not None:
+        for group in groups_without_promises(facts):
+            if has_slave(facts, group):
+                words = facts.history.meta.words
+                findings.doubt(
+                    f"{group} has a {words.follower} and never {words.acknowledged}, not even before the first fault"
+                )
+    service_rows: dict[str, Any] = {}
+    findings.details["service"] = service_rows
+    deregistration = deregistrations(facts)
+    findings.details["departures"] = [row.to_json() for row in deregistration]
+    services = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
+    for window in facts.windows:
+        rows = by_fault.get(window.id, [])
+        service = services.get(window.id)
+        consumer = next((row for row in rows if row.scope == DELIVERY), None)
+        if service is not None:
+            findings.metrics[f"RTO {window.id} s"] = _metric(service)
+            service_rows[window.id] = service.to_json() | {"shared_with": _sharing_faults(service, services.values())}
+            queues = sorted(_queues_of(rows), key=lambda row: (row.upper, row.lower, row.scope))
+            if queues:
+                findings.details.setdefault("queues", {})[window.id] = {
+                    "first": queues[0].to_json(),
+                    "median": queues[len(queues) // 2].to_json(),
+                    "last": queues[-1].to_json(),
+                }
+            _bounded(findings, service, bounds.rto_s, "service", pauses)
+        elif bounds.rto_s is not None:
+            findings.doubt(f"{window.kind} ({window.id}): no sends to measure")
+        if consumer is not None:
+            findings.metrics[f"consumer RTO {window.id} s"] = _metric(consumer)
+            _bounded(findings, consumer, bounds.consumer_rto_s, "consumers", pauses)
+        elif bounds.consumer_rto_s is not None:
+            findings.doubt(f"{window.kind} ({window.id}): no deliveries to measure")
+        if (listed := longest_listing(deregistration, window.id)) is not None:
+            findings.metrics[f"listed after {window.id} s"] = (round(listed[0], 3), round(listed[1], 3))
+    return replace(findings.record(), version=RECOVERY_VERSION)
+
+
+def _sharing_faults(row: Recovery, rows: Iterable[Recovery | None]) -> list[str]:
+    """Return the ids of the other faults that have the same longest outage."""
+    same = (other for other in rows if other is not None and other.has_outage and other.certain == row.certain)
+    return [other.window.id for other in same if other is not row]
+
+
+def _metric(row: Recovery) -> tuple[float, float]:
+    return round(row.lower, 3), round(row.upper, 3)
+
+
+def _bounded(findings: Findings, row: Recovery, bound: float | None, affected: str, pauses: Sequence[Span]) -> None:
+    """Compare a recovery time with its bound in the plan: proven longer is a violation, possibly longer is
+    undecided."""
+    if bound is None or row.upper <= bound:
+        return
+    window = row.window
+    text = f"{window.kind} ({window.id}): {affected} down for {outage_text(row.interval)}, allowed are {bound:g} s"
+    excuse = (
+        pause_excuse(pauses, *row.certain, row.lower - bound)
+        if row.lower > bound
+        else "the measurement is too coarse to tell"
+    )
+    findings.found(
+        Anomaly(
+            "rto-exceeded",
+            Severity.UNDECIDED if excuse else Severity.VIOLATION,
+            f"{text} ({excuse})" if excuse else text,
+            scope=row.scope,
+            ops=window.ops,
+            core=window.ops,
+            fault=window.id,
+        )
+    )
+
+
+def _shares(facts: Facts, among: Sequence[Scope], findings: Findings) -> None:
+    """Measure the share of sends that were answered with a promise before, during and after the faults, and the
+    largest gap of all."""
+    send = next((scope for scope in among if scope.name == ALL_SENDS), None)
+    if send is None or not len(send):
+        return
+    first_success = int(send.done[0]) if len(send.done) else int(send.begin.min())
+    last_send = int(send.begin.max())
+    findings.metrics["largest gap s"] = round(_seconds(send.longest_gap(first_success, last_send, last_send)), 3)
+    faulty = np.zeros(len(send), dtype=bool)
+    for window in facts.windows:
+        faulty |= (send.begin >= window.inject_begin) & (send.begin <= window.heal_end)
+    first = min((window.inject_begin for window in facts.windows), default=int(NEVER))
+    for name, mask in (("before", send.begin < first), ("during", faulty), ("after", ~faulty & (send.begin >= first))):
+        if total := int(np.count_nonzero(mask)):
+            findings.metrics[f"available {name}"] = round(int(np.count_nonzero(send.good & mask)) / total, 5)

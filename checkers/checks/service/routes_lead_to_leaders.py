@@ -1,0 +1,429 @@
+"""C18, routes-lead-to-leaders: do name servers lead clients to the leaders that serve?
+
+Name servers are independent and may lag behind a change, up to bounds that follow from their timers. A leader that
+serves must be listed within the registration interval and some slack; the view of a client may be older by its refresh
+interval. A dead broker must be gone after expiry and scan. A name server that a fault separates from the leader, or
+stops, is exempt while that lasts and for the bound after it. Takes O(n log n) time in answers.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from operator import attrgetter
+from typing import Any, Final
+
+from checkers.checks.service.name_server_disagreement import disagreements, listing_text
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
+from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
+from checkers.facts.serving_conditions import PROCESS_FAULTS, has_unknown_cut, is_process_fault, last_effect
+from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
+from checkers.facts.text import seconds_text, term_text
+from checkers.facts.time_index import BestBefore, FirstAnswers
+from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+
+NAME: Final = "C18"
+TITLE: Final = "routes lead to who serves"
+
+DEAD: Final = PROCESS_FAULTS - {"pause", "restart"}
+_ASKED: Final = attrgetter("asked")
+_NUMBER: Final = attrgetter("number")
+
+
+def check_routes(facts: Facts) -> Record:
+    """Run C18."""
+    findings = Findings(NAME, TITLE)
+    terms = timeline(claims(facts, acknowledgements(facts)))
+    routes = sorted(
+        (r for r in facts.observed.routes if r.answered), key=lambda route: (route.asked, route.time, route.index)
+    )
+    judge = _Judge(facts, terms, routes, findings)
+    for group in sorted(facts.history.meta.groups):
+        judge.group(group)
+    findings.counts["answers"] = len(routes)
+    findings.counts["held against the leader due"], findings.counts["exempt"] = judge.judged, judge.exempted
+    findings.details["staleness"] = judge.staleness
+    _disagreement(facts, routes, findings)
+    _client_view(judge.staleness, findings)
+    if judge.worst is not None:
+        findings.metrics["worst staleness s"] = judge.worst
+    _doubts(facts, routes, terms, findings)
+    return findings.record()
+
+
+def _disagreement(facts: Facts, routes: Sequence[Route], findings: Findings) -> None:
+    """Measure for how long name servers gave different answers. Differences beyond the bounds are findings of their
+    own."""
+    loaded = [route for route in routes if route.asked >= facts.span.load_begin]
+    rows: list[dict[str, Any]] = []
+    for group in sorted(facts.history.meta.groups):
+        rows += disagreements([r for r in loaded if group in facts.history.meta.topics.get(r.topic, {})], group)
+    findings.details["disagreements"] = rows[:KEPT_PER_TYPE]
+    findings.counts["disagreements measured"] = len(rows)
+    if rows:
+        spans = [(low, float("inf") if high is None else high) for low, high in (row["lasted"] for row in rows)]
+        findings.metrics["longest disagreement s"] = max(spans)
+
+
+def _client_view(staleness: Sequence[Mapping[str, Any]], findings: Findings) -> None:
+    """Measure by how much the answers to client hosts were staler than those to the lab, at the worst change of
+    leader."""
+    worst: dict[tuple[str, int], dict[bool, float]] = {}
+    for row in staleness:
+        views = worst.setdefault((row["group"], row["term"]), {})
+        from_lab = row["from"] == SIDE_CHANNEL
+        views[from_lab] = max(views.get(from_lab, 0.0), row["stale"][1])
+    behind = [views[False] - views[True] for views in worst.values() if len(views) == 2]
+    if behind:
+        findings.metrics["clients' view later by s"] = round(max(behind), 3)
+
+
+def _doubts(facts: Facts, routes: Sequence[Route], terms: Mapping[str, Any], findings: Findings) -> None:
+    meta = facts.history.meta
+    if not meta.groups or not meta.topics:
+        findings.doubt("the run does not name its groups and topics, so nobody knows what a route should say")
+    answering = {route.ns for route in routes if route.source == SIDE_CHANNEL}
+    if silent := sorted(set(meta.name_servers) - answering):
+        findings.doubt(f"no route of {', '.join(silent)} was recorded from the side channel")
+    if not routes:
+        findings.doubt("no route was recorded")
+    for group in sorted(meta.groups):
+        if not any(term.served is not None for term in terms.get(group, ())):
+            findings.doubt(f"{group}: nothing shows who served, so its routes are not judged")
+    if count := facts.observed.unreadable.get("route", 0):
+        findings.doubt(f"{count} route events could not be read")
+    for window in facts.windows:
+        if has_unknown_cut(window):
+            findings.doubt(f"{window.kind} ({window.id}) does not say what it cut, so name servers may be exempt")
+
+
+class _Judge:
+    """Judges the answers about one group after the other."""
+
+    def __init__(
+        self, facts: Facts, terms: Mapping[str, Sequence[Term]], routes: Sequence[Route], findings: Findings
+    ) -> None:
+        self._facts = facts
+        self._meta = facts.history.meta
+        self._terms = terms
+        self._routes = routes
+        self._findings = findings
+        self._up = round(self._meta.routing.up_s * 1e9)
+        self._dead = round(self._meta.routing.dead_s * 1e9)
+        self._refresh = round(self._meta.routing.refresh_s * 1e9)
+        self._troubles: dict[tuple[str, str], BestBefore[int]] = {}
+        """For a name server and a leader: the ends of the faults between them, by their beginnings."""
+        self._deaths: dict[str, list[tuple[Window, int]]] = {}
+        self._dead_until: dict[str, BestBefore[int]] = {}
+        self._first_answers: dict[str, FirstAnswers] = {}
+        self.exempted = self.judged = 0
+        self.staleness: list[dict[str, Any]] = []
+        self.worst: tuple[float, float] | None = None
+
+    def _bound(self, route: Route) -> int:
+        return self._up if route.source == SIDE_CHANNEL else self._up + self._refresh
+
+    def group(self, group: str) -> None:
+        """Judge all answers about one group."""
+        known = [term for term in self._terms.get(group, ()) if len(term.leaders) == 1 and term.served is not None]
+        mine = [
+            route for route in self._routes
+            if group in self._meta.topics.get(route.topic, {}) and route.asked >= self._facts.span.load_begin
+        ]  # fmt: skip
+        self._index_terms(group, known)
+        latest: dict[tuple[str, str, str], tuple[Route, Term]] = {}
+        for route in mine:
+            listing = route.groups.get(group)
+            self._to_dead(group, route, listing)
+            self._queues(group, route, listing)
+            due = self._due(route)
+            if due is None:
+                continue
+            if self._exempt(route.ns, due.leaders[0], route.asked - self._bound(route), route.time):
+                self.exempted += 1
+                continue
+            self.judged += 1
+            self._follows(group, due, route, listing)
+            self._agrees(group, due, route, listing, latest)
+        self._regressions(group, mine)
+        self._registered(group, known, mine)
+        self._flaps(group, known, mine)
+        self._lags(group, known, mine)
+
+    def _index_terms(self, group: str, known: Sequence[Term]) -> None:
+        """Index the terms of a group, so that judging an answer takes no time with their number."""
+        self._led = {(term.number, leader) for term in self._terms.get(group, ()) for leader in term.leaders}
+        self._served = BestBefore(((term.served, term) for term in known if term.served is not None), _NUMBER)
+        self._numbers: dict[str, list[int]] = {}
+        for term in sorted(known, key=_NUMBER):
+            self._numbers.setdefault(term.leaders[0], []).append(term.number)
+        self._begun = {
+            leader: BestBefore(
+                ((t.begun, t.number) for t in known if t.leaders[0] == leader and t.begun is not None), int
+            )
+            for leader in self._numbers
+        }
+        self._any_begun = BestBefore(((term.begun or 0, term.number) for term in known), int)
+
+    # --- what an answer should say
+
+    def _due(self, route: Route) -> Term | None:
+        """Return the newest term that a name server must know of; None if nothing shows that its leader still served
+        when the question was asked."""
+        newest = self._served.before(route.asked - self._bound(route))
+        return newest if newest is not None and newest.seen is not None and newest.seen >= route.asked else None
+
+    def _listed_term(self, listing: Listing) -> int | None:
+        """Return the term that an answer gives for its leader; None if it gives none, or a term that another node
+        led."""
+        return listing.term if (listing.term, listing.leader) in self._led else None
+
+    def _meant_term(self, group: str, route: Route) -> int | None:
+        """Return the term that an answer refers to: the one that it gives, or else the newest that its leader had
+        led by then."""
+        listing = route.groups.get(group)
+        if listing is None or listing.leader is None:
+            return None
+        listed_term = self._listed_term(listing)
+        if listed_term is not None or listing.leader not in self._begun:
+            return listed_term
+        return self._begun[listing.leader].before(route.time + 1)
+
+    def _exempt(self, ns: str, leader: str, begin: int, end: int) -> bool:
+        """Tell whether a fault may have kept a name server from learning of a leader during a span."""
+        key = (ns, leader)
+        if key not in self._troubles:
+            a, b = self._meta.host_of(ns), self._meta.host_of(leader)
+            spans = (
+                (window.inject_begin, self._until(window, ns, leader))
+                for window in self._facts.windows
+                if has_unknown_cut(window)
+                or (window.cut and ((a, b) in window.cut or (b, a) in window.cut))
+                or (not window.cut and window.family != "promote" and window.touches([ns, leader]))
+            )
+            self._troubles[key] = BestBefore(spans, int)
+        last_end = self._troubles[key].before(end + 1)
+        return last_end is not None and last_end >= begin
+
+    def _until(self, window: Window, ns: str, leader: str) -> int:
+        """Return the last instant at which a fault may keep a leader from registering.
+
+        A process may need long to start. A leader registers again only when it serves again, and nobody registers with
+        a name server before it answers.
+        """
+        end = last_effect(window)
+        if not (is_process_fault(window) and window.heal_seen):
+            return end
+        back = (self._answers_of(node).since(window.heal_begin) for node in (ns, leader) if node in window.targets)
+        return max((end, *(time for time in back if time is not None)))
+
+    def _answers_of(self, node: str) -> FirstAnswers:
+        """Return the answers that show a node at work: routes of a name server, or a broker's word that it serves."""
+        if node not in self._first_answers:
+            statuses = self._facts.observed.statuses or self._facts.observed.appointed
+            self._first_answers[node] = FirstAnswers(
+                [
+                    *((route.asked, route.time) for route in self._routes if route.ns == node),
+                    *((s.asked, s.time) for s in statuses if s.node == node and s.leads and s.serving),
+                ]
+            )
+        return self._first_answers[node]
+
+    def _follows(self, group: str, due: Term, route: Route, listing: Listing | None) -> None:
+        leader = due.leaders[0]
+        when = (
+            f"at {seconds_text(route.time)}, {(route.asked - (due.served or 0)) / 1e9:.2f} s after {leader} "
+            "began to serve"
+        )
+        if listing is None or listing.leader is None:
+            if due.seen is not None and due.seen >= route.time:
+                missing = "no route" if listing is None else "no leader"
+                text = f"{route.ns} had {missing} for {route.topic} on {group} {when} term {term_text(due.number)}"
+                self._report("missing-topic", text, group, route)
+            return
+        named = self._meant_term(group, route)
+        if named is None or named < due.number:
+            as_of = "" if listing.term is None else f" in term {term_text(listing.term)}"
+            text = f"{route.ns} named {listing.leader} as leader of {group}{as_of} {when} term {term_text(due.number)}"
+            self._report("stale-route", text, group, route)
+
+    def _agrees(
+        self, group: str, due: Term, route: Route, listing: Listing | None,
+        latest: dict[tuple[str, str, str], tuple[Route, Term]],
+    ) -> None:  # fmt: skip
+        """Report two name servers with different answers that both had time to learn of one leader, and of no newer
+        one."""
+        for (ns, source, topic), (other, term) in latest.items():
+            if ns == route.ns or source != route.source or topic != route.topic or term.number != due.number:
+                continue
+            if (self._any_begun.before(route.time + 1) or 0) > due.number:
+                continue
+            other_listing = other.groups.get(group)
+            if (due.seen or 0) < route.time or listing is None or other_listing is None:
+                continue
+            if listing.leader != other_listing.leader or listing.queues != other_listing.queues:
+                text = (
+                    f"{route.ns} told {listing_text(listing)} for {group} at {seconds_text(route.time)}, {ns} "
+                    f"told {listing_text(other_listing)} "
+                    f"at {seconds_text(other.time)}, long after {due.leaders[0]} began to serve term "
+                    f"{term_text(due.number)}"
+                )
+                self._report("disagreement", text, group, other, route)
+        latest[route.ns, route.source, route.topic] = (route, due)
+
+    def _to_dead(self, group: str, route: Route, listing: Listing | None) -> None:
+        died_before = route.asked - self._bound_dead(route)
+        for node in sorted(set(listing.brokers.values())) if listing is not None else ():
+            if node not in self._deaths:
+                self._index_deaths(node)
+            dead_until = self._dead_until[node].before(died_before)
+            if dead_until is None or route.time >= dead_until:
+                continue
+            if self._exempt(route.ns, route.ns, route.asked - self._dead, route.time):
+                continue
+            window = next(w for w, until in self._deaths[node] if w.inject_end < died_before and route.time < until)
+            text = (
+                f"{route.ns} still listed {node} for {group} at {seconds_text(route.time)}, dead since "
+                f"{seconds_text(window.inject_end)}"
+            )
+            self._report("route-to-dead", text, group, route, fault=window.id)
+
+    def _index_deaths(self, node: str) -> None:
+        """Note each proven fault that ended a node, and when this or another fault's healing may have started it."""
+        windows = [window for window in self._facts.windows if window.family in DEAD and node in window.targets]
+        starts = [window.heal_begin for window in windows if window.heal_seen]
+        self._deaths[node] = [
+            (window, min((window.heal_begin, *(start for start in starts if start >= window.inject_end))))
+            for window in windows
+            if window.injected.holds
+        ]
+        self._dead_until[node] = BestBefore(((window.inject_end, until) for window, until in self._deaths[node]), int)
+
+    def _bound_dead(self, route: Route) -> int:
+        return self._dead if route.source == SIDE_CHANNEL else self._dead + self._refresh
+
+    def _queues(self, group: str, route: Route, listing: Listing | None) -> None:
+        wanted = self._meta.topics.get(route.topic, {}).get(group)
+        if listing is None or listing.queues is None or wanted is None or listing.leader is None:
+            return
+        if listing.queues != wanted and route.asked > self._facts.span.load_begin + self._bound(route):
+            text = (
+                f"{route.ns} told {listing.queues} queues of {route.topic} on {group} at {seconds_text(route.time)}, "
+            )
+            self._report("wrong-queues", text + f"configured are {wanted}", group, route)
+
+    # --- how answers follow each other
+
+    def _regressions(self, group: str, mine: Sequence[Route]) -> None:
+        """Report incarnations of a name server that went back to an older leader."""
+        incarnations: dict[tuple[str, str, str, str], list[Route]] = {}
+        for route in mine:
+            incarnations.setdefault((route.ns, route.incarnation, route.source, route.topic), []).append(route)
+        for key in sorted(incarnations):
+            best: tuple[int, Route] | None = None
+            done = sorted(incarnations[key], key=lambda answer: (answer.time, answer.index))
+            place = 0
+            for route in incarnations[key]:
+                while place < len(done) and done[place].time < route.asked:
+                    low, _ = self._epochs(group, done[place])
+                    if low is not None and (best is None or low > best[0]):
+                        best = (low, done[place])
+                    place += 1
+                _, high = self._epochs(group, route)
+                if best is not None and high is not None and high < best[0]:
+                    text = (
+                        f"{route.ns} named the leader of term {term_text(best[0])} of {group} at "
+                        f"{seconds_text(best[1].time)}, and that of term {term_text(high)} at "
+                        f"{seconds_text(route.time)}"
+                    )
+                    self._report("route-regression", text, group, best[1], route)
+
+    def _epochs(self, group: str, route: Route) -> tuple[int | None, int | None]:
+        """Return the oldest and the newest term that an answer may refer to."""
+        listing = route.groups.get(group)
+        if listing is None or listing.leader is None:
+            return None, None
+        listed_term = self._listed_term(listing)
+        if listed_term is not None:
+            return listed_term, listed_term
+        led = self._numbers.get(listing.leader)
+        return (led[0], led[-1]) if led else (None, None)
+
+    def _registered(self, group: str, known: Sequence[Term], mine: Sequence[Route]) -> None:
+        """Report leaders that served for longer than the bound and that no name server listed.
+
+        Only the time before a newer term counts: a deposed leader that does not know it yet reports that it serves, and
+        no name server may list it.
+        """
+        for term in known:
+            if term.served is None or term.seen is None or not term.acks:
+                continue
+            newer = (t.begun for t in self._terms[group] if t.number > term.number and t.begun is not None)
+            until = min((term.seen, *newer))
+            first = bisect_right(mine, term.served + self._up, key=_ASKED)
+            asked = [
+                route for route in mine[first : bisect_right(mine, until, key=_ASKED)]
+                if route.source == SIDE_CHANNEL and route.time <= until
+                and not self._exempt(route.ns, term.leaders[0], route.asked - self._up, route.time)
+            ]  # fmt: skip
+            listed = any((listing := route.groups.get(group)) and listing.leader == term.leaders[0] for route in asked)
+            if asked and not listed:
+                text = (
+                    f"{term.leaders[0]} acknowledged {term.acks} sends in term {term_text(term.number)} of {group} "
+                    f"until {seconds_text(until)}, and none of {len(asked)} answers of name servers named it"
+                )
+                self._report("unregistered-leader", text, group, asked[0])
+
+    def _flaps(self, group: str, known: Sequence[Term], mine: Sequence[Route]) -> None:
+        """Note name servers whose answers changed more often than the leader did."""
+        leaders_by_server: dict[str, list[str | None]] = {}
+        incarnations: dict[str, set[str]] = {}
+        for route in mine:
+            if route.source != SIDE_CHANNEL:
+                continue
+            listing = route.groups.get(group)
+            leaders_by_server.setdefault(route.ns, []).append(listing.leader if listing else None)
+            incarnations.setdefault(route.ns, set()).add(route.incarnation)
+        for ns, leaders in sorted(leaders_by_server.items()):
+            changes = sum(a != b for a, b in pairwise(leaders))
+            allowed = 2 * max(0, len(known) - 1) + 2 * (len(incarnations[ns]) - 1)
+            if changes > allowed:
+                text = f"{ns} named another leader of {group} {changes} times, in {len(known)} terms"
+                self._findings.found(Anomaly("flapping", Severity.NOTE, text, group))
+
+    def _lags(self, group: str, known: Sequence[Term], mine: Sequence[Route]) -> None:
+        """Measure for how long each name server still named the last leader after a new one served."""
+        by_asker: dict[tuple[str, str], list[Route]] = {}
+        for route in mine:
+            by_asker.setdefault((route.ns, route.source), []).append(route)
+        for old, term in pairwise(known):
+            if term.served is None or old.leaders == term.leaders:
+                continue
+            for (ns, source), answers in sorted(by_asker.items()):
+                first = bisect_right(answers, term.served, key=_ASKED)
+                later = (answers[place] for place in range(first, len(answers)))
+                fresh = next((route for route in later if self._knows(group, term, route)), None)
+                if fresh is None:
+                    continue
+                stale = answers[first : bisect_left(answers, fresh.asked, key=_ASKED)]
+                lower = max(0.0, (stale[-1].asked - term.served) / 1e9) if stale else 0.0
+                upper = max(lower, (fresh.time - term.served) / 1e9)
+                self.staleness.append(
+                    {"group": group, "term": term.number, "name server": ns, "from": source,
+                     "stale": [round(lower, 3), round(upper, 3)]}
+                )  # fmt: skip
+                if self.worst is None or (lower, upper) > self.worst:
+                    self.worst = (round(lower, 3), round(upper, 3))
+
+    def _knows(self, group: str, term: Term, route: Route) -> bool:
+        named = self._meant_term(group, route)
+        return named is not None and named >= term.number
+
+    def _report(self, kind: str, text: str, group: str, *routes: Route, fault: str | None = None) -> None:
+        source_text = "" if routes[-1].source == SIDE_CHANNEL else f" (asked from {routes[-1].source})"
+        ops = tuple(sorted({route.index for route in routes}))
+        self._findings.found(
+            Anomaly(kind, Severity.VIOLATION, text + source_text, group, ops=ops, core=ops, fault=fault)
+        )

@@ -1,0 +1,67 @@
+"""The driver for Apache Kafka, with controllers (KRaft) or with ZooKeeper."""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from lab.systems.compose.drivers.definitions import all_of, listed, mounted_texts, sentence, shown_path
+from lab.systems.compose.drivers.interface import Driver, Survey
+from lab.systems.compose.drivers.probing import first_answer
+from lab.systems.compose.services import RunningService, Service
+from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT
+from lab.systems.kafka.compose.passwords import logins
+
+OWN_VARIABLE: Final = re.compile(r"(KAFKA_(?:CFG_)?)(?:\w*LISTENERS|NODE_ID|BROKER_ID|PROCESS_ROLES|ZOOKEEPER_CONNECT)")
+
+
+class KafkaDriver(Driver):
+    """ZooKeeper alone is not recognized, since other products use it, too. The brokers tell where theirs is."""
+
+    name = "kafka"
+
+    def recognize(self, running: RunningService, port: int) -> bool:
+        """See `Driver`. A listener with TLS counts if Kafka runs there, so that the survey can explain its refusal."""
+        answer = first_answer(running.address, port, API_VERSIONS)
+        if answer.startswith(TLS_ALERT):
+            return any("kafka.Kafka" in command for command in running.commands)
+        return len(answer) > 14 and answer[:2] == bytes(2) and answer[4:10] == b"\0\0\0\1\0\0"
+
+    def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
+        """See `Driver`."""
+        from lab.systems.kafka.compose.survey import survey
+
+        return survey(recognized, running)
+
+    def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
+        """See `Driver`."""
+        from lab.systems.kafka.compose.system import KafkaInContainers
+
+        return KafkaInContainers(survey, services)
+
+    def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
+        """See `Driver`. Controllers get the line, too, because they create topics and elect leaders."""
+        from lab.systems.kafka.system import SHARED_NAMES, librdkafka_has
+
+        if not key.startswith(SHARED_NAMES) and (key.startswith(("topic.", "client.")) or librdkafka_has(key)):
+            return ""
+        files, groups = [], dict[str, list[Service]]()
+        for service in (services[name] for name, member in survey.members.items() if member.role != "zookeeper"):
+            prefixes = [found[1] for name in service.environment if (found := OWN_VARIABLE.fullmatch(name))]
+            mounted = [path for path, text in mounted_texts(service) if re.search(r"(?m)^\s*[\w.]*listeners\s*=", text)]
+            if mounted and not prefixes and (file := service.mounted_file(mounted[0])):
+                files.append(shown_path(file))
+                continue
+            spelled = key.upper().replace("_", "__").replace("-", "___").replace(".", "_")
+            variable = max(prefixes, key=len, default="KAFKA_") + spelled
+            line = f'`{variable}: "{value}"`'
+            step = f"change {variable} to {line} in" if variable in service.environment else f"add {line} to"
+            groups.setdefault(step, []).append(service)
+        steps = [f"add `{key}={value}` to the end of {all_of(files)}"] if files else []
+        return sentence([*steps, *(f"{step} the environment of {listed(group)}" for step, group in groups.items())])
+
+    def passwords(self, service: Service) -> set[str]:
+        """See `Driver`."""
+        return {login.password for login in logins(service)} - {""}
+
+
+DRIVER: Final = KafkaDriver()

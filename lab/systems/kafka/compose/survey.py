@@ -1,0 +1,305 @@
+"""Asks running Kafka brokers for their ids, listeners and settings, and finds their controllers or their ZooKeeper."""
+
+import contextlib
+import re
+import struct
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from checkers.explanation.formatting import many
+from lab.systems.compose.drivers.definitions import PASSWORD_HINT
+from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.drivers.probing import first_answer, proxies, require_twins, service_at
+from lab.systems.compose.services import RunningService, Service
+from lab.systems.files.api import Node, Settings
+from lab.systems.kafka import system as shipped
+from lab.systems.kafka.compose import requests
+from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT
+from lab.systems.kafka.compose.passwords import logins
+from lab.systems.kafka.compose.sasl import MECHANISMS, log_in
+from lab.systems.kafka.protocol import active_controller
+
+PROGRAM: Final = r"java|kafka|redpanda"
+REPLICAS: Final = "topic.replicas"
+DEFAULT_REPLICAS: Final = "default.replication.factor"
+LOWEST_COUNTS: Final = (DEFAULT_REPLICAS, "min.insync.replicas")  # of the other settings the highest is the weakest
+TOPIC_SETTINGS: Final = {  # each with the brokers' setting that it overrules
+    "min.insync.replicas": "min.insync.replicas",
+    "unclean.leader.election.enable": "unclean.leader.election.enable",
+    "flush.messages": "log.flush.interval.messages",
+}
+TOPICS_MAX: Final = 1000  # whose settings are compared
+ZOOKEEPER_PING: Final = b"srvr"  # the one command that is always allowed
+ZOOKEEPER_PORT: Final = 2181
+LOOPBACK: Final = ("localhost", "127.0.0.1", "0.0.0.0")
+SHARE_GROUP_DESCRIBE: Final = 77  # a request that brokers offer from 4.1 on
+
+
+@dataclass(frozen=True)
+class _Listener:
+    """A listener of a broker on which the lab is let in."""
+
+    node: Node
+    login: str  # a mechanism and the number of one of the service's logins, as "PLAIN 0"; empty without SASL
+    cluster: requests.Cluster
+
+
+@dataclass(frozen=True)
+class _Broker:
+    id: int
+    settings: Mapping[str, str]
+    admin: _Listener  # on which the lab may read the settings
+    listeners: Sequence[_Listener]
+
+
+def access(service: Service, port: int, login: str) -> dict[str, Any]:
+    """Return what the shipped system's own requests need to reach a listener."""
+    if not login:
+        return {"port": port}
+    mechanism, number = login.split()
+    return {"port": port, "log_in": partial(log_in, mechanism, logins(service)[int(number)])}
+
+
+def survey(recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
+    """See `Driver.survey`. Of several clusters, the one with the most brokers is tested."""
+    require_twins(recognized, running)
+    left_out = proxies(recognized, running, PROGRAM)
+    brokers, controller_ports = {}, {}
+    try:
+        for name in (name for name in running if name in recognized and name not in left_out):
+            broker, port = _broker_or_controller(running[name], recognized[name])
+            if broker is not None:
+                brokers[name] = broker
+            else:
+                controller_ports[name] = port
+    except struct.error:
+        raise NotReadyError("a broker's answer was cut short") from None
+    if not brokers:
+        raise NotReadyError("only controllers answer, and no broker")
+    largest = Counter(one.admin.cluster.id for one in brokers.values()).most_common(1)[0][0]
+    left_out |= {name: "it is in another cluster" for name, one in brokers.items() if one.admin.cluster.id != largest}
+    brokers = {name: one for name, one in brokers.items() if name not in left_out}
+    ids, first = {one.id for one in brokers.values()}, next(iter(brokers.values()))
+    for name, one in brokers.items():
+        if set(one.admin.cluster.brokers) != ids:
+            raise NotReadyError(f"{name} knows the brokers {sorted(one.admin.cluster.brokers)}; {sorted(ids)} answer")
+    others = _zookeepers(first, running) or _controllers(first, brokers, controller_ports, running)
+    left_out |= dict.fromkeys(controller_ports.keys() - others.keys(), "it is not a voter of this cluster")
+    entrances, entrance_remark = _entrances(brokers, running)
+    members = others | {name: _member(one, entrances[name]) for name, one in brokers.items()}
+    version, settings = _version(first, running), _weakest([one.settings for one in brokers.values()])
+    topic_settings, topic_remark = _topic_settings(first, settings, len(brokers), version)
+    remarks = [entrance_remark]
+    if "zookeeper.session.timeout.ms" in settings and any(running[name].service.restart == "no" for name in brokers):
+        remarks.append(
+            "A broker exits if it starts before its last session with ZooKeeper has expired. The lab then starts it "
+            "again; your file does so only with `restart: on-failure`."
+        )
+    return Survey(
+        f"Kafka {version}", {name: members[name] for name in running if name in members}, settings | topic_settings,
+        left_out, tuple(remarks), topic_remark=topic_remark,
+    )  # fmt: skip
+
+
+def _node(running: RunningService, port: int, login: str = "") -> Node:
+    service = running.service
+    return Node(service.name, running.address, Path(), Path(), {}, Settings(), access=access(service, port, login))
+
+
+def _broker_or_controller(running: RunningService, ports: Sequence[int]) -> tuple[_Broker | None, int]:
+    """Return the broker in a service, or else None and the port of its controller."""
+    name = running.service.name
+    clear = [port for port in ports if not first_answer(running.address, port, API_VERSIONS).startswith(TLS_ALERT)]
+    for_clients = [port for port in clear if requests.PRODUCE in requests.api_keys(_node(running, port))]
+    if not for_clients:
+        if len(clear) < len(ports):
+            raise UnsupportedError(f"{name} takes only TLS, which the lab's Kafka client does not use; add a listener "
+                                   "with PLAINTEXT or SASL_PLAINTEXT")  # fmt: skip
+        return None, clear[0]
+    listeners = [one for port in for_clients if (one := next(_admitted(running, port), None))]
+    for listener in sorted(listeners, key=lambda one: bool(one.login)):
+        if listener.cluster.id.startswith("redpanda"):
+            raise UnsupportedError(
+                f"{name} is Redpanda, which promises other things than Kafka; it needs a system file"
+            )
+        with contextlib.suppress(PermissionError):
+            for number in listener.cluster.brokers:
+                if (settings := requests.settings(listener.node, requests.BROKER, str(number))) is not None:
+                    return _Broker(number, settings, listener, listeners), 0
+            raise NotReadyError(f"{name} has not joined its cluster yet")
+    raise UnsupportedError(f"the definition of {name} has no user who may read the broker's settings; {PASSWORD_HINT}")
+
+
+def _admitted(running: RunningService, port: int) -> Iterator[_Listener]:
+    """Yield a listener with each login that it accepts. One with SASL closes a connection that does not log in."""
+    numbers = range(len(logins(running.service)))
+    for login in ("", *(f"{mechanism} {number}" for number in numbers for mechanism in MECHANISMS)):
+        node = _node(running, port, login)
+        with contextlib.suppress(PermissionError, ConnectionError):
+            yield _Listener(node, login, requests.cluster(node))
+
+
+def _zookeepers(broker: _Broker, running: Mapping[str, RunningService]) -> dict[str, Member]:
+    """Return the ensemble that a broker names, with the servers that it leaves out; none in KRaft mode."""
+    if broker.settings.get("process.roles"):
+        return {}
+    named = {}
+    for server in broker.settings.get("zookeeper.connect", "").partition("/")[0].split(","):
+        host, _, port = server.strip().partition(":")
+        if (name := service_at(host, running)) is None:
+            raise NotReadyError(f"the brokers use the ZooKeeper at {host}, which is not a running service of the file")
+        named[name] = int(port or ZOOKEEPER_PORT)
+    images, members = {running[name].service.image for name in named}, {}
+    for name, one in running.items():
+        if one.service.image not in images or any("kafka.Kafka" in command for command in one.commands):
+            continue
+        ports = [port for port in (named.get(name), ZOOKEEPER_PORT, *named.values()) if port and port in one.ports]
+        answer = first_answer(one.address, ports[0], ZOOKEEPER_PING) if ports else b""
+        if b"Mode: " in answer:
+            members[name] = Member("zookeeper", ports[0], ZOOKEEPER_PING)
+        elif name in named or b"ZooKeeper" in answer:
+            raise NotReadyError(f"the ZooKeeper in {name} does not serve yet")
+    return members
+
+
+def _controllers(
+    broker: _Broker, brokers: Mapping[str, _Broker], ports: Mapping[str, int], running: Mapping[str, RunningService]
+) -> dict[str, Member]:
+    """Return the controllers that are no brokers."""
+    listed = broker.settings.get("controller.quorum.voters", "")
+    hosts = {service_at(host, running) or host for host in re.findall(r"@([^,]+):\d+", listed) if host not in LOOPBACK}
+    if missing := sorted(hosts - brokers.keys() - ports.keys()):
+        raise NotReadyError(f"the controller {missing[0]} does not answer")
+    members = {}
+    for name in hosts & ports.keys() if listed else ports:
+        if any(port != ports[name] and _serves_clients(running[name], port) for port in running[name].ports):
+            raise NotReadyError(f"the broker in {name} is still starting")
+        members[name] = Member("controller", ports[name], API_VERSIONS, _controller_login(running[name], ports[name]))
+    return members
+
+
+def _serves_clients(running: RunningService, port: int) -> bool:
+    answer = first_answer(running.address, port, API_VERSIONS)
+    return answer[4:10] == b"\0\0\0\1\0\0" and requests.PRODUCE in requests.api_keys(_node(running, port))
+
+
+def _controller_login(running: RunningService, port: int) -> dict[str, str]:
+    """Return the login with which a controller says whether it is the active one; nothing if none works."""
+    numbers = range(len(logins(running.service)))
+    for login in ("", *(f"{mechanism} {number}" for number in numbers for mechanism in MECHANISMS)):
+        with contextlib.suppress(PermissionError, ConnectionError):
+            active_controller(_node(running, port, login))
+            return {"login": login}
+    return {}
+
+
+def _entrances(
+    brokers: Mapping[str, _Broker], running: Mapping[str, RunningService]
+) -> tuple[dict[str, _Listener], str]:
+    """Return the listener of each broker that the lab's clients use, and a sentence about it. That is the one for
+    programs on the user's machine if all brokers publish one, and else the one for other containers."""
+
+    def is_outer(name: str, listener: _Listener) -> bool:
+        host, port = listener.cluster.brokers.get(brokers[name].id, ("", 0))
+        return host in LOOPBACK and running[name].service.published.get(port) == listener.node.access["port"]
+
+    def is_inner(name: str, listener: _Listener) -> bool:
+        return service_at(listener.cluster.brokers.get(brokers[name].id, ("", 0))[0], running) is not None
+
+    for fits, whose in ((is_outer, "programs on this machine"), (is_inner, "other containers")):
+        fitting = {name: [one for one in broker.listeners if fits(name, one)] for name, broker in brokers.items()}
+        # All brokers tell the same addresses for one listener, and a client that begins on it stays on it.
+        for first in next(iter(fitting.values())):
+            same = {
+                name: one
+                for name, some in fitting.items()
+                for one in some
+                if one.cluster.brokers == first.cluster.brokers
+            }
+            if len(same) == len(brokers):
+                return same, f"The lab's clients use the listener that the brokers advertise to {whose}."
+    name, broker = next(iter(brokers.items()))
+    raise UnsupportedError(
+        f"no listener without TLS is advertised by all brokers under the name of a service or as a published port of "
+        f"localhost, so no client reaches them; {name} advertises {broker.settings.get('advertised.listeners')}"
+    )
+
+
+def _member(broker: _Broker, entrance: _Listener) -> Member:
+    host, port = entrance.cluster.brokers[broker.id]
+    facts = {
+        "id": str(broker.id),
+        "login": broker.admin.login,
+        "client_login": entrance.login,
+        "client_port": str(port if host in LOOPBACK else entrance.node.access["port"]),
+        "is_published": str(host in LOOPBACK),
+        "is_voter": str("controller" in broker.settings.get("process.roles", "")),
+    }
+    return Member("broker", broker.admin.node.access["port"], API_VERSIONS, facts)
+
+
+def _version(broker: _Broker, running: Mapping[str, RunningService]) -> str:
+    """Return the version in the names of the jars. No request tells it, so else it is inferred from what is offered."""
+    words = " ".join(word for command in running[broker.admin.node.name].commands for word in command)
+    if found := re.search(r"kafka-clients-(\d+\.\d+\.\d+)\.jar", words):
+        return found[1]
+    if found := re.match(r"[0-3]\.\d+", broker.settings.get("inter.broker.protocol.version", "")):
+        return found[0]
+    return "4.1" if SHARE_GROUP_DESCRIBE in requests.api_keys(broker.admin.node) else "4.0"
+
+
+def _weakest(brokers: Sequence[Mapping[str, str]]) -> dict[str, str]:
+    """Return the settings from which the promise follows, each with its weakest value among the brokers."""
+    defaults = {**shipped.System.settings, DEFAULT_REPLICAS: "1", "unclean.leader.election.interval.ms": "300000"}
+    del defaults["acks"]
+    if not brokers[0].get("process.roles"):
+        defaults["zookeeper.session.timeout.ms"] = "18000"
+    settings = {}
+    for key, default in defaults.items():
+        values = sorted(
+            (one.get(key, default) for one in brokers), key=lambda value: (value != "false", len(value), value)
+        )
+        settings[key] = values[0 if key in LOWEST_COUNTS else -1]
+    codecs = {one.get("compression.type", "producer") for one in brokers} & {"snappy", "lz4"}
+    if codecs:  # the lab cannot read single replicas with these
+        settings["compression.type"] = min(codecs)
+    return settings
+
+
+def _strength(topic: Mapping[str, str], brokers: Mapping[str, str]) -> tuple[bool, bool, int]:
+    """Return a key that sorts the topics which promise least to the front, from their own and the brokers' settings."""
+    in_sync, unclean, flush = (topic.get(key) or brokers[default] for key, default in TOPIC_SETTINGS.items())
+    return flush == "1", unclean != "true", int(in_sync)
+
+
+def _topic_settings(
+    broker: _Broker, settings: Mapping[str, str], count: int, version: str
+) -> tuple[dict[str, str], str]:
+    """Return the settings of the lab's topic and a sentence about them. It is like the weakest of the user's
+    topics with the fewest replicas, or else like one that is created without any settings."""
+    if existing := broker.admin.cluster.replicas:
+        fewest = min(existing.values())
+        names = [name for name in sorted(existing) if existing[name] == fewest][:TOPICS_MAX]
+        given = {name: requests.settings(broker.admin.node, requests.TOPIC, name) or {} for name in names}
+        name = min(names, key=lambda name: _strength(given[name], settings))
+        own = {f"topic.{key}": given[name][key] for key in TOPIC_SETTINGS if key in given[name]}
+        return {
+            REPLICAS: str(existing[name]),
+            **own,
+        }, f"The lab's topic has {many(existing[name], 'replica')}, as {name} has."
+    replicas, in_sync = (min(count, int(settings[key])) for key in LOWEST_COUNTS)
+    if replicas < in_sync and [int(part) for part in version.split(".")] < [3, 7]:
+        remark = (
+            f"The lab's topic has {many(in_sync, 'replica')}, since one with the default of {replicas} takes no sends."
+        )
+        return {REPLICAS: str(in_sync)}, remark
+    remark = (
+        f"The lab's topic has {many(replicas, 'replica')}, because {DEFAULT_REPLICAS}={settings[DEFAULT_REPLICAS]}."
+    )
+    if replicas < min(count, 3):
+        remark += f" If your application creates topics with more, add --set {REPLICAS}={min(count, 3)}."
+    return {}, remark

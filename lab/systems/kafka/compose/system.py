@@ -1,0 +1,103 @@
+"""Kafka in a user's containers: the shipped system, with their ids, listeners and passwords."""
+
+import copy
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from lab.systems.compose.drivers.interface import Member, Survey
+from lab.systems.compose.drivers.probing import first_answer
+from lab.systems.compose.services import Service
+from lab.systems.files.api import REPLICA, Node, Promise, Role, Settings
+from lab.systems.kafka import system as shipped
+from lab.systems.kafka.compose.passwords import logins
+from lab.systems.kafka.compose.requests import create_topic
+from lab.systems.kafka.compose.survey import DEFAULT_REPLICAS, REPLICAS, ZOOKEEPER_PING, access
+from lab.systems.kafka.protocol import active_controller
+
+
+class KafkaInContainers(shipped.System):
+    """The system that `KafkaDriver.system` returns. Its setting topic.replicas overrules the brokers' default."""
+
+    message_files = "**/*-[0-9]*/[0-9]*.log"
+
+    def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
+        self.settings = {"acks": "all", **survey.settings}
+        self._members, self._version = survey.members, survey.product.partition(" ")[2]
+        self._brokers = {int(one.facts["id"]): name for name, one in survey.members.items() if one.role == "broker"}
+        self._has_zookeeper = any(member.role == "zookeeper" for member in survey.members.values())
+        other = "zookeeper" if self._has_zookeeper else "controller"
+        self.roles = (Role("broker", after=[other], restarts=self._has_zookeeper), Role(other))
+        if self._has_zookeeper:
+            self.election_s += int(survey.settings["zookeeper.session.timeout.ms"]) / 1000
+        self.access_by_node = {name: self._access(member, services[name]) for name, member in survey.members.items()}
+
+    def _access(self, member: Member, service: Service) -> dict[str, Any]:
+        facts, known = member.facts, access(service, member.port, member.facts.get("login", ""))
+        if member.role != "broker":
+            return known
+        host = "127.0.0.1" if facts["is_published"] == "True" else service.name
+        known |= {"id": int(facts["id"]), "names": self._brokers, "server": f"{host}:{facts['client_port']}"}
+        known["login"] = {"broker.address.family": "v4"}  # localhost is published without IPv6
+        if facts["client_login"]:
+            mechanism, number = facts["client_login"].split()
+            user, password = logins(service)[int(number)]
+            known["login"] |= {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": mechanism}
+            known["login"] |= {"sasl.username": user, "sasl.password": password}
+        return known
+
+    def promise(self, settings: Settings, node_count: int) -> Promise:
+        """Return the shipped promise for the lab's topic, with the voters that this cluster has."""
+        effective = self._effective(settings, node_count)
+        promise = super().promise(effective, node_count)
+        to_copy = dict(promise.to_copy)
+        if REPLICAS in settings and DEFAULT_REPLICAS in to_copy:
+            to_copy[REPLICAS] = to_copy.pop(DEFAULT_REPLICAS)
+        in_sync = shipped.in_force(settings, shipped.MIN_IN_SYNC)
+        to_copy[in_sync] = max(to_copy[in_sync], settings[in_sync], key=int)
+        return replace(promise, to_copy=to_copy, needs={REPLICA: promise.needs[REPLICA], **self._needed_voters()})
+
+    def _effective(self, settings: Settings, node_count: int) -> Settings:
+        """Return the settings as the shipped system spells them."""
+        effective = copy.copy(settings)
+        effective.version, effective.roles = self._version, {"broker": node_count, "controller": 0}
+        if REPLICAS in settings:
+            if shipped.number(settings, REPLICAS) > node_count:
+                raise ValueError(f"{REPLICAS}={settings[REPLICAS]}: there are only {node_count} brokers")
+            effective[DEFAULT_REPLICAS] = effective.pop(REPLICAS)
+        if [int(part) for part in self._version.split(".")] >= [3, 7]:  # these ask for no more replicas than exist
+            in_sync = shipped.in_force(settings, shipped.MIN_IN_SYNC)
+            effective[in_sync] = str(min(shipped.number(settings, in_sync), shipped.replica_count(effective)))
+        if self._has_zookeeper:
+            effective["broker.session.timeout.ms"] = settings["zookeeper.session.timeout.ms"]
+        return effective
+
+    def _needed_voters(self) -> dict[str, int]:
+        """Return how many nodes of each role must work, whichever they are, so that a majority of the voters does."""
+        apart = [member.role for member in self._members.values() if member.role != "broker"]
+        combined = sum(member.facts.get("is_voter") == "True" for member in self._members.values())
+        spare = (len(apart) + combined - 1) // 2
+        if not combined:
+            return {apart[0]: len(apart) - spare}
+        return {"broker": len(self._brokers) - min(spare, len(self._brokers))} | dict.fromkeys(apart, len(apart))
+
+    def create(self, node: Node, topic: str) -> None:
+        """Put partition N on broker N and those that follow it, and ask one broker after the other to create it."""
+        settings, ids = self._effective(node.settings, len(node.peers)), list(self._brokers)
+        replicas = range(shipped.replica_count(settings))
+        placement = [[ids[(partition + n) % len(ids)] for n in replicas] for partition in range(node.partitions)]
+        config = {key: value for key, value in node.settings.below("topic").items() if f"topic.{key}" != REPLICAS}
+        for name, address in node.peers.items():
+            broker = replace(node, name=name, address=address, access=self.access_by_node[name])
+            if create_topic(broker, topic, placement, config):
+                return
+        raise ConnectionError("no broker is the controller")
+
+    def leads(self, node: Node) -> bool:
+        """Return whether this is the active controller, or the leader of ZooKeeper."""
+        if self._has_zookeeper:
+            answer = first_answer(node.address, node.access["port"], ZOOKEEPER_PING)
+            return b"Mode: leader" in answer or b"Mode: standalone" in answer
+        return "login" in self._members[node.name].facts and active_controller(node) is not None
+
+    read_settings = None  # type: ignore[assignment]  # the servers' settings are surveyed, and never changed

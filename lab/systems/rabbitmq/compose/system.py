@@ -1,0 +1,74 @@
+"""A surveyed cluster of RabbitMQ as a `MessageSystem`: the shipped system file, with the user's names and passwords."""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+from urllib.parse import quote
+
+from lab.systems.compose.drivers.definitions import Login
+from lab.systems.compose.drivers.interface import Survey
+from lab.systems.compose.services import Service
+from lab.systems.files.api import Node, Promise, Settings
+from lab.systems.rabbitmq import erlang
+from lab.systems.rabbitmq import system as shipped
+from lab.systems.rabbitmq.compose.definitions import accounts, cookies, stored_cookies
+
+
+def url_of(account: Login, address: str, port: int, virtual_host: str) -> str:
+    """Return the URL with which a client connects."""
+    user, password, host = (quote(part, safe="") for part in (*account, virtual_host))
+    return f"amqp://{user}:{password}@{address}:{port}/{host}"
+
+
+class System(shipped.System):
+    """See `lab.systems.files.api.MessageSystem`."""
+
+    message_files = "**/mnesia/**/*"
+
+    def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
+        self._members = survey.members
+        self._services = services
+        self._release = tuple(map(int, re.findall(r"\d+", survey.product)))
+        self._names = {member.facts["erlang_name"]: name for name, member in survey.members.items()}
+        facts = next(iter(survey.members.values())).facts
+        self._account = accounts(services[name] for name in survey.members)[int(facts["account"])]
+        self._is_mirrored = facts["mirrored"] == str(True)
+        self._cookie = ""  # the last one that a node has accepted
+        self.virtual_host = facts["virtual_host"]
+        self.settings = {**shipped.System.settings, **survey.settings}
+
+    def promise(self, settings: Settings, node_count: int) -> Promise:
+        """Return the promise of the shipped file. Raises ValueError for a queue that a policy may mirror."""
+        if self._is_mirrored and settings["topic.x-queue-type"] == "classic":
+            raise ValueError("a policy has ha-mode, and the lab cannot test mirrored classic queues")
+        return super().promise(settings, node_count)
+
+    def release(self, settings: Settings) -> tuple[int, ...]:
+        """Return the version of the oldest node."""
+        return self._release
+
+    def node_named(self, erlang_name: str) -> str:
+        """Return the name of the service."""
+        return self._names[erlang_name]
+
+    def url(self, node: Node) -> str:
+        """Return the node's address with the account that the survey has found."""
+        return url_of(self._account, node.address, self._members[node.name].port, self.virtual_host)
+
+    def evaluate(self, node: Node, expression: str) -> Any:
+        """Return the value of an Erlang expression on a node."""
+        port = int(self._members[node.name].facts["erlang_port"])
+        for cookie in filter(None, self._cookies(node)):
+            try:
+                value = erlang.evaluate(node.address, port, cookie, expression, shipped.EVALUATE_S)
+            except erlang.WrongCookieError:
+                continue
+            self._cookie = cookie
+            return value
+        raise erlang.WrongCookieError(f"{node.name} accepts none of the cookies in its definition and on its disk")
+
+    def _cookies(self, node: Node) -> Iterator[str]:
+        yield self._cookie
+        service = self._services[node.name]
+        yield from cookies(service, service.text_of)
+        yield from stored_cookies(node.store)

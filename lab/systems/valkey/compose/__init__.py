@@ -1,0 +1,69 @@
+"""The driver for Valkey and Redis: a master, its replicas, and Sentinels if the file has any."""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from lab.systems.compose.drivers.definitions import all_of, listed, sentence, shown_path
+from lab.systems.compose.drivers.interface import Driver, Survey
+from lab.systems.compose.drivers.probing import first_answer
+from lab.systems.compose.services import RunningService, Service
+from lab.systems.valkey.compose.passwords import logins
+
+CLIENT_SETTINGS: Final = ("wait", "noack", "count", "min-idle-time")
+SENTINEL_SETTINGS: Final = ("quorum", "down-after-milliseconds", "failover-timeout")
+
+
+class ValkeyDriver(Driver):
+    """Any server may become the master, so the promise follows from the weakest settings among them."""
+
+    name = "valkey"
+
+    def recognize(self, running: RunningService, port: int) -> bool:
+        """See `Driver`."""
+        answer = first_answer(running.address, port, b"PING\r\n")
+        return answer.startswith((b"+PONG", b"-NOAUTH", b"-NOPERM", b"-DENIED", b"-LOADING", b"-MASTERDOWN"))
+
+    def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
+        """See `Driver`."""
+        from lab.systems.valkey.compose.survey import survey
+
+        return survey(recognized, running)
+
+    def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
+        """See `Driver`."""
+        from lab.systems.valkey.compose.system import ValkeyInContainers
+
+        return ValkeyInContainers(survey, services)
+
+    def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
+        """See `Driver`. An option overrules the configuration file, so a line in the file helps only without one."""
+        if key in CLIENT_SETTINGS or key.startswith(("client.", "topic.")):
+            return ""
+        if (name := key.removeprefix("sentinel.")) in SENTINEL_SETTINGS or name != key:
+            return f"Set {name} to {value} in the configuration of the Sentinels."
+        servers = {one: member.facts for one, member in survey.members.items() if member.role == "broker"}
+        files: list[str] = []
+        groups: dict[str, list[Service]] = {}
+        for one in [one for one, facts in servers.items() if facts.get(key) != value] or servers:
+            service, path = services[one], servers[one].get("configuration")
+            flags = "VALKEY_EXTRA_FLAGS" if "valkey" in survey.product.lower() else "REDIS_EXTRA_FLAGS"
+            if re.search(rf"--{re.escape(key)}\b", " ".join(service.argv)):
+                step = f"change `--{key}` to `--{key} {value}` in the command"
+            elif path and (file := service.mounted_file(path)):
+                files.append(shown_path(file))
+                continue
+            elif service.command is None and "BITNAMI_APP_NAME" in service.environment:
+                step = f"add `--{key} {value}` to the variable {flags}"
+            else:
+                step = f"add `--{key} {value}` to the command"
+            groups.setdefault(step, []).append(service)
+        steps = [f"add `{key} {value}` to the end of {all_of(files)}"] if files else []
+        return sentence([*steps, *(f"{step} of {listed(group)}" for step, group in groups.items())])
+
+    def passwords(self, service: Service) -> set[str]:
+        """See `Driver`."""
+        return {login.password for login in logins(service)} - {""}
+
+
+DRIVER: Final = ValkeyDriver()

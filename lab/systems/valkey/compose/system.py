@@ -1,0 +1,126 @@
+"""Valkey or Redis in a user's containers: the shipped system, with their ports, host names and passwords."""
+
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import redis
+
+from lab.systems.compose.drivers.interface import Survey
+from lab.systems.compose.services import Service
+from lab.systems.files.api import REPLICA, Node, Promise, Settings, Status
+from lab.systems.valkey import system as shipped
+from lab.systems.valkey.compose.passwords import login_arguments, logins
+
+SENTINEL_S: Final = 0.4  # for one Sentinel's answer
+SENTINELS_S: Final = 1.3  # for those of all, within the time that status() has
+RECONNECT_S: Final = 10.0  # without Sentinels: until replicas follow their master again
+ADD_NEXT: Final = "return redis.call('XADD', KEYS[1], '0-' .. (redis.call('XLEN', KEYS[1]) + 1), 'body', ARGV[1])"
+
+
+class ValkeyInContainers(shipped.System):
+    """The system that `ValkeyDriver.system` returns."""
+
+    message_files = "**/*.aof"
+
+    def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
+        self.name, _, self._version = survey.product.partition(" ")
+        self.settings = {"wait": "0", **survey.settings}
+        self._services = services
+        self.access_by_node: dict[str, dict[str, Any]] = {}
+        self._sentinels: dict[str, tuple[int, dict[str, str], str]] = {}  # port, login, and its name for the master
+        for name, member in survey.members.items():
+            facts, known = member.facts, logins(services[name])
+            if member.role == "broker":
+                self.access_by_node[name] = {"port": member.port, "login": login_arguments(known[int(facts["login"])])}
+            if "sentinel_port" in facts:
+                login = login_arguments(known[int(facts["sentinel_login"])])
+                self._sentinels[name] = int(facts["sentinel_port"]), login, facts["master_name"]
+        self._epochs: dict[str, int] = {}  # the last in which a Sentinel has named each server as the master
+        self.election_s = shipped.failover_s(self.settings) if self._sentinels else None  # type: ignore[assignment]
+
+    def promise(self, settings: Settings, node_count: int) -> Promise:
+        """Return the shipped promise. Without Sentinels any node may be the master, and none replaces it."""
+        if self._sentinels:
+            return super().promise(settings, node_count)
+        timers = {key: shipped.System.settings[key] for key in ("down-after-milliseconds", "failover-timeout")}
+        completed = Settings(timers | settings)
+        vars(completed).update(vars(settings))
+        promise = super().promise(completed, node_count)
+        waits = promise.copies > 1 or settings["min-replicas-to-write"] != "0"
+        return replace(promise, needs={REPLICA: node_count}, stall_s=promise.stall_s if waits else RECONNECT_S)
+
+    def create(self, node: Node, topic: str) -> None:
+        """A stream begins with its first message; but no failover works before the Sentinels know all nodes."""
+        for name in self._sentinels:
+            view = self._view(node, name)
+            if view["num-slaves"] < len(node.peers) - 1 or view["num-other-sentinels"] < len(self._sentinels) - 1:
+                raise RuntimeError(f"the Sentinel {name} does not know all nodes yet")
+
+    def status(self, node: Node, topic: str) -> Status:
+        """Return the master that a server follows, unless the Sentinels that it reaches name another."""
+        with shipped.server_of(node) as server:
+            replication, stream = server.info("replication"), shipped.stream_info(server, topic)
+        leader: str | None = node.name
+        if replication["role"] != "master":
+            followed = self._server_at(node, replication["master_host"], replication["master_port"])
+            leader = followed if replication["master_link_status"] == "up" else None
+        if views := list(self._views(node)):
+            newest = max(views, key=lambda view: int(view["config-epoch"]))
+            if (named := self._server_at(node, newest["ip"], newest["port"])) is not None:
+                self._epochs[named] = int(newest["config-epoch"])
+            leader = leader if leader == named else None
+        epoch = self._epochs.get(leader or "", 0)
+        return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1)
+
+    read_settings = None  # type: ignore[assignment]  # the servers' settings are surveyed, and never changed
+
+    def client(self, nodes: Sequence[Node]) -> shipped.Client:
+        """Connect to the master that the first Sentinel names which answers; without Sentinels, to the only master."""
+        node, masters = nodes[0], [one.name for one in nodes]
+        if self._sentinels:
+            if (view := next(self._views(node), None)) is None:
+                raise ConnectionError("no Sentinel answers")
+            masters = [self._server_at(node, view["ip"], view["port"]) or ""]
+        kind = shipped.Client if int(self._version.partition(".")[0]) >= 7 else _ClientBefore7
+        failure: Exception = ConnectionError("the Sentinel names a master that is not a service of the file")
+        for master in filter(None, masters):
+            access = self.access_by_node[master]
+            try:
+                return kind(node.peers[master], shipped.tables(node.settings)[2], access["port"], **access["login"])
+            except (redis.RedisError, RuntimeError) as error:
+                failure = error
+        raise failure
+
+    def _view(self, node: Node, sentinel: str) -> Any:
+        port, login, master_name = self._sentinels[sentinel]
+        address = (node.roles.get("sentinel") or node.peers)[sentinel]
+        timeouts = {"socket_timeout": SENTINEL_S, "socket_connect_timeout": SENTINEL_S}
+        with shipped.connect(address, port, **timeouts, **login) as link:
+            return link.sentinel_master(master_name)
+
+    def _views(self, node: Node) -> Iterator[Any]:
+        """Yield what each Sentinel that answers knows about the master. Each server begins with another Sentinel."""
+        names, deadline = list(self._sentinels), time.monotonic() + SENTINELS_S
+        first = list(node.peers).index(node.name) % max(1, len(names))
+        for name in (*names[first:], *names[:first]):
+            if time.monotonic() > deadline:
+                return
+            try:
+                yield self._view(node, name)
+            except redis.RedisError:
+                continue
+
+    def _server_at(self, node: Node, host: object, port: int) -> str | None:
+        """Return the server behind an address that a replica or a Sentinel names, which may be a published port."""
+        servers = {name: self._services[name] for name in node.peers}
+        named = [name for name, one in servers.items() if str(host) in (name, node.peers[name], *one.names)]
+        return next(iter(named or [name for name, one in servers.items() if port in one.published]), None)
+
+
+class _ClientBefore7(shipped.Client):
+    """Redis 6 cannot number the entries of a stream by itself, so a script does it."""
+
+    def add(self, commands: Any, topic: str, body: bytes) -> None:
+        commands.eval(ADD_NEXT, 1, topic, body)
