@@ -6,9 +6,9 @@ nothing.
 
 The names below are the stable interface (see checkers/api.py); each is imported when it is first used.
 
-`history` reads the recording, `facts` derives what several checks need, `checks` has the checks, `judgement` runs them
-and makes the verdict, `explanation` explains it, and `report` renders it. `linearizability` judges histories of any
-system, and `audit` compares the logs of a producer and a consumer.
+`history` reads the recording, `facts` derives what several checks need, `checks` has the checks, `judgement` runs them,
+`run_verdict` makes the verdict, `explanation` explains it, and `report` renders it. `linearizability` judges histories
+of any system, and `audit` compares the logs of a producer and a consumer.
 """
 
 from typing import TYPE_CHECKING, Any, Final

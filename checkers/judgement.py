@@ -1,4 +1,5 @@
-"""Runs all checks over a history and composes their results into the verdict. A check that crashes is unknown.
+"""Lists all checks, chooses those that a run needs, and runs them. `checkers.run_verdict` makes the verdict of their
+results.
 
 Judging a stored history again gives the same verdict, since no check uses a clock or random numbers. Only the cost
 depends on the machine, and whether a check exceeds its budget, which makes it unknown.
@@ -6,16 +7,14 @@ depends on the machine, and whether a check exceeds its budget, which makes it u
 
 from __future__ import annotations
 
-import resource
-import sys
-import traceback
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from time import perf_counter_ns
-from typing import Any, Final
+from typing import Final
 
-from checkers.check_names import NAMES, code_of, known_words, name_of
+from checkers.check_budget import DEFAULT_BUDGET, record_within_budget
+from checkers.check_budget import Budget as Budget
+from checkers.check_names import NAMES, code_of, known_words
 from checkers.checks.consumers.consumer_offsets_kept import check_consumer_offsets
 from checkers.checks.consumers.delivery_to_consumer_groups import check_delivery
 from checkers.checks.consumers.received_until_acknowledged import check_received
@@ -43,17 +42,17 @@ from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.checks.service.routes_lead_to_leaders import check_routes
 from checkers.checks.soundness.faults_proven import check_fault_proof
-from checkers.checks.soundness.history_sound import check_history_sound, is_broken
+from checkers.checks.soundness.history_sound import check_history_sound
 from checkers.checks.soundness.invariants_hold import BROKEN, TOTALS, check_invariants
 from checkers.checks.soundness.processes_healthy import check_process_health
-from checkers.explanation.explain_verdict import Explanation, about_system, explain
 from checkers.facts.facts import Facts, gather
 from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.history.builder import build_history, load_history
 from checkers.history.columns import History
 from checkers.history.event import Event
-from checkers.verdict import Cost, Record, Validity, Verdict, worst
-from checkers.words import Words
+from checkers.run_verdict import INTERRUPTED as INTERRUPTED
+from checkers.run_verdict import not_applicable, unreadable_verdict, verdict_of
+from checkers.verdict import Record, Verdict
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,18 +132,6 @@ ALWAYS: Final = ("C0", "C1", "C19")
 """Checks that are required even if a run declares them as not applicable."""
 
 
-@dataclass(frozen=True, slots=True)
-class Budget:
-    """The limits of one check: milliseconds of wall time and megabytes of additional memory."""
-
-    wall_ms: float = 60_000.0
-    memory_mb: float = 1024.0
-
-
-INTERRUPTED: Final = "the run was interrupted; what there was until then is judged"
-"""The reason that is added to the verdict if the run was interrupted."""
-
-
 def required_checkers(history: History) -> tuple[str, ...]:
     """Return the codes of the checkers without which a run cannot be valid."""
     names = list(REQUIRED)
@@ -165,11 +152,6 @@ def required_checkers(history: History) -> tuple[str, ...]:
     return tuple(name for name in dict.fromkeys(names) if name in ALWAYS or name not in waived)
 
 
-def not_applicable(history: History) -> dict[str, str]:
-    """Return the checks that do not apply to a run, by their codes, each with the reason."""
-    return {code_of(word): reason for word, reason in history.meta.not_applicable.items()}
-
-
 def _applies(checker: Checker, facts: Facts) -> bool:
     """Tell whether a check applies to a run. If its test crashes, the check runs, and reports the problem itself."""
     try:
@@ -178,27 +160,9 @@ def _applies(checker: Checker, facts: Facts) -> bool:
         return True
 
 
-def _peak_mb() -> float:
-    units_per_mb = 2**20 if sys.platform == "darwin" else 1024  # macOS counts bytes, Linux kilobytes
-    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / units_per_mb
-
-
 def run_checker(checker: Checker, facts: Facts, budget: Budget) -> Record:
     """Run one check. An exception or an exceeded budget makes its record unknown, never valid."""
-    start, memory = perf_counter_ns(), _peak_mb()
-    try:
-        record = checker.check(facts)
-    except Exception as error:
-        record = Record(checker.name, checker.title, Validity.UNKNOWN, (f"the checker crashed: {_crash(error)}",))
-    cost = Cost((perf_counter_ns() - start) / 1e6, _peak_mb() - memory, len(facts.history))
-    over = []
-    if cost.wall_ms > budget.wall_ms:
-        over.append(f"the checker took more than its budget of {budget.wall_ms / 1000:g} s")
-    if cost.peak_mb > budget.memory_mb:
-        over.append(f"the checker took more than its budget of {budget.memory_mb:g} MB")
-    if over:
-        record = replace(record, valid=max(record.valid, Validity.UNKNOWN), reasons=(*record.reasons, *over))
-    return replace(record, cost=cost)
+    return record_within_budget(checker.name, checker.title, checker.check, facts, budget)
 
 
 def check_words() -> tuple[str, ...]:
@@ -212,7 +176,7 @@ def judge(
     only: Sequence[str] | None = None,
     *,
     without: Sequence[str] = (),
-    budget: Budget = Budget(),
+    budget: Budget = DEFAULT_BUDGET,
 ) -> Verdict:
     """Judge a run.
 
@@ -221,209 +185,42 @@ def judge(
     the verdict is unknown, unless another check finds a violation. Raises `HistoryError` for a file that is not a
     history, `KeyError` for a check that does not exist, and `OSError` if a file cannot be opened.
     """
-    for word in (*(only or ()), *without):
-        if word not in check_words():
-            raise KeyError(f"there is no checker {word}; there are {', '.join(NAMES.values())}")
-    only = None if only is None else [code_of(word) for word in only]
-    without = [code_of(word) for word in without]
+    only_codes = None if only is None else _codes_of(only)
+    without_codes = _codes_of(without)
+    folder = None if dumps_dir is None else Path(dumps_dir)
     if isinstance(history, (str, Path)):
-        dumps_dir = Path(history).parent if dumps_dir is None else dumps_dir
+        folder = folder or Path(history).parent
         history = load_history(history)
     elif not isinstance(history, History):
         history = build_history(history)
     try:
-        facts = gather(history, Path(dumps_dir) if dumps_dir is not None else None)
+        facts = gather(history, folder)
     except Exception as error:
-        return _unreadable(history, error)
-    required, waived = required_checkers(history), not_applicable(history)
-    selected = [
-        checker
-        for checker in CHECKERS
-        if (_applies(checker, facts) or checker.name in required if only is None else checker.name in only)
-        and (checker.name in ALWAYS or checker.name not in waived)
-        and checker.name not in without
-    ]
-    records = tuple(run_checker(checker, facts, budget) for checker in selected)
-    return compose(facts, records, Path(dumps_dir) if dumps_dir is not None else None)
+        return unreadable_verdict(history, required_checkers(history), error)
+    selected = _selected_checkers(facts, only_codes, without_codes)
+    return compose(facts, [run_checker(checker, facts, budget) for checker in selected], folder)
 
 
-def _unreadable(history: History, error: Exception) -> Verdict:
-    """Return the unknown verdict for a history on which `gather` crashed, which is a defect of brokerlab."""
-    return Verdict(
-        valid=Validity.UNKNOWN,
-        why=(f"the history could not be evaluated: {_crash(error)}",),
-        records=(),
-        promise=promise_text(history),
-        faults=(),
-        seed=history.meta.seed,
-        run=history.meta.run,
-        headline=Validity.UNKNOWN.word,
-        required=required_checkers(history),
-        not_applicable=not_applicable(history),
-        **about_system(history.meta),
-    )
+def _codes_of(words: Sequence[str]) -> list[str]:
+    """Return the codes of checks that are given by name or code. Raises `KeyError` for one that does not exist."""
+    for word in words:
+        if word not in check_words():
+            raise KeyError(f"there is no checker {word}; there are {', '.join(NAMES.values())}")
+    return [code_of(word) for word in words]
 
 
-def _crash(error: Exception) -> str:
-    last = traceback.extract_tb(error.__traceback__)[-1]
-    return f"{type(error).__name__}: {error} ({Path(last.filename).name}:{last.lineno})"
+def _selected_checkers(facts: Facts, only: Sequence[str] | None, without: Sequence[str]) -> list[Checker]:
+    """Return the checks to run: those in `only`, or else all that apply or are required. Those in `without` and those
+    that the run waives are left out."""
+    if only is None:
+        required = required_checkers(facts.history)
+        wanted = [checker for checker in CHECKERS if _applies(checker, facts) or checker.name in required]
+    else:
+        wanted = [checker for checker in CHECKERS if checker.name in only]
+    waived = not_applicable(facts.history).keys() - ALWAYS
+    return [checker for checker in wanted if checker.name not in waived and checker.name not in without]
 
 
 def compose(facts: Facts, records: Sequence[Record], folder: Path | None = None) -> Verdict:
     """Compose the records of one run into its verdict. `folder` is that of the run; the advice may name its plan."""
-    history = facts.history
-    required = required_checkers(history)
-    ran = {record.checker for record in records}
-    missing = [name for name in required if name not in ran]
-    valid = worst(record.valid for record in records)
-    if missing:
-        valid = max(valid, Validity.UNKNOWN)
-    is_history_broken = is_broken(history)
-    if is_history_broken:
-        valid = Validity.UNKNOWN
-    explanation = Explanation() if is_history_broken else _explained(facts, records, valid, missing, folder)
-    return Verdict(
-        valid=valid,
-        why=_why(facts, records, missing, is_history_broken, valid),
-        records=tuple(records),
-        promise=promise_text(history),
-        faults=tuple(fault_table(facts, records)),
-        seed=history.meta.seed,
-        run=history.meta.run,
-        headline=_headline(records, valid) + (" (simulated)" if history.meta.simulated else ""),
-        required=required,
-        not_applicable=not_applicable(history),
-        **about_system(history.meta),
-        told=explanation.why,
-        advice=explanation.advice,
-        edits=explanation.edits,
-    )
-
-
-def _explained(
-    facts: Facts, records: Sequence[Record], valid: Validity, missing: Sequence[str], folder: Path | None
-) -> Explanation:
-    """Explain a verdict. If the explanation crashes, the verdict stays the same and has the reasons of the checks."""
-    try:
-        return explain(facts, records, valid, missing, folder=folder)
-    except Exception as error:
-        plain = _why(facts, records, missing, False, valid)
-        return Explanation((*plain, f"the run could not be explained: {_crash(error)}"))
-
-
-def _headline(records: Sequence[Record], valid: Validity) -> str:
-    """Return the headline of the verdict: its result, and in which mode C5 judged the order."""
-    order = next((record for record in records if record.checker == "C5"), None)
-    mode = f" — order: {order.mode}" if order is not None and order.mode else ""
-    return f"{valid.word}{mode}"
-
-
-def _why(
-    facts: Facts, records: Sequence[Record], missing: Sequence[str], broken: bool, valid: Validity
-) -> tuple[str, ...]:
-    interrupted = (INTERRUPTED,) if facts.span.interrupted else ()
-    reasons = list(interrupted if valid is not Validity.INVALID else ())  # what explains most comes first
-    if broken:
-        first = next((record for record in records if record.checker == "C0"), None)
-        detail = f": {first.reasons[0]}" if first is not None and first.reasons else ""
-        reasons.append(f"the history is broken, so nothing it shows can be relied on{detail}")
-    reasons.extend(
-        _survival(next((record for record in records if record.checker == "C1"), None), valid, facts.history.meta.words)
-    )
-    for level in (Validity.INVALID, Validity.UNKNOWN):
-        for record in records:
-            if record.valid is level:
-                reasons.extend(f"{record.name}: {reason}" for reason in record.reasons)
-    reasons.extend(f"{name_of(name)} is required and did not run" for name in missing)
-    reasons.extend(interrupted)
-    return tuple(dict.fromkeys(reasons))
-
-
-def _survival(c1: Record | None, valid: Validity, words: Words) -> list[str]:
-    """Return the first reasons: how many acknowledged messages survived, and how many with a weaker status."""
-    if c1 is None:
-        return []
-    counts = c1.counts
-    promised, weak = counts.get("SEND_OK", 0), counts.get("weaker status", 0)
-    lost = counts.get("lost", 0) + counts.get("vanished", 0)
-    weak_lost = counts.get("lost-weak (note)", 0)
-    messages = f"messages {words.acknowledged}" if words.acknowledgement else "acknowledged messages"
-    lines: list[str] = []
-    if lost:
-        lines.append(f"{lost} of {promised} {messages} are gone")
-    elif valid is Validity.VALID:
-        lines.append(f"all {promised} {messages} were there at the end, in order, and every required check passed")
-    if weak:
-        weak_fate = f"{weak_lost} of them are gone" if weak_lost else "none of them is proven gone"
-        lines.append(f"{weak} messages were answered with a weaker status, which promises nothing; {weak_fate}")
-    return lines
-
-
-def promise_text(history: History) -> str:
-    """Return a sentence that says what SEND_OK promised in this run, with a warning if flaws were planted."""
-    alone = [
-        name for name, group in sorted(history.meta.groups.items()) if group.role == "SYNC_MASTER" and group.copies <= 1
-    ]
-    warning = f" (SYNC_MASTER of {', '.join(alone)} waits for nobody: inSyncReplicas is 1)" if alone else ""
-    if history.meta.weakened:
-        warning += f". Weakened by {'; by '.join(history.meta.weakened)}"
-    if history.meta.flaws:
-        planted = ", ".join(history.meta.flaws)
-        warning += f". Flaws are planted ({planted}), so this says nothing of a cluster without them"
-    if history.meta.promise:
-        return history.meta.promise + warning
-    groups_by_promise: dict[str, list[str]] = {}  # one sentence for all groups of which it is true
-    for name, group in sorted(history.meta.groups.items()):
-        copies = "one copy" if group.copies <= 1 else f"{group.copies} copies"
-        synced = group.is_synced
-        if history.meta.elects(name) == "majority":
-            disk = "synced" if synced else "written and not synced: weaker, a majority that loses power may lose it"
-            promise = f"{copies} of {len(group.electors)}, {disk}"
-        else:
-            cache = "in the page cache (ASYNC_FLUSH): weaker, a loss of power may take it"
-            promise = f"{copies}, the master's {'on disk (fsync)' if synced else cache}"
-        groups_by_promise.setdefault(f"SEND_OK means {promise}", []).append(name)
-    if len(groups_by_promise) == 1:
-        return next(iter(groups_by_promise)) + warning
-    parts = [f"{', '.join(names)}: {promise}" for promise, names in groups_by_promise.items()]
-    return ("; ".join(parts) or "only SEND_OK is a promise") + warning
-
-
-def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, Any]]:
-    """Return a row for each fault: what was done, its proofs, its RTO and its RPO."""
-    service: dict[str, Any] = {}
-    consumers: dict[str, Any] = {}
-    losses: dict[str, Any] = {}
-    notices: dict[str, Any] = {}
-    for record in records:
-        if record.checker == "C14":
-            service = record.details.get("service", {})
-            consumers = {
-                row["fault"]: row for row in record.details.get("recoveries", ()) if row["scope"] == "delivery"
-            }
-        if record.checker == "C16":
-            losses = {row["fault"]: row for row in record.details.get("losses", ())}
-        if record.checker == "C21":
-            notices = {row["fault"]: row for row in record.details.get("notices", ())}
-    return [
-        {
-            "id": window.id,
-            "kind": window.kind,
-            "title": window.title,
-            "asked": window.asked,
-            "targets": list(window.targets),
-            "done": window.done,
-            "from": [window.inject_begin / 1e9, window.inject_end / 1e9],
-            "to": [window.heal_begin / 1e9, window.heal_end / 1e9],
-            "healed": window.heal_seen,
-            "permanent": window.permanent,
-            "injection proven": window.injected.value,
-            "healing proven": window.healed.value,
-            "rto": service.get(window.id),
-            "consumer rto": consumers.get(window.id),
-            "rpo": losses.get(window.id),
-            "evidence": dict(window.evidence),
-            **({"noticed": notices[window.id]} if window.id in notices else {}),
-        }
-        for window in facts.windows
-    ]
+    return verdict_of(facts, records, required_checkers(facts.history), folder)

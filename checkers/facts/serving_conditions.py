@@ -268,36 +268,61 @@ def _gave_up(window: Window) -> list[str]:
 
 def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> list[FaultState]:
     """Divide a span of time into parts during which nothing changes that concerns these nodes and hosts."""
-    meta = facts.history.meta
-    wanted = set(names) | {meta.host_of(name) for name in names}
-    relevant: list[Window] = []
-    for window in facts.windows:
-        if window.family in ROLE_CHANGES | TOLERATED_FAULTS:
-            continue
-        cut_here = any(a in wanted and b in wanted for a, b in window.cut or ())
-        if is_process_fault(window) or (window.family not in NETWORK_FAULTS and not window.cut):
-            if window.touches(wanted) or cut_here:
-                relevant.append(window)
-        elif cut_here or has_unknown_cut(window):
-            relevant.append(window)
-    ended = [(node, a, b) for node, a, b in exits(facts) if node in wanted]
+    wanted = set(names) | {facts.history.meta.host_of(name) for name in names}
+    windows = [window for window in facts.windows if _may_disturb(window, wanted)]
+    outages = [(node, exited, ready) for node, exited, ready in exits(facts) if node in wanted]
+    states = []
+    for low, high in pairwise(_instants_of_change(windows, outages, begin, end)):
+        active = [window for window in windows if window.inject_begin < high and last_effect(window) > low]
+        exited_nodes = {node for node, exited, ready in outages if exited < high and ready > low}
+        down = _stopped_nodes(active) | exited_nodes
+        degraded = _degraded_names(facts, active, wanted) - down
+        states.append(FaultState(low, high, down, _cut_pairs(active), _unclear_faults(active), degraded))
+    return states
+
+
+def _may_disturb(window: Window, names: set[str]) -> bool:
+    """Tell whether a fault may keep some of these nodes and hosts from working or from reaching each other."""
+    if window.family in ROLE_CHANGES | TOLERATED_FAULTS:
+        return False
+    if any(a in names and b in names for a, b in window.cut or ()):
+        return True
+    acts_on_targets = is_process_fault(window) or (window.family not in NETWORK_FAULTS and not window.cut)
+    return window.touches(names) if acts_on_targets else has_unknown_cut(window)
+
+
+def _instants_of_change(
+    windows: Iterable[Window], outages: Iterable[tuple[str, int, int]], begin: int, end: int
+) -> list[int]:
+    """Return in order `begin`, `end` and the instants between them at which an injection, a healing or the outage of a
+    node that exited begins or ends."""
     instants = {begin, end}
-    for window in relevant:
+    for window in windows:
         instants.update((window.inject_begin, window.inject_end, window.heal_begin, window.heal_end))
-    for _, a, b in ended:
-        instants.update((a, b))
-    cuts = sorted(instant for instant in instants if begin <= instant <= end)
-    result = []
-    for low, high in pairwise(cuts):
-        active = [window for window in relevant if window.inject_begin < high and last_effect(window) > low]
-        down = {node for window in active if is_process_fault(window) for node in window.targets}
-        down |= {node for node, a, b in ended if a < high and b > low}
-        affected = {target for window in active if window.family in DEGRADING_FAULTS for target in window.targets}
-        degraded = {name for name in wanted if name in affected or meta.host_of(name) in affected}
-        unclear = tuple(window.id for window in active if _has_unknown_targets(window))
-        cut = frozenset(pair for window in active for pair in window.cut or ())
-        result.append(FaultState(low, high, frozenset(down), cut, unclear, frozenset(degraded - down)))
-    return result
+    for _, exited, ready in outages:
+        instants.update((exited, ready))
+    return sorted(instant for instant in instants if begin <= instant <= end)
+
+
+def _stopped_nodes(windows: Iterable[Window]) -> frozenset[str]:
+    """Return the nodes whose processes these faults keep from working."""
+    return frozenset(node for window in windows if is_process_fault(window) for node in window.targets)
+
+
+def _degraded_names(facts: Facts, windows: Iterable[Window], names: Iterable[str]) -> frozenset[str]:
+    """Return those of the nodes and hosts that these faults make work badly, directly or through their host."""
+    targets = {target for window in windows if window.family in DEGRADING_FAULTS for target in window.targets}
+    return frozenset(name for name in names if name in targets or facts.history.meta.host_of(name) in targets)
+
+
+def _cut_pairs(windows: Iterable[Window]) -> frozenset[tuple[str, str]]:
+    """Return the ordered pairs of hosts between which these faults drop packets."""
+    return frozenset(pair for window in windows for pair in window.cut or ())
+
+
+def _unclear_faults(windows: Iterable[Window]) -> tuple[str, ...]:
+    """Return the ids of those faults of which it is not known which nodes they keep from working."""
+    return tuple(window.id for window in windows if _has_unknown_targets(window))
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,7 @@ def test_a_module_imports_nothing_that_acts(path: Path) -> None:
 
 def test_checks_ask_for_abilities_and_never_for_a_product_or_a_mode() -> None:
     root = Path(checkers.__file__).parent
-    files = [root / "judgement.py", *root.glob("checks/**/*.py"), *root.glob("facts/*.py")]
+    files = [root / "judgement.py", root / "run_verdict.py", *root.glob("checks/**/*.py"), *root.glob("facts/*.py")]
     question = re.compile(r"""meta\.(mode|described|system)\b|["'](dledger|master-slave|rocketmq)""")
     assert len(files) > 50
     assert [f"{file.name}: {found[0]}" for file in files if (found := question.search(file.read_text()))] == []

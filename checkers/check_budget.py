@@ -1,0 +1,62 @@
+"""Runs one check and measures its cost. A check that crashes or exceeds its budget is unknown, never valid."""
+
+from __future__ import annotations
+
+import resource
+import sys
+import traceback
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+from time import perf_counter_ns
+from typing import Final
+
+from checkers.facts.facts import Facts
+from checkers.verdict import Cost, Record, Validity
+
+
+@dataclass(frozen=True, slots=True)
+class Budget:
+    """The limits of one check: milliseconds of wall time and megabytes of additional memory."""
+
+    wall_ms: float = 60_000.0
+    memory_mb: float = 1024.0
+
+
+DEFAULT_BUDGET: Final = Budget()
+
+
+def record_within_budget(
+    code: str, title: str, check: Callable[[Facts], Record], facts: Facts, budget: Budget
+) -> Record:
+    """Run `check` and return its record with its cost. `code` and `title` name the record of a check that crashed."""
+    start, memory = perf_counter_ns(), _peak_mb()
+    try:
+        record = check(facts)
+    except Exception as error:
+        record = Record(code, title, Validity.UNKNOWN, (f"the checker crashed: {crash_text(error)}",))
+    cost = Cost((perf_counter_ns() - start) / 1e6, _peak_mb() - memory, len(facts.history))
+    if exceeded := _exceeded_limits(cost, budget):
+        record = replace(record, valid=max(record.valid, Validity.UNKNOWN), reasons=(*record.reasons, *exceeded))
+    return replace(record, cost=cost)
+
+
+def _exceeded_limits(cost: Cost, budget: Budget) -> list[str]:
+    """Return a reason for each limit of the budget that the cost exceeds."""
+    reasons = []
+    if cost.wall_ms > budget.wall_ms:
+        reasons.append(f"the checker took more than its budget of {budget.wall_ms / 1000:g} s")
+    if cost.peak_mb > budget.memory_mb:
+        reasons.append(f"the checker took more than its budget of {budget.memory_mb:g} MB")
+    return reasons
+
+
+def _peak_mb() -> float:
+    units_per_mb = 2**20 if sys.platform == "darwin" else 1024  # macOS counts bytes, Linux kilobytes
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / units_per_mb
+
+
+def crash_text(error: Exception) -> str:
+    """Return the type and message of an exception, with the file and line that raised it."""
+    last = traceback.extract_tb(error.__traceback__)[-1]
+    return f"{type(error).__name__}: {error} ({Path(last.filename).name}:{last.lineno})"

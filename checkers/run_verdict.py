@@ -1,0 +1,173 @@
+"""Makes the verdict of a run from the records of its checks: the result, its reasons and the table of faults."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from checkers.check_budget import crash_text
+from checkers.check_names import code_of, name_of
+from checkers.checks.soundness.history_sound import is_broken
+from checkers.explanation.explain_verdict import Explanation, about_system, explain
+from checkers.explanation.promise import promise_text
+from checkers.facts.facts import Facts
+from checkers.history.columns import History
+from checkers.verdict import Record, Validity, Verdict, worst
+from checkers.words import Words
+
+INTERRUPTED: Final = "the run was interrupted; what there was until then is judged"
+"""The reason that is added to the verdict if the run was interrupted."""
+
+
+def not_applicable(history: History) -> dict[str, str]:
+    """Return the checks that do not apply to a run, by their codes, each with the reason."""
+    return {code_of(word): reason for word, reason in history.meta.not_applicable.items()}
+
+
+def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...], folder: Path | None) -> Verdict:
+    """Return the verdict of a run. It is the worst result of its checks, but not valid if one of the `required` checks
+    did not run, and unknown if the history is broken. `folder` is that of the run; the advice may name its plan."""
+    history = facts.history
+    ran = {record.checker for record in records}
+    missing = [name for name in required if name not in ran]
+    valid = worst(record.valid for record in records)
+    if missing:
+        valid = max(valid, Validity.UNKNOWN)
+    is_history_broken = is_broken(history)
+    if is_history_broken:
+        valid = Validity.UNKNOWN
+    explanation = Explanation() if is_history_broken else _explained(facts, records, valid, missing, folder)
+    return Verdict(
+        valid=valid,
+        why=_why(facts, records, missing, is_history_broken, valid),
+        records=tuple(records),
+        promise=promise_text(history),
+        faults=tuple(fault_table(facts, records)),
+        seed=history.meta.seed,
+        run=history.meta.run,
+        headline=_headline(records, valid) + (" (simulated)" if history.meta.simulated else ""),
+        required=required,
+        not_applicable=not_applicable(history),
+        **about_system(history.meta),
+        told=explanation.why,
+        advice=explanation.advice,
+        edits=explanation.edits,
+    )
+
+
+def unreadable_verdict(history: History, required: tuple[str, ...], error: Exception) -> Verdict:
+    """Return the unknown verdict for a history on which `gather` crashed, which is a defect of brokerlab."""
+    return Verdict(
+        valid=Validity.UNKNOWN,
+        why=(f"the history could not be evaluated: {crash_text(error)}",),
+        records=(),
+        promise=promise_text(history),
+        faults=(),
+        seed=history.meta.seed,
+        run=history.meta.run,
+        headline=Validity.UNKNOWN.word,
+        required=required,
+        not_applicable=not_applicable(history),
+        **about_system(history.meta),
+    )
+
+
+def _record_of(records: Sequence[Record], code: str) -> Record | None:
+    """Return the record of the check with this code, or None if it did not run."""
+    return next((record for record in records if record.checker == code), None)
+
+
+def _explained(
+    facts: Facts, records: Sequence[Record], valid: Validity, missing: Sequence[str], folder: Path | None
+) -> Explanation:
+    """Explain a verdict. If the explanation crashes, the verdict stays the same and has the reasons of the checks."""
+    try:
+        return explain(facts, records, valid, missing, folder=folder)
+    except Exception as error:
+        plain = _why(facts, records, missing, False, valid)
+        return Explanation((*plain, f"the run could not be explained: {crash_text(error)}"))
+
+
+def _headline(records: Sequence[Record], valid: Validity) -> str:
+    """Return the headline of the verdict: its result, and in which mode C5 judged the order."""
+    order = _record_of(records, "C5")
+    mode = f" — order: {order.mode}" if order is not None and order.mode else ""
+    return f"{valid.word}{mode}"
+
+
+def _why(
+    facts: Facts, records: Sequence[Record], missing: Sequence[str], broken: bool, valid: Validity
+) -> tuple[str, ...]:
+    """Return the reasons for a verdict, each once. What explains most comes first."""
+    interrupted = (INTERRUPTED,) if facts.span.interrupted else ()
+    reasons = list(interrupted if valid is not Validity.INVALID else ())
+    if broken:
+        soundness = _record_of(records, "C0")
+        detail = f": {soundness.reasons[0]}" if soundness is not None and soundness.reasons else ""
+        reasons.append(f"the history is broken, so nothing it shows can be relied on{detail}")
+    reasons.extend(_survival(_record_of(records, "C1"), valid, facts.history.meta.words))
+    for level in (Validity.INVALID, Validity.UNKNOWN):
+        for record in records:
+            if record.valid is level:
+                reasons.extend(f"{record.name}: {reason}" for reason in record.reasons)
+    reasons.extend(f"{name_of(name)} is required and did not run" for name in missing)
+    reasons.extend(interrupted)
+    return tuple(dict.fromkeys(reasons))
+
+
+def _survival(c1: Record | None, valid: Validity, words: Words) -> list[str]:
+    """Return the first reasons: how many acknowledged messages survived, and how many with a weaker status."""
+    if c1 is None:
+        return []
+    counts = c1.counts
+    promised, weak = counts.get("SEND_OK", 0), counts.get("weaker status", 0)
+    lost = counts.get("lost", 0) + counts.get("vanished", 0)
+    weak_lost = counts.get("lost-weak (note)", 0)
+    messages = f"messages {words.acknowledged}" if words.acknowledgement else "acknowledged messages"
+    lines: list[str] = []
+    if lost:
+        lines.append(f"{lost} of {promised} {messages} are gone")
+    elif valid is Validity.VALID:
+        lines.append(f"all {promised} {messages} were there at the end, in order, and every required check passed")
+    if weak:
+        weak_fate = f"{weak_lost} of them are gone" if weak_lost else "none of them is proven gone"
+        lines.append(f"{weak} messages were answered with a weaker status, which promises nothing; {weak_fate}")
+    return lines
+
+
+def _details_of(records: Sequence[Record], code: str) -> Mapping[str, Any]:
+    """Return the details of the check with this code, which are empty if it did not run."""
+    record = _record_of(records, code)
+    return {} if record is None else record.details
+
+
+def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, Any]]:
+    """Return a row for each fault: what was done, its proofs, its RTO and its RPO."""
+    recovery = _details_of(records, "C14")
+    service = recovery.get("service", {})
+    consumers = {row["fault"]: row for row in recovery.get("recoveries", ()) if row["scope"] == "delivery"}
+    losses = {row["fault"]: row for row in _details_of(records, "C16").get("losses", ())}
+    notices = {row["fault"]: row for row in _details_of(records, "C21").get("notices", ())}
+    return [
+        {
+            "id": window.id,
+            "kind": window.kind,
+            "title": window.title,
+            "asked": window.asked,
+            "targets": list(window.targets),
+            "done": window.done,
+            "from": [window.inject_begin / 1e9, window.inject_end / 1e9],
+            "to": [window.heal_begin / 1e9, window.heal_end / 1e9],
+            "healed": window.heal_seen,
+            "permanent": window.permanent,
+            "injection proven": window.injected.value,
+            "healing proven": window.healed.value,
+            "rto": service.get(window.id),
+            "consumer rto": consumers.get(window.id),
+            "rpo": losses.get(window.id),
+            "evidence": dict(window.evidence),
+            **({"noticed": notices[window.id]} if window.id in notices else {}),
+        }
+        for window in facts.windows
+    ]
