@@ -56,6 +56,7 @@ serve_paths(
         for old, new, names in (
             ("systems", "systems.rocketmq", "python=own_nodes system=calls dledger elections log_entries proxies"),
             ("run", "systems.rocketmq", "dump consumer_group_state in_sync_guarantee grpc_meta"),
+            ("generator", "systems.rocketmq", "variations"),
             ("run", "run", "described_run=system_copy"),
             ("run", "commands", "contract_trial=system_trial"),
             ("systems.rocketmq", "systems.rocketmq.apache", "controller_mode controller_port dledger_files system"),

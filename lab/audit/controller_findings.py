@@ -5,7 +5,8 @@ from collections.abc import Iterator
 
 from lab.audit.cluster import Broker, Cluster, host_of
 from lab.audit.finding import Finding, Severity
-from lab.plans.topology import in_sync_copies, majority
+from lab.plans.topology import majority
+from lab.systems.rocketmq.send_ok import in_sync_copies
 
 
 def appointed(cluster: Cluster) -> Iterator[Finding]:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from lab.audit.brokers import is_on
 from lab.audit.cluster import SLAVE, Broker, Cluster
 from lab.audit.finding import Finding, Severity
-from lab.plans.topology import copies_of, in_sync_copies
+from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies
 
 
 def on_5(broker: Broker) -> str:

@@ -15,8 +15,8 @@ from lab.batch.result_file import ResultFile
 from lab.errors import InterruptedJudgingError, LabError
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, Plan
 from lab.plans.planfile import build_plan, tables_text
-from lab.plans.topology import in_sync_copies
 from lab.show import Show
+from lab.systems.rocketmq.send_ok import in_sync_copies
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict

@@ -23,13 +23,13 @@ from lab.commands.options import RunOptions, apply_options, default_tables
 from lab.commands.run_and_judge import tables_of
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.generator.smaller_plans import render_faults, render_size, written_out
-from lab.generator.variations import variant
 from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plans.duration import Duration
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.plan import COMPOSE_SUFFIXES, MAX_TIME_LIMIT, PLAN_NAME, Cluster, Plan
 from lab.plans.planfile import write_plan
 from lab.show import show_for
+from lab.systems.rocketmq.variations import variant
 from nodes.compiled import digest
 
 FOLDER: Final = "search"

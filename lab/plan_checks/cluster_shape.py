@@ -19,7 +19,8 @@ from lab.plans.plan import (
     Plan,
 )
 from lab.plans.synonyms import nearest
-from lab.plans.topology import copies_of, in_sync_copies, property_text, settings_of, topology_of
+from lab.plans.topology import property_text, topology_of
+from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies, settings_of
 
 SITE_NAME = re.compile(r"site-[a-z0-9][a-z0-9-]{0,30}")
 MODE = ("cluster", "mode")

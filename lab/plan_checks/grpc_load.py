@@ -10,7 +10,7 @@ from lab.errors import SetupError
 from lab.plans.duration import Duration
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import GRPC, GRPC_WORKLOADS, INVISIBLE_S, ORDERED, POP, TIMERS, TRANSACTIONS, Cluster, Load, Plan
-from lab.plans.topology import settings_of
+from lab.systems.rocketmq.send_ok import settings_of
 from lab.workloads.flaws import ClientFlaw
 from nodes.proxy import INSTALL_ADVICE
 

@@ -12,8 +12,9 @@ import msgspec
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Plan
-from lab.plans.topology import property_text, settings_of, topology_of
+from lab.plans.topology import property_text, topology_of
 from lab.systems.rocketmq.dledger import elects, member_settings
+from lab.systems.rocketmq.send_ok import settings_of
 from nodes.config import ConfigError, load_broker, load_namesrv, write_properties
 
 # Set by the lab for each node: its addresses, its name, its name servers and its folders.

@@ -4,10 +4,11 @@ from typing import Final
 
 from lab.errors import PlanError
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, Plan, names_folder
-from lab.plans.topology import property_text, settings_of, topology_of
+from lab.plans.topology import property_text, topology_of
 from lab.systems.rocketmq.apache.property_keys import APPOINTED, translated
 from lab.systems.rocketmq.apache.release import Release, release_of
 from lab.systems.rocketmq.dledger import elects, member_settings
+from lab.systems.rocketmq.send_ok import settings_of
 
 CONTROLLER_KEYS: Final = ("enableControllerMode", "enableControllerInNamesrv")
 STORE_TYPE: Final = "storeType"

@@ -25,7 +25,7 @@ from lab.run.node_watch import NodeWatch
 from lab.run.operator_actions import Operator
 from lab.run.roles import Roles
 from lab.run.startup import ClusterStartup
-from lab.systems import system_of
+from lab.systems import product_of
 from lab.systems.contract import System, Views
 from nemesis.active_faults import ActiveFaults
 from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
@@ -67,7 +67,7 @@ class TestCluster:
         self.infrastructure: Infrastructure = infrastructure or LocalInfrastructure(plan, topology, folder, may)
         self.clock: Clock = self.infrastructure.clock
         self.hosts: Hosts = self.infrastructure.hosts
-        self.system: System = system_of(plan, topology, folder, self.hosts)
+        self.system: System = product_of(plan).system(plan, topology, folder, self.hosts)
         self.on_exit: Callable[[NodeExit], None] | None = None
         self.at_close: list[Callable[[], Awaitable[None]]] = []  # end other programs on the cluster's hosts
         self.client_pids: Callable[[], Mapping[str, int]] = dict  # the client workers' process ids, by client host

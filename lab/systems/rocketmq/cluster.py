@@ -7,18 +7,7 @@ from typing import Any, Final
 
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import BROKER, CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
-from lab.plans.topology import (
-    BROKER_PORT,
-    NAMESRV,
-    PROXY,
-    PROXY_PORT,
-    Group,
-    Topology,
-    flush_of,
-    majority,
-    send_ok_guarantee,
-    settings_of,
-)
+from lab.plans.topology import BROKER_PORT, NAMESRV, PROXY, PROXY_PORT, Group, Topology, majority
 from lab.recording.rundir import RunDir
 from lab.systems.contract import Abilities, Declaration, NodeRole, Startup, View, Views
 from lab.systems.rocketmq.calls import ReadsStores
@@ -29,6 +18,7 @@ from lab.systems.rocketmq.elections import ElectionFeed
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.rocketmq.promotion import SlavePromotion
 from lab.systems.rocketmq.proxies import APACHE_STARTS, prepare_proxy
+from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee, settings_of
 from lab.systems.rocketmq.startup import set_up
 from lab.systems.rocketmq.views import view_of
 from lab.systems.words import Words

@@ -5,10 +5,11 @@ from typing import Any, Final
 
 from lab.generator.envelope import NO_FAILOVER, Promised
 from lab.plans.plan import CONTROLLER, DLEDGER, REGISTER_MS, ROCKETMQ, Plan
-from lab.plans.topology import Group, Topology, flush_of, majority, property_text, send_ok_guarantee, settings_of
+from lab.plans.topology import Group, Topology, majority, property_text
 from lab.systems.rocketmq.calls import SystemUnderTest
 from lab.systems.rocketmq.grpc_meta import with_grpc_load
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
+from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee, settings_of
 from nodes.config.dledger import timers_for
 
 GRACE_S: Final = (

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from lab.plans.plan import Plan
-from lab.plans.topology import property_text, send_ok_guarantee
+from lab.plans.topology import property_text
+from lab.systems.rocketmq.send_ok import send_ok_guarantee
 
 ROLE: Final = "CONTROLLER"
 TRUE: Final = "true"

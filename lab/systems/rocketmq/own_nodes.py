@@ -13,22 +13,13 @@ from typing import Any, Final, TypeVar
 from lab.infrastructure import Hosts, NodeSpec, RunsAdminInProcess
 from lab.interpreter import python_command
 from lab.plans.plan import Plan
-from lab.plans.topology import (
-    BROKER_PORT,
-    HA_PORT,
-    MEMBER_PORT,
-    NAMESRV_PORT,
-    Group,
-    Topology,
-    flush_of,
-    property_text,
-    settings_of,
-)
+from lab.plans.topology import BROKER_PORT, HA_PORT, MEMBER_PORT, NAMESRV_PORT, Group, Topology, property_text
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.calls import Assigned, Listing, LogPattern, LogPiece, NodeStatus, queue_of
 from lab.systems.rocketmq.dledger import LEADER, elects, listings, member_id, member_settings, raft_view
 from lab.systems.rocketmq.elections import elections
 from lab.systems.rocketmq.log_entries import LogEntry, plain_entries
+from lab.systems.rocketmq.send_ok import flush_of, settings_of
 from nemesis.world import LeverError, ProofTimeouts
 from nodes.client.node_admin import NodeAdmin
 from nodes.client.outcomes import LocalCode, refusal

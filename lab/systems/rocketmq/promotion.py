@@ -5,9 +5,10 @@ from collections.abc import Callable, Collection
 from typing import Final
 
 from lab.plans.plan import AS_IT_WAS, SAME, SWITCH, Plan
-from lab.plans.topology import Topology, settings_of
+from lab.plans.topology import Topology
 from lab.systems.contract import RunningCluster
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
+from lab.systems.rocketmq.send_ok import settings_of
 from nemesis.world import LeverError, NodeState
 
 TERMINATE_S: Final = 5.0

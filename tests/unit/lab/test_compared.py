@@ -23,8 +23,8 @@ from lab.commands.run_and_judge import plan_of
 from lab.errors import ExitCode, LabError, PlanError, SetupError
 from lab.generator.faults import fault_schedule
 from lab.plan_checks.checked_plan import refuse_mistakes
-from lab.plans.topology import settings_of
 from lab.stored.outcome import NOT_RUN
+from lab.systems.rocketmq.send_ok import settings_of
 
 COMPARISON = read_cells()
 CELLS = {cell.name: cell for cell in COMPARISON.cells}

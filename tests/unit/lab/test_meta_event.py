@@ -8,9 +8,10 @@ from checkers.history.meta import MetaError, parse_meta
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
-from lab.plans.topology import Group, settings_of
+from lab.plans.topology import Group
 from lab.run.meta_event import bounds
 from lab.systems.rocketmq.description import group_value, progress, promise, routing
+from lab.systems.rocketmq.send_ok import settings_of
 
 
 def plan(broker: dict[str, object] | None = None, **cluster: object) -> Plan:

@@ -15,8 +15,9 @@ from lab.plan_checks.properties import check_settings
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan, read_plan, write_plan
-from lab.plans.topology import copies_of, settings_of, site_latencies, topology_of
+from lab.plans.topology import site_latencies, topology_of
 from lab.run.meta_event import expected_faults
+from lab.systems.rocketmq.send_ok import copies_of, settings_of
 
 PLANS = Path(__file__).resolve().parents[3] / "plans"
 FILES = sorted(path for path in PLANS.glob("*.toml") if path.stem not in ("partition-matrix", "scenarios", "flaws"))

@@ -16,7 +16,7 @@ from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plan_checks.releases import check_controlled
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
-from lab.plans.topology import settings_of, topology_of
+from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.apache import controller_mode, property_keys, system
 from lab.systems.rocketmq.apache.controller_mode import switches_in
@@ -26,6 +26,7 @@ from lab.systems.rocketmq.apache.store_files import StoreFiles
 from lab.systems.rocketmq.calls import NodeStatus
 from lab.systems.rocketmq.description import group_value, promise, weakened
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
+from lab.systems.rocketmq.send_ok import settings_of
 from nemesis.world import LeverError
 from nodes.remoting.command import Command, request
 

@@ -14,7 +14,7 @@ from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
-from lab.plans.topology import flush_of, settings_of, topology_of
+from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.apache import dledger_groups, system
 from lab.systems.rocketmq.apache.dledger_files import LedgerFiles
@@ -23,6 +23,7 @@ from lab.systems.rocketmq.apache.release import Release
 from lab.systems.rocketmq.apache.system import PATIENCE
 from lab.systems.rocketmq.calls import NodeStatus
 from lab.systems.rocketmq.description import description, group_value, progress, promise
+from lab.systems.rocketmq.send_ok import flush_of, settings_of
 from lab.systems.rocketmq.views import raft_status
 from nodes.remoting.command import Command, request
 from tests.unit.lab.slow_reading import WAIT_S, SlowReading

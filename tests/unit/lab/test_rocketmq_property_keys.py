@@ -19,12 +19,12 @@ from lab.plan_checks.checked_plan import check_tables, plan_of_tables, refuse_mi
 from lab.plans.plan import Cluster, Plan
 from lab.plans.planfile import build_plan
 from lab.plans.toml_reader import source_of
-from lab.plans.topology import copies_of, send_ok_guarantee, settings_of
 from lab.recording.journal import Journal
 from lab.run.lab_journal import LabJournal
 from lab.systems.rocketmq.apache.property_keys import constants, differences, keys_of, translated
 from lab.systems.rocketmq.apache.release import Release
 from lab.systems.rocketmq.description import weakened
+from lab.systems.rocketmq.send_ok import copies_of, send_ok_guarantee, settings_of
 from tests.unit.checkers.story import Story
 
 

@@ -19,9 +19,9 @@ from lab.commands.run_and_judge import plan_of
 from lab.commands.search_run import SearchOptions, render_text, run_search
 from lab.errors import ExitCode
 from lab.generator.faults import fault_schedule
-from lab.generator.variations import variant
 from lab.plans.planfile import build_plan, tables_text
 from lab.stored.outcome import Check, Outcome
+from lab.systems.rocketmq.variations import variant
 from tests.simulated import SMALL
 
 

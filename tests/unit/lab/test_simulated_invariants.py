@@ -8,8 +8,8 @@ from checkers.judgement import judge
 from lab.batch.simulated_runs import judge_simulated
 from lab.commands.options import RunOptions
 from lab.commands.search_run import SearchOptions, run_search
-from lab.generator.variations import variant
 from lab.plans.planfile import build_plan
+from lab.systems.rocketmq.variations import variant
 from nodes.replication.dledger.state import GroupFiles
 from nodes.replication.raft.base import SharedState
 from nodes.replication.raft.elections import Elections

@@ -13,13 +13,14 @@ from typing import Any, Final
 
 from lab.infrastructure import Hosts
 from lab.plans.plan import CONTROLLER, Plan
-from lab.plans.topology import CONTROLLER_PORT, Topology, property_text, send_ok_guarantee, settings_of
+from lab.plans.topology import CONTROLLER_PORT, Topology, property_text
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.apache import controller_port
 from lab.systems.rocketmq.apache.property_keys import APPOINTED, differences, translated
 from lab.systems.rocketmq.apache.system import RocketMQSystem, delayed_of
 from lab.systems.rocketmq.calls import NodeStatus
 from lab.systems.rocketmq.own_nodes import CLUSTER
+from lab.systems.rocketmq.send_ok import send_ok_guarantee, settings_of
 from nemesis.world import LeverError
 from nodes.client.node_admin import read_settings
 from nodes.remoting.codes import ResponseCode

@@ -18,7 +18,7 @@ from typing import Any, Final, ParamSpec, TypeVar
 
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import Plan
-from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology, copies_of, property_text, settings_of
+from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology, property_text
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.apache.jvm_programs import java_program
 from lab.systems.rocketmq.apache.property_keys import differences, translated
@@ -26,6 +26,7 @@ from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.apache.store_files import StoreFiles
 from lab.systems.rocketmq.calls import Assigned, LogPattern, LogPiece, NodeStatus, queue_of
 from lab.systems.rocketmq.own_nodes import CLUSTER, DELAYED, OPEN_TRANSACTIONS, READ_TIMEOUT_S, PythonSystem, answer_of
+from lab.systems.rocketmq.send_ok import copies_of, settings_of
 from nemesis.world import LeverError, ProofTimeouts
 from nodes.config import write_properties
 from nodes.remoting import fastjson

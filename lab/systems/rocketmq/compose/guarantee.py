@@ -4,9 +4,10 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Cluster, Plan
-from lab.plans.topology import flush_of, majority, send_ok_guarantee
+from lab.plans.topology import majority
 from lab.systems.files.api import REPLICA, Promise
 from lab.systems.rocketmq.description import GUARANTEE_KEYS, RELEASE_SLACK_S, weakened
+from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
 
 REGISTER_KEY: Final = "registerNameServerPeriod"
 UNCLEAN_KEY: Final = "enableElectUncleanMaster"

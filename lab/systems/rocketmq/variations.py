@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from lab.generator.fault_combinations import FOR_COPIES, FOR_ELECTIONS, Draw, combined_faults
 from lab.plans.plan import DLEDGER, POP, TIMERS, TRANSACTIONS, Judge, Nemesis, Plan
-from lab.plans.topology import flush_of, settings_of
 from lab.recording.randomness import random_stream
+from lab.systems.rocketmq.send_ok import flush_of, settings_of
 
 FAULTS: Final = (
     "kill:leader",

@@ -1,0 +1,7 @@
+"""The product kafka."""
+
+from typing import Final
+
+from lab.systems.files.product import FileProduct
+
+PRODUCT: Final = FileProduct()

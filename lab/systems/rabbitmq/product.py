@@ -1,0 +1,7 @@
+"""The product rabbitmq."""
+
+from typing import Final
+
+from lab.systems.files.product import FileProduct
+
+PRODUCT: Final = FileProduct()

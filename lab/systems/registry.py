@@ -1,0 +1,60 @@
+"""The only list of the systems that come with the lab, and the `Product` of whatever a plan names.
+
+Help texts and the reading of plans take the names from here, so this module imports nothing of the lab until a product
+is asked for.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from importlib import import_module
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+if TYPE_CHECKING:
+    from lab.plans.plan import Plan
+    from lab.systems.product import Product
+
+
+class Entry(NamedTuple):
+    """What is known of a system before any of its code is imported."""
+
+    module: str  # below lab.systems; it has an instance PRODUCT
+    has_system_file: bool = True  # as lab/systems/NAME/system.py
+    remark: str = ""  # for help texts, if the name alone does not say what it is
+
+
+OWN_NODES: Final = "python"
+ENTRIES: Final[Mapping[str, Entry]] = {
+    OWN_NODES: Entry("rocketmq.own_product", has_system_file=False, remark="brokerlab's own nodes"),
+    "nats": Entry("nats.product"),
+    "valkey": Entry("valkey.product"),
+    "kafka": Entry("kafka.product"),
+    "rocketmq": Entry("rocketmq.apache.product", has_system_file=False, remark="Apache's"),
+    "rabbitmq": Entry("rabbitmq.product"),
+}
+"""The systems by the name that plans give them. A port of a compose file is offered to their drivers in this order."""
+SHIPPED_SYSTEMS: Final = tuple(name for name, entry in ENTRIES.items() if entry.has_system_file)
+"""The systems whose system file comes with the lab."""
+SYSTEM_FILE_SUFFIX: Final = ".py"
+COMPOSE_SUFFIXES: Final = (".yml", ".yaml")
+
+
+def product_of(plan: Plan) -> Product:
+    """Return the product that a plan tests."""
+    return product_named(plan.cluster.system)
+
+
+def product_named(system: str) -> Product:
+    """Return the product for a value of ``cluster.system``: a name, or the path of a system file or a compose file.
+
+    An unknown name gets the default product, so that the other mistakes of its plan are found together with that one.
+    No cluster starts from such a plan.
+    """
+    if system.endswith(COMPOSE_SUFFIXES):
+        module = "compose.product"
+    elif system.endswith(SYSTEM_FILE_SUFFIX):
+        module = "files.product"
+    else:
+        module = ENTRIES.get(system, ENTRIES[OWN_NODES]).module
+    product: Product = import_module(f"lab.systems.{module}").PRODUCT
+    return product
