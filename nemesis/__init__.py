@@ -3,7 +3,8 @@
 import sys
 
 from nemesis import active_faults
-from nemesis.catalogue import CatalogueError, FaultSpec, parse
+from nemesis.catalogue import CatalogueError, FaultSpec, effects_of, parse
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Action, FaultRun, Incident, Record, Verified
 from nemesis.flaws import LeverFlaw, numb, with_flawed_levers
 from nemesis.world import Configuration, Members, Patience, ProofTimeouts, Role, RoleReport, World
@@ -12,11 +13,14 @@ __all__ = [
     "Action",
     "CatalogueError",
     "Configuration",
+    "Effect",
+    "Effects",
     "FaultRun",
     "FaultSpec",
     "Incident",
     "LeverFlaw",
     "Members",
+    "Need",
     "Patience",
     "ProofTimeouts",
     "Record",
@@ -24,6 +28,7 @@ __all__ = [
     "RoleReport",
     "Verified",
     "World",
+    "effects_of",
     "numb",
     "parse",
     "with_flawed_levers",

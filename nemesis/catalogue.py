@@ -64,6 +64,8 @@ from nemesis.starve import Starve
 from nemesis.suggest import suggestion, synonym
 from nemesis.targets import MOMENT_WORDS, PLURALS, ROLE_WORDS, THAT_NODE, WORDS, is_data_centre
 from nemesis.unplug import Unplug
+from nemesis.vocabulary import effects_of as effects_of
+from nemesis.vocabulary import kind_of as kind_of
 from nemesis.world import Lag, Moment
 
 KINDS = tuple(kind.word for kind in vocabulary.KINDS)
@@ -130,11 +132,6 @@ class FaultSpec:
         for name in self.names:
             if name not in known:
                 raise unknown_word(self.text, "target", name, [*known, *words])
-
-
-def kind_of(text: str) -> str:
-    """The word that a spec begins with; options may follow it at once (``add,back=yes``)."""
-    return text.strip().split(":")[0].split(",")[0]
 
 
 def parse(text: str) -> FaultSpec:

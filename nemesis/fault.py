@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from enum import Enum, StrEnum
 from typing import Protocol
 
+from nemesis.vocabulary import BY_WORD, effects_of
 from nemesis.world import World
 
 
@@ -142,8 +143,16 @@ class Record:
 
 
 def start_value(fault_id: str, action: Action, kind: str, asked: str) -> dict[str, object]:
-    """The ``value`` of the event that begins one half of a fault."""
-    return {"id": fault_id, "action": action.value, "kind": kind, "asked": asked}
+    """The ``value`` of the event that begins one half of a fault.
+
+    It has the declared effects, too, since a run may end before the event that ends this half is written. A kind that
+    another program brings along has declared none.
+    """
+    value: dict[str, object] = {"id": fault_id, "action": action.value, "kind": kind, "asked": asked}
+    if kind in BY_WORD:
+        effects = effects_of(f"{kind}:{asked}")
+        value |= {"effects": sorted(map(str, effects.does)), "needs": sorted(map(str, effects.needs))}
+    return value
 
 
 class FaultRun:

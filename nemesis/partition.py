@@ -5,11 +5,12 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from enum import StrEnum
 
 from nemesis import grudge
 from nemesis.degraded_link import prove_deferred_links
 from nemesis.fault import Done, FaultError, Proof, Verified
+from nemesis.shapes import Shape as Shape
+from nemesis.shapes import Stand as Stand
 from nemesis.targets import BROKER_ROLES, in_each_group, resolve
 from nemesis.waiting import poll, resolve_moments, roles_for
 from nemesis.world import Matrix, Pair, Role, RoleReport, World
@@ -19,30 +20,6 @@ MISMATCHES_SHOWN = 20
 
 NAMED_MOST = 3
 """The most hosts that a description names; of more it gives the number."""
-
-
-class Stand(StrEnum):
-    """Where the clients, or the name servers, stand in a partition."""
-
-    MEMBER = "member"  # like every other host: by chance in a half, or opposite the targets
-    FREE = "free"  # not cut off
-    WITH = "with"  # on the targets' side
-    AGAINST = "against"  # opposite the targets
-    SPLIT = "split"  # half of them, by chance, on the targets' side
-
-
-class Shape(StrEnum):
-    """What the partition looks like."""
-
-    HALVES = "halves"
-    ISOLATE = "isolate"  # the targets together, cut from the rest
-    RING = "ring"  # majorities ring
-    BRIDGE = "bridge"
-    ONE_WAY_IN = "one-way-in"  # nothing reaches the targets
-    ONE_WAY_OUT = "one-way-out"  # nothing that the targets send arrives
-    NAME_SERVERS = "namesrvs"  # every name server alone, the rest whole
-    REPLICATION = "replication"  # brokers of one group from each other; clients and name servers reach both
-    NAMED = "named"  # components written out
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,13 +1,16 @@
-"""All words in which faults are asked for, each with a sentence and an example. The parser reads them from here, and so
-do `lab faults` and docs/reference/faults.md; the words for targets stand in `targets`. Pure.
+"""All words in which faults are asked for, each with a sentence and an example, and the effects of each fault. The
+parser reads them from here, and so do `lab faults` and docs/reference/faults.md; the words for targets stand in
+`targets`. Pure.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Final
 
-from nemesis.partition import Shape, Stand
+from nemesis.effects import Effect, Effects, Need
+from nemesis.shapes import Shape, Stand
 from nemesis.world import DiskFailure, Lag, Moment, Tail
 
 TROUBLES: Final = tuple(member.value for member in DiskFailure)
@@ -30,6 +33,17 @@ class Option:
 
 
 @dataclass(frozen=True, slots=True)
+class Drawn:
+    """How a search draws a kind of fault if the plan names no faults."""
+
+    turn: int  # the kinds take turns as the first fault of a run, in this order
+    plural: str  # the kind in a sentence
+    weight: int = 1  # how likely it is to join the first fault of a run
+    options: str = ""  # with which it is drawn
+    with_restarts: bool = False  # it shows little unless nodes also restart, and then read their files or catch up
+
+
+@dataclass(frozen=True, slots=True)
 class Kind:
     """One kind of fault."""
 
@@ -43,6 +57,10 @@ class Kind:
     waits: bool = False  # whether its target may be `voter` or `elected`, for which the fault waits
     elected: bool = False  # whether it needs groups that elect their leader
     grave: bool = False  # it ends a process or loses data, so it is not suggested for a word that is merely similar
+    effects: Effects = field(default_factory=Effects)
+    effects_with: Mapping[str, Effects] = field(default_factory=dict, hash=False)
+    """The effects that take the place of `effects` with an option: `how=slow`, or `tail` for any value."""
+    drawn: Drawn | None = None  # None if a search draws it only where the plan names it
 
     @property
     def sentence(self) -> str:
@@ -69,6 +87,12 @@ class ShapeWord:
         return f"{self.word}[:{self.takes}]" if self.takes == "GROUP" else f"{self.word}{colon}{self.takes}"
 
 
+_POWER_CUT: Final = (Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED, Need.OWN_DISK, Need.RUNNING_TARGET)
+_DESTRUCTION: Final = (Effect.ENDS_PROCESS, Effect.LOSES_STORE, Need.SPARE_NODE)
+_DISK_NEEDS: Final = (Need.OWN_DISK, Need.FAILING_DISK, Need.RUNNING_TARGET)
+_ADDITION: Final = (Effect.ADDS_MEMBER, Need.MEMBERSHIP, Need.SPARE_NODE, Need.RUNNING_TARGET)
+_REMOVAL: Final = (Effect.REMOVES_MEMBER, Need.MEMBERSHIP, Need.RUNNING_TARGET)
+
 KINDS: Final = (
     Kind(
         "kill",
@@ -86,6 +110,8 @@ KINDS: Final = (
         ),
         waits=True,
         grave=True,
+        effects=Effects.of(Effect.ENDS_PROCESS, Need.RUNNING_TARGET),
+        drawn=Drawn(1, "kills", weight=6),
     ),
     Kind(
         "power",
@@ -109,6 +135,9 @@ KINDS: Final = (
         ),
         waits=True,
         grave=True,
+        effects=Effects.of(*_POWER_CUT),
+        effects_with=dict.fromkeys(("tail", "state"), Effects.of(*_POWER_CUT, Need.FAILING_DISK)),
+        drawn=Drawn(2, "power cuts", weight=4),
     ),
     Kind(
         "destroy",
@@ -120,6 +149,9 @@ KINDS: Final = (
         options=(Option("rejoin", "yes: it starts again, empty, under its old name", "destroy:slave,rejoin=yes"),),
         waits=True,
         grave=True,
+        effects=Effects.of(*_DESTRUCTION, permanent=True),
+        effects_with={"rejoin=yes": Effects.of(*_DESTRUCTION)},
+        drawn=Drawn(7, "wiped disks", options="rejoin=yes"),
     ),
     Kind(
         "disk",
@@ -137,6 +169,9 @@ KINDS: Final = (
             Option("delay", "of each sync of a slow disk; without it 200ms", "disk:master,how=slow,delay=1s"),
         ),
         waits=True,
+        effects=Effects.of(Effect.FAILS_DISK, *_DISK_NEEDS),
+        effects_with={"how=slow": Effects.of(Effect.SLOWS_DISK, *_DISK_NEEDS)},
+        drawn=Drawn(6, "failing disks"),
     ),
     Kind(
         "corrupt",
@@ -147,6 +182,8 @@ KINDS: Final = (
         target="one",
         waits=True,
         grave=True,
+        effects=Effects.of(Effect.CORRUPTS_STORE),
+        drawn=Drawn(4, "flipped bits", with_restarts=True),
     ),
     Kind(
         "clock",
@@ -161,6 +198,7 @@ KINDS: Final = (
             Option("skew", "it gains a tenth of each second until it is ahead by so much", "clock:all,skew=2s"),
         ),
         waits=True,
+        effects=Effects.of(Effect.SHIFTS_CLOCK, Need.OWN_CLOCK, Need.RUNNING_TARGET),
     ),
     Kind(
         "starve",
@@ -178,6 +216,7 @@ KINDS: Final = (
             ),
         ),
         waits=True,
+        effects=Effects.of(Effect.LIMITS_RESOURCES, Need.RESOURCE_LIMITS, Need.RUNNING_TARGET),
     ),
     Kind(
         "pause",
@@ -187,6 +226,8 @@ KINDS: Final = (
         "pause:leader",
         target="one",
         waits=True,
+        effects=Effects.of(Effect.FREEZES_PROCESS, Need.RUNNING_TARGET),
+        drawn=Drawn(5, "pauses", weight=2),
     ),
     Kind(
         "partition",
@@ -199,6 +240,8 @@ KINDS: Final = (
             Option("namesrvs", "where name servers stand", "partition:isolate-leader,namesrvs=free"),
         ),
         waits=True,
+        effects=Effects.of(Effect.CUTS_NETWORK),
+        drawn=Drawn(3, "partitions", weight=3),
     ),
     Kind(
         "blackhole",
@@ -208,6 +251,7 @@ KINDS: Final = (
         "blackhole:leader",
         target="leader",
         waits=True,
+        effects=Effects.of(Effect.CUTS_NETWORK),
     ),
     Kind(
         "line",
@@ -235,6 +279,8 @@ KINDS: Final = (
             Option("way", "out: only packets from the target; in: only those to it", "line:leader,way=out,loss=30%"),
         ),
         waits=True,
+        effects=Effects.of(Effect.DEGRADES_NETWORK, Need.SLOW_LINKS),
+        drawn=Drawn(8, "slow links", with_restarts=True),
     ),
     Kind(
         "unplug",
@@ -244,6 +290,7 @@ KINDS: Final = (
         "unplug:leader",
         target="leader",
         waits=True,
+        effects=Effects.of(Effect.CUTS_REDUNDANT_LINK, Need.SECOND_LINK),
     ),
     Kind(
         "promote",
@@ -252,6 +299,7 @@ KINDS: Final = (
         "it reports itself master, with a newer epoch",
         "promote:broker-a/slave",
         target="slave",
+        effects=Effects.of(Effect.PROMOTES, Need.PROMOTION, permanent=True),
     ),
     Kind(
         "transfer",
@@ -261,6 +309,8 @@ KINDS: Final = (
         "transfer:follower",
         target="follower",
         elected=True,
+        effects=Effects.of(Effect.TRANSFERS_LEADERSHIP, Need.HAND_OVER, Need.RUNNING_TARGET, permanent=True),
+        drawn=Drawn(9, "transfers of the leadership", with_restarts=True),
     ),
     Kind(
         "add",
@@ -270,6 +320,8 @@ KINDS: Final = (
         "add:broker-a",
         options=(Option("back", "yes: its end removes it again", "add:broker-a,back=yes"),),
         elected=True,
+        effects=Effects.of(*_ADDITION, permanent=True),
+        effects_with={"back=yes": Effects.of(*_ADDITION)},
     ),
     Kind(
         "remove",
@@ -290,9 +342,18 @@ KINDS: Final = (
         ),
         elected=True,
         grave=True,
+        effects=Effects.of(*_REMOVAL, permanent=True),
+        effects_with={"back=yes": Effects.of(*_REMOVAL)},
     ),
 )
 """All kinds of faults."""
+
+BY_WORD: Final = {kind.word: kind for kind in KINDS}
+
+DRAWN: Final[Mapping[str, Drawn]] = dict(
+    sorted(((kind.word, kind.drawn) for kind in KINDS if kind.drawn), key=lambda pair: pair[1].turn)
+)
+"""The kinds that a search draws if the plan names no faults, in their order."""
 
 EVERY_KIND: Final = (
     Option("when", "waits for a moment, and chooses the targets then", "partition:halves,when=elected"),
@@ -369,3 +430,22 @@ MOMENTS: Final = {
     ),
 }
 """The moments that a fault can wait for, as the option `when` names them."""
+
+
+def kind_of(text: str) -> str:
+    """The word that a spec begins with; options may follow it at once (``add,back=yes``)."""
+    return text.strip().split(":")[0].split(",")[0]
+
+
+def effects_of(text: str) -> Effects:
+    """Return the declared effects of a fault as a plan writes it, such as ``disk:leader,how=slow`` or ``partition``.
+
+    Only the kind and the options are read, and nothing is refused, so that a plan can be asked before it is checked. An
+    unknown kind has no effects.
+    """
+    kind = BY_WORD.get(kind_of(text))
+    if kind is None:
+        return Effects()
+    options = {key: value for key, _, value in (part.strip().partition("=") for part in text.split(",")[1:])}
+    written = (word for key, value in options.items() for word in (f"{key}={value}", key))
+    return next((kind.effects_with[word] for word in written if word in kind.effects_with), kind.effects)

@@ -644,7 +644,8 @@ def test_the_record_holds_what_the_history_needs() -> None:
     fake = FakeWorld()
     kill = fault_run(fake, "kill:broker-a-0")
     start = kill.start_value(Action.INJECT)
-    assert start == {"id": "f1", "action": "inject", "kind": "kill", "asked": "broker-a-0"}
+    named = {"id": "f1", "action": "inject", "kind": "kill", "asked": "broker-a-0"}
+    assert start == named | {"effects": ["ends-process"], "needs": ["running-target"]}
     value = asyncio.run(kill.inject()).value()
     assert value.items() >= start.items()
     keys = "id action kind asked targets done t_done verified permanent evidence t_begun"

@@ -1,0 +1,97 @@
+"""What a fault does to its targets, and what it needs in order to do that. Pure.
+
+Each kind of fault declares this once, in `nemesis.vocabulary`. Plans, the scheduler and the search ask for effects and
+never for the name of a fault, and the checkers read the effects from the fault's event. So a new fault whose effects
+are among these needs no change there.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+class Effect(StrEnum):
+    """One thing that a fault does to its targets. The values stand in histories, so they never change."""
+
+    ENDS_PROCESS = "ends-process"
+    """The process is gone from the injection until the healing starts it."""
+    RESTARTS_PROCESS = "restarts-process"
+    """The process ends and is started again at some time during the fault, so it may answer at any time."""
+    FREEZES_PROCESS = "freezes-process"
+    """The process answers nothing until the healing, and keeps its memory."""
+    LIMITS_RESOURCES = "limits-resources"
+    """The process is short of processor time or memory, and may exit."""
+    LOSES_UNSYNCED = "loses-unsynced"
+    """What the node had written and not synced may be gone."""
+    LOSES_STORE = "loses-store"
+    """All that the node had stored is gone."""
+    CORRUPTS_STORE = "corrupts-store"
+    """Bytes that the node had synced are changed."""
+    FAILS_DISK = "fails-disk"
+    """Writes or syncs fail or never return. What the disk holds stays."""
+    SLOWS_DISK = "slows-disk"
+    """Syncs succeed late."""
+    CUTS_NETWORK = "cuts-network"
+    """All packets between the pairs of hosts that the event lists are lost."""
+    DEGRADES_NETWORK = "degrades-network"
+    """Packets from and to the targets arrive late, if at all."""
+    CUTS_REDUNDANT_LINK = "cuts-redundant-link"
+    """A host loses one of two network links, which excuses no failure of the service."""
+    SHIFTS_CLOCK = "shifts-clock"
+    """The wall clock is wrong, which excuses no failure of the service."""
+    PROMOTES = "promotes"
+    """The target is made the leader without an election, whatever messages it lacks."""
+    TRANSFERS_LEADERSHIP = "transfers-leadership"
+    """The leader is asked to hand over to the target."""
+    ADDS_MEMBER = "adds-member"
+    """The target joins a group."""
+    REMOVES_MEMBER = "removes-member"
+    """The target leaves its group and may be stopped. Its store no longer counts as a copy."""
+
+
+class Need(StrEnum):
+    """An ability of the machine, the cluster or the system without which a fault cannot work."""
+
+    OWN_DISK = "own-disk"
+    """Each node stores on a file system of its own."""
+    FAILING_DISK = "failing-disk"
+    """The lab can fail or delay the writes and syncs of these file systems."""
+    SLOW_LINKS = "slow-links"
+    SECOND_LINK = "second-link"
+    OWN_CLOCK = "own-clock"
+    """The nodes read a wall clock that the lab can set."""
+    RESOURCE_LIMITS = "resource-limits"
+    SPARE_NODE = "spare-node"
+    RUNNING_TARGET = "running-target"
+    """The fault waits if the healing that is to start its target is late."""
+    PROMOTION = "promotion"
+    """The system lets an operator make a follower the leader."""
+    HAND_OVER = "hand-over"
+    """The system's leader hands over on request."""
+    MEMBERSHIP = "membership"
+    """The system can add and remove members of a group."""
+
+
+@dataclass(frozen=True, slots=True)
+class Effects:
+    """What one fault does and needs. A permanent fault is never healed."""
+
+    does: frozenset[Effect] = frozenset()
+    needs: frozenset[Need] = frozenset()
+    permanent: bool = False
+
+    @classmethod
+    def of(cls, *members: Effect | Need, permanent: bool = False) -> Effects:
+        """Return the declaration of these effects and needs."""
+        does = frozenset(member for member in members if isinstance(member, Effect))
+        return cls(does, frozenset(member for member in members if isinstance(member, Need)), permanent)
+
+    def has(self, *members: Effect | Need) -> bool:
+        """Tell whether the fault has at least one of these effects or needs."""
+        return any(member in self.does or member in self.needs for member in members)
+
+    @property
+    def changes_members(self) -> bool:
+        """Whether a node joins or leaves a group, or a spare node has to take the place of one that is gone."""
+        return self.has(Need.MEMBERSHIP) or (self.permanent and self.has(Effect.LOSES_STORE))
