@@ -648,7 +648,7 @@ def test_the_record_holds_what_the_history_needs() -> None:
     assert start == named | {"effects": ["ends-process"], "needs": ["running-target"]}
     value = asyncio.run(kill.inject()).value()
     assert value.items() >= start.items()
-    keys = "id action kind asked targets done t_done verified permanent evidence t_begun"
+    keys = "id action kind asked effects needs targets done t_done verified permanent evidence t_begun"
     assert list(value) == keys.split()
     assert value["targets"] == ["broker-a-0"]
     assert kill.open
