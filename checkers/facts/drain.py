@@ -74,17 +74,26 @@ class Drain:
 
     def step(self, rule: str, scopes: Sequence[str]) -> bool | None:
         """Tell whether a rule was kept in all of these scopes that the lab reported on; None if it reported on none."""
-        reported = [self.steps[key] for scope in scopes if (key := (rule, scope)) in self.steps]
+        reported = _reported(self.steps, rule, scopes)
         return all(step.ok for step in reported) if reported else None
 
     def time(self, rule: str, scopes: Sequence[str]) -> int:
         """Return when the lab last reported on a rule in these scopes; 0 if it never did."""
-        return max((self.steps[rule, scope].time for scope in scopes if (rule, scope) in self.steps), default=0)
+        return max((step.time for step in _reported(self.steps, rule, scopes)), default=0)
 
     def detail(self, rule: str, scopes: Sequence[str]) -> str:
         """Return why a rule was not kept, as the lab reported it."""
-        reported = [self.steps[key] for scope in scopes if (key := (rule, scope)) in self.steps]
-        return "; ".join(step.detail or f"{rule} failed for {step.scope}" for step in reported if not step.ok)
+        return _failures_text(_reported(self.steps, rule, scopes))
+
+
+def _reported(steps: Mapping[tuple[str, str], Step], rule: str, scopes: Sequence[str]) -> list[Step]:
+    """Return the lab's reports on a rule in these scopes."""
+    return [steps[rule, scope] for scope in scopes if (rule, scope) in steps]
+
+
+def _failures_text(steps: Sequence[Step]) -> str:
+    """Return why some of these steps failed; "" if none did."""
+    return "; ".join(step.detail or f"{step.rule} failed for {step.scope}" for step in steps if not step.ok)
 
 
 def queue_scopes(name: str) -> tuple[str, ...]:
@@ -122,97 +131,149 @@ def unhealed(windows: Sequence[Window], excluded: frozenset[str]) -> list[Window
 def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0) -> Drain:
     """Work out for which queues a missing message is lost, and what their drains read. `load_end` is when the load
     ended."""
-    steps = read_steps(history)
-    excluded = excluded_nodes(history)
-    run_wide: list[str] = []
-    open_faults = unhealed(windows, excluded)
-    if open_faults:
-        names = ", ".join(f"{window.kind} ({window.id})" for window in open_faults)
-        run_wide.append(f"D2: the healing of {names} is not proven")
-    removers = [window for window in windows if window.family in STORE_REMOVERS]
-    destroyed = {name for window in removers if window.permanent or not window.heal_seen for name in window.targets}
-    if stray := sorted(excluded - destroyed):
-        run_wide.append(f"D3: {', '.join(stray)} left out, though no fault of the plan destroyed it for good")
+    reads, sends, count = history.reads, history.sends, len(history.queues)
+    steps, excluded = read_steps(history), excluded_nodes(history)
+    run_wide = _fault_doubts(windows, excluded)
+    last_change = _last_change(windows, load_end)
+    final, rounds = _final_reads(reads)
+    final_rows = np.flatnonzero(final)
+    sentinel_sends = _last_acknowledged_sentinels(history)
 
-    # A sentinel proves nothing about faults, healings and sends that came after it.
-    milestones = [(load_end, "the load had ended")]
-    milestones += [
-        (window.heal_end if window.heal_seen else window.inject_end, f"{window.kind} ({window.id}) was over")
-        for window in windows
-    ]
-    last_change, last_change_text = max(milestones)
-    reads, entries, sends = history.reads, history.entries, history.sends
-    promised = (sends.type == OK) & (sends.sentinel == 1) & promises(history)
-    drain_pass = (reads.round.astype(np.int64) + 1) // 2
-    drain_rows = reads.kind == DRAIN
-    last_pass = int(drain_pass[drain_rows].max()) if bool(drain_rows.any()) else 1
-    final: Mask = drain_rows & (drain_pass == last_pass)
-    drains = np.flatnonzero(final)
-    count = len(history.queues)
     decided = np.zeros(count, dtype=bool)
-    sentinel = np.full(count, -1, dtype=np.int64)
+    sentinel_offset = np.full(count, -1, dtype=np.int64)
     sentinel_sent = np.full(count, -1, dtype=np.int64)
-    entries_by_queue: dict[int, Int] = {}
+    entries: dict[int, Int] = {}
     why: dict[int, tuple[str, ...]] = {}
     unstable: list[Unstable] = []
-    for queue in range(count):
-        name = history.queues[queue]
-        reasons = list(run_wide)
-        scopes = queue_scopes(name)
-        outcome = Drain(steps, decided, why, entries_by_queue, sentinel, sentinel_sent, (), excluded, final)
-        for rule in RULES:
-            was_kept = outcome.step(rule, scopes)
-            if was_kept is None:
-                reasons.append(f"{rule}: never reported")
-            elif not was_kept:
-                reasons.append(f"{rule}: {outcome.detail(rule, scopes)}")
-        sentinels = np.flatnonzero(promised & (sends.queue == queue))
-        if not len(sentinels):
-            reasons.append(f"D5: no sentinel of this queue was {history.meta.words.acknowledged}")
-        elif history.time_of(int(sends.invoked[sentinels[-1]])) < last_change:
-            reasons.append(f"D5: the sentinel was sent before {last_change_text}")
-        if len(sentinels):
-            sentinel_sent[queue] = sends.invoked[sentinels[-1]]
-        sentinel_value = int(sends.value[sentinels[-1]]) if len(sentinels) else -2
-        sentinel_answered = int(sends.end[sentinels[-1]]) if len(sentinels) else -1
-        rows = drains[reads.queue[drains] == queue]
-        entries_by_queue[queue] = _entry_rows(reads, rows)
-        contents: list[Int] = []  # for each round: the content of its complete read, and that of all its attempts
-        read_by: list[int] = []
-        for number in (2 * last_pass - 1, 2 * last_pass):
-            round_rows = rows[reads.round[rows] == number]
-            complete_reads = round_rows[(reads.complete[round_rows] == 1) & (reads.type[round_rows] == OK)]
-            read_rows, attempted_rows = _entry_rows(reads, complete_reads), _entry_rows(reads, round_rows)
-            hits = read_rows[entries.value[read_rows] == sentinel_value]
-            if not len(complete_reads):
-                reasons.append(f"D6: drain {number} did not run to its end")
-            elif not len(hits):
-                reasons.append(f"D6: drain {number} never saw the sentinel")
-            elif int(reads.begin[complete_reads].max()) < sentinel_answered:
-                reasons.append(f"D6: drain {number} had begun before the sentinel was answered")
-            else:
-                sentinel[queue] = max(int(sentinel[queue]), int(entries.offset[hits].max()))
-                contents += [_content_keys(history, read_rows), _content_keys(history, attempted_rows)]
-                read_by += [int(reads.returned[row]) for row in round_rows]
-        if len(contents) == 4:
-            last = int(sentinel[queue])
-            differences = [
-                np.setxor1d(contents[0], content, assume_unique=True)
-                for content in contents[1:]
-                if not np.array_equal(contents[0], content)
-            ]
-            offsets, values = np.divmod(
-                distinct(np.concatenate([contents[0][:0], *differences])), len(history.values) + 1
-            )
-            differing = np.flatnonzero(offsets <= last)
-            if len(differing):
-                examples = tuple(int(value) - 1 for value in values[differing][:8])
-                unstable.append(Unstable(queue, int(offsets[differing[0]]), examples, tuple(read_by)))
-                reasons.append("D6: the two drains differ")
+    for queue, name in enumerate(history.queues):
+        sentinel = sentinel_sends.get(queue)
+        rows = final_rows[reads.queue[final_rows] == queue]
+        first, second = (_drain_round(history, rows, number, sentinel) for number in rounds)
+        reasons = [*run_wide, *_rule_doubts(steps, name), *_sentinel_doubts(history, sentinel, last_change)]
+        reasons += [one.doubt for one in (first, second) if one.doubt]
+        if difference := _difference(history, queue, first, second):
+            unstable.append(difference)
+            reasons.append("D6: the two drains differ")
+        entries[queue] = _entry_rows(reads, rows)
+        sentinel_offset[queue] = max(-1, first.sentinel_offset, second.sentinel_offset)
+        sentinel_sent[queue] = -1 if sentinel is None else sends.invoked[sentinel]
         decided[queue] = not reasons
         if reasons:
             why[queue] = tuple(reasons)
-    return Drain(steps, decided, why, entries_by_queue, sentinel, sentinel_sent, tuple(unstable), excluded, final)
+    return Drain(steps, decided, why, entries, sentinel_offset, sentinel_sent, tuple(unstable), excluded, final)
+
+
+def _fault_doubts(windows: Sequence[Window], excluded: frozenset[str]) -> list[str]:
+    """Return the reasons that leave every queue undecided: a fault that may still act, or a node that the drain left
+    out although it may have messages."""
+    doubts = []
+    if open_faults := unhealed(windows, excluded):
+        names = ", ".join(f"{window.kind} ({window.id})" for window in open_faults)
+        doubts.append(f"D2: the healing of {names} is not proven")
+    removers = [window for window in windows if window.family in STORE_REMOVERS]
+    destroyed = {name for window in removers if window.permanent or not window.heal_seen for name in window.targets}
+    if stray := sorted(excluded - destroyed):
+        doubts.append(f"D3: {', '.join(stray)} left out, though no fault of the plan destroyed it for good")
+    return doubts
+
+
+def _last_change(windows: Sequence[Window], load_end: int) -> tuple[int, str]:
+    """Return when the load and all faults were over, and a clause that names what ended last."""
+    ends = [
+        (window.heal_end if window.heal_seen else window.inject_end, f"{window.kind} ({window.id}) was over")
+        for window in windows
+    ]
+    return max([(load_end, "the load had ended"), *ends])
+
+
+def _final_reads(reads: Reads) -> tuple[Mask, tuple[int, int]]:
+    """Mark the reads of the last drain, and return the numbers of its two rounds: 1 and 2, or later ones if everything
+    was restarted and drained again."""
+    drain_pass = (reads.round.astype(np.int64) + 1) // 2
+    is_drain = reads.kind == DRAIN
+    last_pass = int(drain_pass[is_drain].max()) if bool(is_drain.any()) else 1
+    return is_drain & (drain_pass == last_pass), (2 * last_pass - 1, 2 * last_pass)
+
+
+def _last_acknowledged_sentinels(history: History) -> dict[int, int]:
+    """Return for each queue that has one the row of `Sends` with its last acknowledged sentinel."""
+    rows = np.flatnonzero((history.sends.sentinel == 1) & promises(history))
+    return dict(zip(history.sends.queue[rows].tolist(), rows.tolist(), strict=True))
+
+
+def _rule_doubts(steps: Mapping[tuple[str, str], Step], queue_name: str) -> list[str]:
+    """Return a reason for each rule of the drain that the lab did not report as kept for a queue."""
+    doubts = []
+    for rule in RULES:
+        reported = _reported(steps, rule, queue_scopes(queue_name))
+        if not reported:
+            doubts.append(f"{rule}: never reported")
+        elif failures := _failures_text(reported):
+            doubts.append(f"{rule}: {failures}")
+    return doubts
+
+
+def _sentinel_doubts(history: History, sentinel: int | None, last_change: tuple[int, str]) -> list[str]:
+    """Return why the sentinel in this row of `Sends` does not mark the end of its queue, if it does not. It proves
+    nothing about faults, healings and sends that came after it."""
+    if sentinel is None:
+        return [f"D5: no sentinel of this queue was {history.meta.words.acknowledged}"]
+    changed, change_text = last_change
+    if history.time_of(int(history.sends.invoked[sentinel])) < changed:
+        return [f"D5: the sentinel was sent before {change_text}"]
+    return []
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Round:
+    """One of the two rounds in which the drain reads a queue.
+
+    `attempts` are its rows of `Reads`, and `complete` those that ran to their end. A round either has a `doubt`, which
+    says why it proves nothing, or it reached the sentinel at `sentinel_offset`.
+    """
+
+    attempts: Int
+    complete: Int
+    doubt: str = ""
+    sentinel_offset: int = -1
+
+
+def _drain_round(history: History, rows: Int, number: int, sentinel: int | None) -> _Round:
+    """Return the round with this number among the final reads of a queue. `sentinel` is a row of `Sends`."""
+    reads, entries, sends = history.reads, history.entries, history.sends
+    attempts = rows[reads.round[rows] == number]
+    complete = attempts[(reads.complete[attempts] == 1) & (reads.type[attempts] == OK)]
+    if not len(complete):
+        return _Round(attempts, complete, f"D6: drain {number} did not run to its end")
+    read = _entry_rows(reads, complete)
+    if sentinel is None or not len(hits := read[entries.value[read] == sends.value[sentinel]]):
+        return _Round(attempts, complete, f"D6: drain {number} never saw the sentinel")
+    if reads.begin[complete].max() < sends.end[sentinel]:
+        return _Round(attempts, complete, f"D6: drain {number} had begun before the sentinel was answered")
+    return _Round(attempts, complete, sentinel_offset=int(entries.offset[hits].max()))
+
+
+def _difference(history: History, queue: int, first: _Round, second: _Round) -> Unstable | None:
+    """Return where the reads of two rounds differ up to the sentinel, also those that did not run to their end. None if
+    they agree, or if a round proves nothing."""
+    if first.doubt or second.doubt:
+        return None
+    expected, *others = (
+        _content_keys(history, _entry_rows(history.reads, rows))
+        for rows in (first.complete, first.attempts, second.complete, second.attempts)
+    )
+    differences = [
+        np.setxor1d(expected, content, assume_unique=True)
+        for content in others
+        if not np.array_equal(expected, content)
+    ]
+    offsets, values = np.divmod(distinct(np.concatenate([expected[:0], *differences])), len(history.values) + 1)
+    differing = np.flatnonzero(offsets <= max(-1, first.sentinel_offset, second.sentinel_offset))
+    if not len(differing):
+        return None
+    examples = tuple(int(value) - 1 for value in values[differing][:8])
+    read_by = tuple(int(history.reads.returned[row]) for row in (*first.attempts, *second.attempts))
+    return Unstable(queue, int(offsets[differing[0]]), examples, read_by)
 
 
 def _entry_rows(reads: Reads, rows: Int) -> Int:

@@ -22,11 +22,11 @@ from checkers.checks.consumers.unhandled_messages import (
     with_causes,
 )
 from checkers.checks.soundness.history_sound import is_broken
-from checkers.facts.drain import split_queue
+from checkers.facts.drain import Step, split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import RECEIVERS, occurrences, reads_of
 from checkers.facts.text import names_text
-from checkers.history.columns import HANDLE, POLL, Mask
+from checkers.history.columns import HANDLE, POLL, Int, Mask
 from checkers.verdict import Findings, Record, Severity
 
 NAME: Final = "delivery"
@@ -71,6 +71,11 @@ def _handling(facts: Facts) -> list[str]:
     return [names[number] for number in np.unique(reads.group[reads.kind == HANDLE]).tolist() if number >= 0]
 
 
+def _retried_or_dead(final: dict[str, Any] | None) -> list[Any]:
+    """Return the values that a group's retry and dead-letter topics held in the end."""
+    return [name for part in ("retry", "dead") for name in (final or {}).get(part) or ()]
+
+
 def _served(facts: Facts, group: str, final: dict[str, Any] | None) -> tuple[Mask, Mask, set[int]]:
     """Return which values a group handled, which it may have handled, and the numbers of the queues that it read."""
     history = facts.history
@@ -78,11 +83,10 @@ def _served(facts: Facts, group: str, final: dict[str, Any] | None) -> tuple[Mas
     has_handlers = history.meta.handling_ns is not None or bool((mine & (reads.kind == HANDLE)).any())
     kind = HANDLE if has_handlers else POLL
     handled, perhaps = occurrences(history, group, kind).mask(history), unknown_outcomes(facts, group, kind)
-    for part in ("retry", "dead"):
-        for name in (final or {}).get(part) or ():
-            value = history.value_numbers.get(name)
-            if value is not None and value >= 0:
-                handled[value] = True
+    for name in _retried_or_dead(final):
+        value = history.value_numbers.get(name)
+        if value is not None and value >= 0:
+            handled[value] = True
     return handled, perhaps, set(np.unique(reads.queue[mine]).tolist())
 
 
@@ -100,76 +104,123 @@ def _subscribed(facts: Facts, used: set[int], final: dict[str, Any] | None) -> M
 
 def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, findings: Findings) -> list[Unhandled]:
     """Report what is undecided about a group, and return the messages that it is proven never to have handled."""
-    history = facts.history
-    sends = history.sends
+    history, values = facts.history, facts.history.sends.value
     handled, perhaps, used = _served(facts, group, final)
-    queues = _subscribed(facts, used, final)
-    steps = [facts.drain.steps[key] for key in sorted(facts.drain.steps) if key[0] == "D9"]
-    relevant = [step for step in steps if step.scope in {"*", "", group} or step.scope in history.queues]
-    settled = bool(relevant) and all(step.ok for step in relevant)
-    lag: dict[str, Any] = (final or {}).get("lag") or {}
-    lagging = {name: count for name, count in lag.items() if not isinstance(count, int) or count != 0}
-    required = facts.promised & (facts.send_queue >= 0)
-    required[required] = queues[facts.send_queue[required]]
-    # Messages that retention deleted while the group lagged need not be handled any more.
-    placed = np.flatnonzero(required & (sends.offset >= 0))
-    required[placed] = sends.offset[placed] >= facts.begins()[facts.send_queue[placed]]
-    unknown_progress = {facts.queue_name(queue) for queue in np.unique(facts.send_queue[required]).tolist()} - set(lag)
-    decided = settled and final is not None and final.get("ok") is True and not lagging and not unknown_progress
-    if is_broken(history):
-        decided = False
-        findings.doubt(f"group {group}: the history is broken, and may lack what the group handled")
-    elif not decided:
-        reason = (
-            "nothing was recorded of it after the drain"
-            if final is None
-            else f"it still lags, or is beyond the end, in {names_text(lagging)}"
-            if lagging
-            else "the lab could not read its final state"
-            if final.get("ok") is not True
-            else f"nobody knows how far it has read {names_text(sorted(unknown_progress))}"
-            if unknown_progress
-            else "it was not waited for until it had caught up (D9)"
-        )
-        findings.doubt(f"group {group}: {reason}")
-    finished = max((step.time for step in relevant), default=0)
-    required &= np.where(sends.returned >= 0, history.events.time[sends.returned] <= finished, False) | (
-        sends.sentinel == 0
-    )
-    gone = np.zeros(len(sends), dtype=bool)
-    for rows in (facts.lost.lost, facts.lost.vanished, facts.lost.undecided):
-        gone[rows] = True
-    gone[facts.lost.undecided] &= ~facts.logs.seen[sends.value[facts.lost.undecided]]  # what was read could be handled
-    missing = np.flatnonzero(required & ~gone & ~handled[sends.value])
-    certain = missing[~perhaps[sends.value[missing]]]
-    findings.more("perhaps-handled", Severity.NOTE, len(missing) - len(certain))
-    if len(missing) > len(certain) and history.meta.handling_ns is not None:  # the work may have been broken off
+    promised = _promised_and_retained(facts, _subscribed(facts, used, final))
+    waits = _waits_for(facts, group)
+    finished = max((step.time for step in waits), default=0)
+    end_doubt = _why_not_caught_up(facts, final, waits, promised)
+    if end_doubt:
+        findings.doubt(f"group {group}: {end_doubt}")
+
+    required = promised & ~_late_sentinels(facts, finished) & ~_gone_from_log(facts)
+    missing = np.flatnonzero(required & ~handled[values])
+    unhandled = missing[~perhaps[values[missing]]]
+    findings.more("perhaps-handled", Severity.NOTE, len(missing) - len(unhandled))
+    if len(missing) > len(unhandled) and history.meta.handling_ns is not None:  # the work may have been broken off
         findings.doubt(f"group {group}: a handling has no outcome, and its message did not come again")
-    never_sent = [
-        name for part in ("retry", "dead") for name in (final or {}).get(part) or ()
-        if (value := history.value_numbers.get(name, -1)) < 0 or not facts.logs.attempted[value]
-    ]  # fmt: skip
-    if never_sent:
+    if never_sent := _never_sent(facts, _retried_or_dead(final)):
         findings.doubt(
             f"group {group}: its retry or dead-letter topic holds {names_text(never_sent)}, which nobody sent"
         )
-    # A message that was answered only after the sentinel of its queue had been sent may have been stored when the group
-    # had already caught up.
+
+    proven, undecided = _proven_and_undecided(facts, group, unhandled, finished, has_caught_up=not end_doubt)
+    report_unhandled(facts, findings, group, undecided, Severity.UNDECIDED)
+    if not end_doubt and not all(is_overdue(facts, message, finished) for message in undecided):
+        findings.doubt(f"group {group}: the run ended before the time for a redelivery (redelivery_s) had passed")
+    for what, count in _group_counts(facts, group, final, required, handled).items():
+        findings.counts[f"{group} {what}"] = count
+    findings.coverage[group] = 0.0 if end_doubt else 1.0
+    return proven
+
+
+def _promised_and_retained(facts: Facts, queues: Mask) -> Mask:
+    """Mark the promised sends to these queues, except those that retention deleted while the group lagged."""
+    offsets = facts.history.sends.offset
+    promised: Mask = facts.promised & (facts.send_queue >= 0)
+    promised[promised] = queues[facts.send_queue[promised]]
+    placed = np.flatnonzero(promised & (offsets >= 0))
+    promised[placed] = offsets[placed] >= facts.begins()[facts.send_queue[placed]]
+    return promised
+
+
+def _waits_for(facts: Facts, group: str) -> list[Step]:
+    """Return the steps of the drain (D9) in which the lab waited until this group had caught up."""
+    steps = (step for step in facts.drain.steps.values() if step.rule == "D9")
+    return [step for step in steps if step.scope in {"*", "", group} or step.scope in facts.history.queues]
+
+
+def _why_not_caught_up(facts: Facts, final: dict[str, Any] | None, waits: list[Step], promised: Mask) -> str:
+    """Return why it is not proven that a group read to the end of every queue with a `promised` send; "" if it is."""
+    if is_broken(facts.history):
+        return "the history is broken, and may lack what the group handled"
+    if final is None:
+        return "nothing was recorded of it after the drain"
+    lag: dict[str, Any] = final.get("lag") or {}
+    if lagging := [name for name, count in lag.items() if not isinstance(count, int) or count != 0]:
+        return f"it still lags, or is beyond the end, in {names_text(lagging)}"
+    if final.get("ok") is not True:
+        return "the lab could not read its final state"
+    queues = {facts.queue_name(queue) for queue in np.unique(facts.send_queue[promised]).tolist()}
+    if without_lag := queues - set(lag):
+        return f"nobody knows how far it has read {names_text(sorted(without_lag))}"
+    if not waits or not all(step.ok for step in waits):
+        return "it was not waited for until it had caught up (D9)"
+    return ""
+
+
+def _late_sentinels(facts: Facts, finished: int) -> Mask:
+    """Mark the sentinels that had not been answered at `finished`, when the lab stopped waiting for a group."""
+    sends = facts.history.sends
+    is_answered = (sends.returned >= 0) & (facts.history.events.time[sends.returned] <= finished)
+    late: Mask = (sends.sentinel != 0) & ~is_answered
+    return late
+
+
+def _gone_from_log(facts: Facts) -> Mask:
+    """Mark the sends that no group could handle: those that are lost, and those that may be lost and were never
+    read."""
+    lost, sends = facts.lost, facts.history.sends
+    gone = np.zeros(len(sends), dtype=bool)
+    gone[lost.lost] = True
+    gone[lost.vanished] = True
+    gone[lost.undecided] = ~facts.logs.seen[sends.value[lost.undecided]]
+    return gone
+
+
+def _never_sent(facts: Facts, names: list[Any]) -> list[Any]:
+    """Return those of the values that no client tried to send."""
+    numbers = facts.history.value_numbers
+    return [name for name in names if (value := numbers.get(name, -1)) < 0 or not facts.logs.attempted[value]]
+
+
+def _proven_and_undecided(
+    facts: Facts, group: str, rows: Int, finished: int, *, has_caught_up: bool
+) -> tuple[list[Unhandled], list[Unhandled]]:
+    """Divide the sends that a group did not handle into those that it will never get, and those that may still come.
+
+    A message that was answered only after the sentinel of its queue had been sent may have been stored when the group
+    had already caught up.
+    """
+    sends = facts.history.sends
     sentinel_sent = np.where(facts.send_queue >= 0, facts.drain.asked[facts.send_queue], -1)
-    late = (sends.sentinel == 0) & (sentinel_sent >= 0) & (sends.returned > sentinel_sent)
+    after_sentinel = (sends.sentinel == 0) & (sentinel_sent >= 0) & (sends.returned > sentinel_sent)
     proven: list[Unhandled] = []
     undecided: list[Unhandled] = []
-    for message in with_causes(facts, group, certain):
-        is_proven = decided and not late[message.row] and is_overdue(facts, message, finished)
+    for message in with_causes(facts, group, rows):
+        is_proven = has_caught_up and not after_sentinel[message.row] and is_overdue(facts, message, finished)
         (proven if is_proven else undecided).append(message)
-    report_unhandled(facts, findings, group, undecided, Severity.UNDECIDED)
-    if decided and not all(is_overdue(facts, message, finished) for message in undecided):
-        findings.doubt(f"group {group}: the run ended before the time for a redelivery (redelivery_s) had passed")
-    required_count = int(np.count_nonzero(required & ~gone))
-    findings.counts[f"{group} required"] = required_count
-    findings.counts[f"{group} handled"] = int(np.count_nonzero(required & ~gone & handled[sends.value]))
-    findings.counts[f"{group} retry"] = len((final or {}).get("retry") or ())
-    findings.counts[f"{group} dead"] = len((final or {}).get("dead") or ())
-    findings.counts[f"{group} duplicates"] = len(occurrences(history, group, HANDLE).repetitions().value)
-    findings.coverage[group] = 1.0 if decided else 0.0
-    return proven
+    return proven, undecided
+
+
+def _group_counts(
+    facts: Facts, group: str, final: dict[str, Any] | None, required: Mask, handled: Mask
+) -> dict[str, int]:
+    """Return the counts of a group for the record. `required` marks sends, and `handled` marks values."""
+    return {
+        "required": int(np.count_nonzero(required)),
+        "handled": int(np.count_nonzero(required & handled[facts.history.sends.value])),
+        "retry": len((final or {}).get("retry") or ()),
+        "dead": len((final or {}).get("dead") or ()),
+        "duplicates": len(occurrences(facts.history, group, HANDLE).repetitions().value),
+    }

@@ -9,7 +9,7 @@ operations, plus the number of changes of conditions.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Any, Final
@@ -96,54 +96,87 @@ def check_progress(facts: Facts) -> Record:
     if not (settings.grace_s >= 0 and settings.window_s > 0):
         findings.doubt("the grace period and the window must be positive")
         return findings.record()
-    if not meta.groups:
-        findings.doubt("the run names no broker group")
-    if not meta.clients or not meta.entry_nodes():
-        findings.doubt("the run does not name its client hosts and name servers, so nobody knows who could be served")
-    if count := facts.observed.unreadable.get("membership", 0):
-        findings.doubt(f"{count} membership events could not be read")
-    silent = facts.span.load_end - _last_send(facts)
-    if silent > 2 * meta.operation_timeout_ns + settings.window_s * 1e9:
-        findings.doubt(f"nobody sent anything in the last {silent / 1e9:.1f} s of the load")
+    for doubt in _recording_doubts(facts):
+        findings.doubt(doubt)
     ready = _recovered(facts, findings)
-    owed = kept = idle = 0
-    rows: list[dict[str, Any]] = []
+    all_obligations: list[Obligation] = []
+    all_stalls: list[Stall] = []
     for group in sorted(meta.groups):
-        voters, votes = len(meta.groups[group].electors), meta.groups[group].votes
-        if voters > MAX_VOTERS:
-            findings.doubt(f"{group} has more than {MAX_VOTERS} voters, which is not judged")
-        if not voters // 2 < votes <= voters:
-            findings.doubt(f"{group}: {votes} votes are not a majority of {voters} voters")
+        for doubt in _voter_doubts(facts, group):
+            findings.doubt(doubt)
         group_obligations, stalls = _judge(facts, group, findings)
-        length = sum(obligation.end - obligation.begin for obligation in group_obligations)
-        missed = sum(stall.end - stall.begin for stall in stalls if stall.what == "send")
-        owed, kept = owed + length, kept + length - missed
-        idle += sum(stall.end - stall.begin for stall in stalls if stall.what == "idle")
-        rows += [
-            {"group": obligation.group, "from": round(obligation.begin / 1e9, 3), "to": round(obligation.end / 1e9, 3),
-             "stalls": [[s.what, round(s.begin / 1e9, 3), round(s.end / 1e9, 3)] for s in stalls
-                        if obligation.begin <= s.begin and s.end <= obligation.end]}
-            for obligation in group_obligations
-        ]  # fmt: skip
+        all_obligations += group_obligations
+        all_stalls += stalls
         if not group_obligations and not ready.get(group):
             findings.doubt(f"{group} never owed progress for as long as a window, and nothing shows that it recovered")
-    findings.details["obligations"] = rows
-    findings.counts["obligations"] = len(rows)
-    if not rows:
+    findings.details["obligations"] = [_obligation_row(obligation, all_stalls) for obligation in all_obligations]
+    findings.counts["obligations"] = len(all_obligations)
+    if not all_obligations:
         findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
-    load = max(1, (facts.span.load_end - facts.span.load_begin) * max(1, len(meta.groups)))
+    _report_shares(facts, all_obligations, all_stalls, findings)
+    for doubt in _fault_doubts(facts):
+        findings.doubt(doubt)
+    return findings.record()
+
+
+def _recording_doubts(facts: Facts) -> Iterator[str]:
+    """Yield what the history lacks to show who could be served, and whether anybody asked until the end."""
+    meta = facts.history.meta
+    if not meta.groups:
+        yield "the run names no broker group"
+    if not meta.clients or not meta.entry_nodes():
+        yield "the run does not name its client hosts and name servers, so nobody knows who could be served"
+    if count := facts.observed.unreadable.get("membership", 0):
+        yield f"{count} membership events could not be read"
+    silent = facts.span.load_end - _last_send(facts)
+    if silent > 2 * meta.operation_timeout_ns + meta.progress.window_s * 1e9:
+        yield f"nobody sent anything in the last {silent / 1e9:.1f} s of the load"
+
+
+def _voter_doubts(facts: Facts, group: str) -> Iterator[str]:
+    """Yield why the quorums of a group cannot be judged."""
+    configured = facts.history.meta.groups[group]
+    voters, votes = len(configured.electors), configured.votes
+    if voters > MAX_VOTERS:
+        yield f"{group} has more than {MAX_VOTERS} voters, which is not judged"
+    if not voters // 2 < votes <= voters:
+        yield f"{group}: {votes} votes are not a majority of {voters} voters"
+
+
+def _fault_doubts(facts: Facts) -> Iterator[str]:
+    """Yield the faults whose effect is not recorded or not proven, each as a reason."""
+    if opaque := sorted({window.id for window in facts.windows if window.cut is None}):
+        yield f"what {', '.join(opaque)} cut is not recorded, so it is not known when progress was owed"
+    for window in facts.windows:
+        if not window.injected.holds:
+            yield f"{window.kind} ({window.id}) is not proven, so it is not known when progress was owed"
+
+
+def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str, Any]:
+    """Return an obligation with the stalls of its group within it, for the record. Times are in seconds."""
+    group, begin, end = obligation.group, obligation.begin, obligation.end
+    inside = [stall for stall in stalls if stall.group == group and begin <= stall.begin and stall.end <= end]
+    return {
+        "group": group,
+        "from": round(begin / 1e9, 3),
+        "to": round(end / 1e9, 3),
+        "stalls": [[stall.what, round(stall.begin / 1e9, 3), round(stall.end / 1e9, 3)] for stall in inside],
+    }
+
+
+def _report_shares(facts: Facts, owed_in: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings) -> None:
+    """Report in which share of the load progress was owed and in which share of that it was made. Too much time
+    without requests is a doubt."""
+    owed = sum(obligation.end - obligation.begin for obligation in owed_in)
+    missed = sum(stall.end - stall.begin for stall in stalls if stall.what == "send")
+    idle = sum(stall.end - stall.begin for stall in stalls if stall.what == "idle")
+    load = max(1, (facts.span.load_end - facts.span.load_begin) * max(1, len(facts.history.meta.groups)))
     findings.metrics["load under obligation"] = round(owed / load, 4)
     if owed:
-        findings.metrics["satisfied"] = round(kept / owed, 4)
+        findings.metrics["satisfied"] = round((owed - missed) / owed, 4)
         findings.metrics["idle s"] = round(idle / 1e9, 3)
     if idle > IDLE_MOST * owed:
         findings.doubt(f"for {idle / 1e9:.1f} of {owed / 1e9:.1f} s in which progress was owed nobody asked for any")
-    if opaque := sorted({w.id for w in facts.windows if w.cut is None}):
-        findings.doubt(f"what {', '.join(opaque)} cut is not recorded, so it is not known when progress was owed")
-    for window in facts.windows:
-        if not window.injected.holds:
-            findings.doubt(f"{window.kind} ({window.id}) is not proven, so it is not known when progress was owed")
-    return findings.record()
 
 
 def participants(facts: Facts, group: str, at: int) -> Participants:

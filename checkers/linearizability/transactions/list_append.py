@@ -79,6 +79,26 @@ def strip_initial_values(transactions: Sequence[Transaction], initial: Mapping[K
 
 def infer_dependencies(transactions: list[Transaction]) -> ListHistory | None:
     """Infer the anomalies and dependencies of transactions; None if a value was appended to a list more than once."""
+    writer = _writer_of_each_value(transactions)
+    if writer is None:
+        return None
+    order, longest = _longest_reads(transactions)
+    history = ListHistory(transactions, _took_effect(transactions, order, writer), [], Graph(len(transactions)))
+    for transaction in transactions:
+        for (key, items), appended in zip(transaction.reads, transaction.appended_before, strict=True):
+            if key in transaction.writes:
+                _check_own_values(history, transaction, key, items, appended)
+            _check_read(history, transaction, key, items, order[key], longest[key], writer)
+    if history.anomalies:
+        return history
+    reads, writers = _reads_and_writers(history)
+    for key in dict.fromkeys((*reads, *writers)):
+        _add_dependencies(history, key, order.get(key, []), writer, reads.get(key, []), writers.get(key, []))
+    return history
+
+
+def _writer_of_each_value(transactions: Sequence[Transaction]) -> dict[tuple[Key, Key], int] | None:
+    """Return for each key and value the row of the transaction that appended it; None if one was appended twice."""
     writer: dict[tuple[Key, Key], int] = {}
     for transaction in transactions:
         for key, values in transaction.writes.items():
@@ -86,39 +106,38 @@ def infer_dependencies(transactions: list[Transaction]) -> ListHistory | None:
                 if (key, value) in writer:
                     return None
                 writer[key, value] = transaction.row
-    seen: set[int] = {transaction.row for transaction in transactions if transaction.outcome == "ok"}
+    return writer
+
+
+def _longest_reads(transactions: Sequence[Transaction]) -> tuple[dict[Key, list[Key]], dict[Key, int]]:
+    """Return for each key the longest list that was read, and the row of the first transaction that read so much."""
     order: dict[Key, list[Key]] = {}
-    anomalies: list[Anomaly] = []
-    longest: dict[Key, int] = {}
+    reader: dict[Key, int] = {}
     for transaction in transactions:
         for key, items in transaction.reads:
             if key not in order or len(items) > len(order[key]):
-                order[key], longest[key] = items, transaction.row
-    for key, items in order.items():
-        seen.update(writer[key, value] for value in items if (key, value) in writer)
-    history = ListHistory(
-        transactions,
-        [transaction.row in seen for transaction in transactions],
-        anomalies,
-        Graph(len(transactions)),
-    )
-    for transaction in transactions:
-        for (key, items), appended in zip(transaction.reads, transaction.appended_before, strict=True):
-            if key in transaction.writes:
-                _check_own_values(history, transaction, key, items, appended)
-            _check_read(history, transaction, key, items, order[key], longest[key], writer)
-    if anomalies:
-        return history
+                order[key], reader[key] = items, transaction.row
+    return order, reader
+
+
+def _took_effect(
+    transactions: Sequence[Transaction], order: Mapping[Key, list[Key]], writer: Mapping[tuple[Key, Key], int]
+) -> list[bool]:
+    """Tell for each transaction whether it took effect: it ended ok, or the longest read shows one of its values."""
+    read_rows = {writer[key, value] for key, items in order.items() for value in items if (key, value) in writer}
+    return [transaction.outcome == "ok" or transaction.row in read_rows for transaction in transactions]
+
+
+def _reads_and_writers(history: ListHistory) -> tuple[dict[Key, list[tuple[int, list[Key]]]], dict[Key, list[int]]]:
+    """Return for each key its reads, each with the row of the reader, and the rows of its writers that took effect."""
     reads: dict[Key, list[tuple[int, list[Key]]]] = {}
     writers: dict[Key, list[int]] = {}
-    for transaction in transactions:
+    for transaction in history.transactions:
         for key, items in transaction.reads:
             reads.setdefault(key, []).append((transaction.row, items))
         for key in transaction.writes if history.happened[transaction.row] else ():
             writers.setdefault(key, []).append(transaction.row)
-    for key in dict.fromkeys((*reads, *writers)):
-        _add_dependencies(history, key, order.get(key, []), writer, reads.get(key, []), writers.get(key, []))
-    return history
+    return reads, writers
 
 
 def _check_own_values(
