@@ -19,7 +19,7 @@ from checkers.explanation.loss_explanations import LossExplanation
 from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknown_reasons
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import POWER_LOSS
+from checkers.facts.fault_effects import Effect
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
 from checkers.history.columns import DRAIN
@@ -124,7 +124,7 @@ def _idle_power_cut_text(facts: Facts, valid: Validity) -> str:
     """Return the limit of a valid verdict over a system that does not sync, if each power cut came during a
     downtime."""
     history = facts.history
-    cuts = [window for window in facts.windows if window.family in POWER_LOSS]
+    cuts = [window for window in facts.windows if window.has(Effect.LOSES_UNSYNCED)]
     is_synced = all(group.is_synced for group in history.meta.groups.values())
     if valid is not Validity.VALID or history.meta.declared is None or is_synced or not cuts:
         return ""

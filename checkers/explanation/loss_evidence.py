@@ -12,7 +12,8 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import POWER_LOSS, STORE_LOSS, Proof, Window
+from checkers.facts.fault_effects import TAKES_COPIES, Effect
+from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.leaderships import Leadership, leaderships
 from checkers.facts.serving_conditions import is_process_fault, merge_spans, surely_disconnected, surely_down
 from checkers.history.columns import OK, Int, Mask
@@ -243,7 +244,7 @@ def _successor_from(facts: Facts, node: str, first_answer: int) -> Successor:
     promoted = [
         window
         for window in facts.windows
-        if window.family == "promote"
+        if window.has(Effect.PROMOTES)
         and node in window.targets
         and window.injected.holds
         and window.inject_begin <= first_answer
@@ -320,12 +321,12 @@ def fatal_fault(facts: Facts, loss: Loss) -> Window | None:
     return min(faults, key=lambda window: window.inject_begin, default=None)
 
 
-def proven_faults(facts: Facts, families: Collection[str], nodes: Collection[str], since: int) -> list[Window]:
-    """Return the proven faults of some families that hit one of these nodes after the time `since`."""
+def proven_faults(facts: Facts, effects: Collection[Effect], nodes: Collection[str], since: int) -> list[Window]:
+    """Return the proven faults with one of these effects that hit one of these nodes after the time `since`."""
     return [
         window
         for window in facts.windows
-        if window.family in families and window.injected.holds and window.inject_end >= since and window.touches(nodes)
+        if window.has(*effects) and window.injected.holds and window.inject_end >= since and window.touches(nodes)
     ]
 
 
@@ -335,7 +336,7 @@ def emptying_restart(facts: Facts, loss: Loss, nodes: Sequence[str]) -> tuple[Wi
     reported less."""
     answered = facts.history.events.time[facts.history.sends.returned[_survivors(facts, loss.group)]]
     reporting = {status.node for status in facts.observed.of_group(loss.group) if status.end}
-    for fault in reversed(proven_faults(facts, POWER_LOSS | {"kill", "destroy"}, nodes, loss.last_ack - IN_FLIGHT_NS)):
+    for fault in reversed(proven_faults(facts, [Effect.ENDS_PROCESS], nodes, loss.last_ack - IN_FLIGHT_NS)):
         node = nodes[0] if len(nodes) == 1 else _first_leader_after(facts, loss.group, fault)
         if node not in fault.targets or not fault.heal_seen or (answered < fault.inject_begin).any():
             continue
@@ -365,7 +366,7 @@ def is_topic_missing(facts: Facts, group: str, nodes: Sequence[str]) -> bool:
 
 def destroys_disk(window: Window | None) -> bool:
     """Tell whether a fault destroyed the disks of its targets. A node that merely leaves its group keeps its disk."""
-    return window is not None and window.family == "destroy"
+    return window is not None and window.has(Effect.LOSES_STORE)
 
 
 def disks_lost(facts: Facts, since: int) -> dict[str, Window]:
@@ -384,7 +385,7 @@ def may_have_lost_disk(facts: Facts, node: str, before: int, since: int) -> bool
     A fault from which the node had recovered before `since` destroyed only older data.
     """
     return any(
-        window.family in STORE_LOSS
+        window.has(*TAKES_COPIES)
         and window.touches([node])
         and window.inject_begin <= before
         and not (window.heal_seen and window.healed is Proof.TRUE and window.heal_end < since)

@@ -42,7 +42,8 @@ from checkers.explanation.loss_evidence import (
 from checkers.explanation.responsible_settings import responsible_settings
 from checkers.explanation.weaknesses import Weakness
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import POWER_LOSS, STORE_LOSS, Window
+from checkers.facts.fault_effects import TAKES_COPIES, Effect
+from checkers.facts.fault_windows import Window
 from checkers.history.columns import DRAIN, OK
 from checkers.history.meta import APPLICATION, GroupMeta
 from checkers.summary import TOPIC_GONE
@@ -98,7 +99,7 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     meta, fault = facts.history.meta, fatal_fault(facts, loss)
     next_leader = _next_leader(facts, loss, group, fault)
     is_promoted = any(
-        window.family == "promote" and loss.holder in window.targets and window.inject_begin <= loss.last_ack
+        window.has(Effect.PROMOTES) and loss.holder in window.targets and window.inject_begin <= loss.last_ack
         for window in facts.windows
     )
     weaknesses = responsible_settings(meta, group, is_promoted=is_promoted)
@@ -112,7 +113,7 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     until = next_leader.since if fault is None else min(fault.inject_begin, next_leader.since)
     absence = absence_reason(facts, loss, next_leader.node, until)
     if loss.is_anonymous:
-        if weaknesses.to_sync and proven_faults(facts, POWER_LOSS, [next_leader.node], loss.first_ack):
+        if weaknesses.to_sync and proven_faults(facts, [Effect.LOSES_UNSYNCED], [next_leader.node], loss.first_ack):
             change = {}  # more copies alone may not have kept them
         if absence is None or (absence.how == "behind" and until < loss.first_ack):
             story = f"{sent_text(loss)}, and {_takeover_text(next_leader)} without {_them(loss)}."
@@ -170,7 +171,13 @@ def _takeover_faults(
     )
 
 
-_STRUCK: Final = {"kill": "was killed", "pause": "was paused", "power": "lost its power", "powerloss": "lost its power"}
+def _struck(fault: Window) -> str:
+    """Return what a fault did to a node, as the predicate of a sentence."""
+    if fault.has_only(Effect.FREEZES_PROCESS):
+        return "was paused"
+    if fault.effects == {Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED}:
+        return "lost its power"
+    return "was killed" if fault.only_kills else f"was hit by {fault.title}"
 
 
 def _story(
@@ -190,7 +197,7 @@ def _story(
             return (
                 f"{beginning} it {'was promoted' if next_leader.by_hand else 'took over'} at {at(next_leader.since)}.",
             )
-        end_of_holder = f"{holder} {_STRUCK.get(fault.family, f'was hit by {fault.title}')}"
+        end_of_holder = f"{holder} {_struck(fault)}"
         return (f"{beginning} {end_of_holder} at {at(fault.inject_end)}.", f"{capitalized(takeover)}.")
     separation = f"{node} was down" if absence.how == "down" else f"{holder} could not reach {node}"
     # Messages that were being replicated when the separation began are lost with the others.
@@ -229,7 +236,7 @@ def died_in_memory(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
     if weakness is None:
         return None
     fault = fatal_fault(facts, loss)
-    if fault is None or fault.family != "kill" or fault.inject_end - loss.first_ack > BEHIND_NS:
+    if fault is None or not fault.only_kills or fault.inject_end - loss.first_ack > BEHIND_NS:
         return None
     next_leader = successor(facts, loss, fault.inject_end)
     if next_leader is None or next_leader.node != loss.holder:
@@ -260,7 +267,7 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
         if cuts and change and weaknesses.to_copy is not None:  # or the next leader may lack them, although synced
             change = {**weaknesses.to_copy.change, **change}
         fault = fatal_fault(facts, loss)
-        if not cuts and fault is not None and fault.family in POWER_LOSS and led_again(facts, loss, fault):
+        if not cuts and fault is not None and fault.has(Effect.LOSES_UNSYNCED) and led_again(facts, loss, fault):
             cuts, afterword = [fault], (f"{loss.holder} led again without {_them(loss)}, before any other replica.",)
         nodes = [node for node in group.nodes if any(cut.touches([node]) for cut in cuts)]
         whose = f" of {'all nodes' if len(nodes) == len(group.nodes) > 1 else joined(nodes)}"
@@ -276,7 +283,7 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
 def _cut_of_holder(facts: Facts, loss: Loss) -> list[Window]:
     """Return the power cut of the node that had acknowledged the messages, if the next leader's log lacked them."""
     fault = fatal_fault(facts, loss)
-    if fault is None or fault.family not in POWER_LOSS:
+    if fault is None or not fault.has(Effect.LOSES_UNSYNCED):
         return []
     next_leader = successor(facts, loss, fault.inject_end)
     # Another node that was promoted may never have had the messages: then the power failure is no proven cause.
@@ -287,7 +294,7 @@ def _cut_of_holder(facts: Facts, loss: Loss) -> list[Window]:
 def _cuts_of_all_copies(facts: Facts, loss: Loss, group: GroupMeta, to_copy: Weakness | None) -> list[Window]:
     """Return the power cuts after the acknowledgements, if they hit so many replicas that the next leader need not
     have kept a copy, and nothing else explains that."""
-    cuts = proven_faults(facts, POWER_LOSS, group.nodes, loss.first_ack - IN_FLIGHT_NS)
+    cuts = proven_faults(facts, [Effect.LOSES_UNSYNCED], group.nodes, loss.first_ack - IN_FLIGHT_NS)
     nodes = {node for cut in cuts for node in cut.targets if node in group.nodes}
     if not nodes or loss.last_ack > max(cut.inject_end for cut in cuts) + IN_FLIGHT_NS:
         return []
@@ -311,7 +318,7 @@ def disk_and_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
         (
             window
             for window in facts.windows
-            if window.family in POWER_LOSS
+            if window.has(Effect.LOSES_UNSYNCED)
             and next_leader.node in window.targets
             and window.injected.holds
             and window.inject_end - loss.last_ack >= 0
@@ -369,7 +376,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     sentences = []
     faults = []
     weaknesses, answer = responsible_settings(meta, group), capitalized(meta.words.an_acknowledgement)
-    takeover = next((window for window in later if window.family in ("destroy", "promote")), None)
+    takeover = next((window for window in later if window.has(Effect.LOSES_STORE, Effect.PROMOTES)), None)
     if (setting := weaknesses.to_copy) is not None and takeover is not None:
         change |= setting.change
         faults.append(takeover)
@@ -377,7 +384,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
             f"{answer} meant {setting.copies} of {len(group.nodes)} copies{setting.because}, which allows a "
             f"loss by {takeover.title} at {at(takeover.inject_end)}."
         )
-    power = next((window for window in later if window.family in POWER_LOSS), None)
+    power = next((window for window in later if window.has(Effect.LOSES_UNSYNCED)), None)
     if (setting := weaknesses.to_sync) is not None and power is not None:
         change |= setting.change
         faults.append(power)
@@ -396,7 +403,7 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     if found is None:
         return None
     (fault, node), words = found, facts.history.meta.words
-    struck = f"the disk of {node} was destroyed" if destroys_disk(fault) else f"{node} {_STRUCK[fault.family]}"
+    struck = f"the disk of {node} was destroyed" if destroys_disk(fault) else f"{node} {_struck(fault)}"
     story = f"{sent_text(loss)}, and {struck} at {at(fault.inject_end)}."
     returned = f"{node} came back empty at {at(fault.heal_end)}"
     spared = [other for other in group.nodes if other not in fault.targets]
@@ -419,9 +426,10 @@ def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     weakness = responsible_settings(meta, group).to_sync
     if meta.declared is None or len(group.nodes) > 1 or weakness is None or not weakness.change:
         return None
-    kills = proven_faults(facts, {"kill"}, group.nodes, loss.first_ack - IN_FLIGHT_NS)
+    ends = proven_faults(facts, [Effect.ENDS_PROCESS], group.nodes, loss.first_ack - IN_FLIGHT_NS)
+    kills = [fault for fault in ends if fault.only_kills]
     last = next((kill for kill in kills if kill.inject_end >= loss.last_ack - IN_FLIGHT_NS), None)
-    if last is None or proven_faults(facts, STORE_LOSS | {"corrupt"}, group.nodes, loss.first_ack):
+    if last is None or proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], group.nodes, loss.first_ack):
         return None
     kills = kills[: kills.index(last) + 1]
     times = joined([at(kill.inject_end) for kill in kills])
@@ -432,9 +440,13 @@ def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
 
 def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """A bit was flipped in the store of a replica, and no other fault took data that was promised to be on a disk."""
-    flips = proven_faults(facts, {"corrupt"}, group.nodes, loss.first_ack)
-    cuts = proven_faults(facts, POWER_LOSS, group.nodes, loss.first_ack) if _promises_sync(facts, group) else []
-    if not flips or len(proven_faults(facts, STORE_LOSS, group.nodes, loss.first_ack)) > len(cuts):
+    flips = proven_faults(facts, [Effect.CORRUPTS_STORE], group.nodes, loss.first_ack)
+    cuts = (
+        proven_faults(facts, [Effect.LOSES_UNSYNCED], group.nodes, loss.first_ack)
+        if _promises_sync(facts, group)
+        else []
+    )
+    if not flips or len(proven_faults(facts, TAKES_COPIES, group.nodes, loss.first_ack)) > len(cuts):
         return None
     nodes = sorted({node for flip in flips for node in flip.targets})
     if cuts and set(nodes) <= set(_replicas_with_all(facts, loss)):
@@ -456,8 +468,10 @@ def gap_after_power_cut(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpla
     if any(dump.problem is not None for dump in dumps):
         return None
     lacking = [dump.node for dump in dumps if dump.node not in holders]
-    cuts = proven_faults(facts, POWER_LOSS, lacking, loss.first_ack)
-    is_only_cause = len(proven_faults(facts, STORE_LOSS | {"corrupt"}, lacking, loss.first_ack)) == len(cuts)
+    cuts = proven_faults(facts, [Effect.LOSES_UNSYNCED], lacking, loss.first_ack)
+    is_only_cause = len(proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], lacking, loss.first_ack)) == len(
+        cuts
+    )
     are_all_cut = bool(lacking) and all(any(cut.touches([node]) for cut in cuts) for node in lacking)
     if len(holders) < group.copies or not is_only_cause or not are_all_cut:
         return None
@@ -484,7 +498,9 @@ def _replicas_with_all(facts: Facts, loss: Loss) -> list[str]:
 
 def damaged(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The final read returned all the messages, with other bytes than were sent, and no fault flipped a bit."""
-    if not facts.is_damaged(loss.rows).all() or proven_faults(facts, {"corrupt"}, group.nodes, loss.first_ack):
+    if not facts.is_damaged(loss.rows).all() or proven_faults(
+        facts, [Effect.CORRUPTS_STORE], group.nodes, loss.first_ack
+    ):
         return None
     bodies = "its body is" if len(loss.rows) == 1 else "their bodies are"
     return LossExplanation("damaged", (f"{sent_text(loss)} and can be read, but {bodies} damaged.",))

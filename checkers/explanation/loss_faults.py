@@ -11,7 +11,8 @@ from weakref import WeakKeyDictionary
 from checkers.explanation.loss_evidence import IN_FLIGHT_NS, Loss, losses
 from checkers.explanation.loss_explanations import LossExplanation, explain_loss
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import STORE_LOSS, Window
+from checkers.facts.fault_effects import TAKES_COPIES
+from checkers.facts.fault_windows import Window
 from checkers.facts.loss_causes import Cause, loss_causes
 from checkers.history.columns import Int
 
@@ -51,7 +52,7 @@ def blames(facts: Facts, rows: Int) -> list[Blame]:
     if not len(rows):
         return []
     explained = _explained(facts)
-    store_losses = {window.id for window in facts.windows if window.family in STORE_LOSS}
+    store_losses = {window.id for window in facts.windows if window.has(*TAKES_COPIES)}
     return [
         explained.by_row.get(row)
         or explained.by_cause.get(cause)

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from checkers.facts.fault_effects import CHANGES_ROLES
 from checkers.facts.fault_windows import Phases, Window
 from checkers.history.columns import History
 
@@ -15,8 +16,6 @@ leader."""
 AFTERMATH_NS: Final = 30_000_000_000
 """An alert may begin up to this long after the healing and still be explained by the fault: a RocketMQ release needs
 20 s to start, and its lag is reported then."""
-DELIBERATE_CHANGES: Final = frozenset({"promote", "transfer", "add", "remove"})
-"""Changes that an operator makes on purpose. The monitoring need not report them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +78,7 @@ def alerts(history: History) -> tuple[Alert, ...]:
 
 def notices(all_alerts: Sequence[Alert], windows: Sequence[Window], span: Phases) -> tuple[list[Notice], list[Alert]]:
     """Return how each fault was noticed, and the alerts under load that no fault explains."""
-    noticeable = [window for window in windows if window.family not in DELIBERATE_CHANGES]
+    noticeable = [window for window in windows if not window.has_only(*CHANGES_ROLES)]
     result = []
     for window in noticeable:
         next_fault = min(

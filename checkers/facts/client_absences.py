@@ -13,19 +13,23 @@ from typing import Final
 
 import numpy as np
 
-from checkers.facts.fault_windows import NETWORK_FAULTS, Window
+from checkers.facts.fault_effects import SILENCES, Effect
+from checkers.facts.fault_windows import Window
 from checkers.history.columns import History, Int, Mask
 
 EVENT: Final = "client-threads"
-STOPPING: Final = frozenset({"kill", "pause"})
-"""The faults that stop the process of a client host."""
 
 _CLIENT_WORD: Final = re.compile(r"(isolate[-:])?(producer|consumer)s?(,.*)?")  # options may follow
 
 
+def stops_clients(window: Window) -> bool:
+    """Tell whether a fault stops the process of a client host that it targets."""
+    return window.has_only(*SILENCES)
+
+
 def absent_hosts(history: History, window: Window) -> list[str]:
     """Return the client hosts that a fault takes away."""
-    if window.family in STOPPING or (window.family in NETWORK_FAULTS and _CLIENT_WORD.fullmatch(window.asked)):
+    if stops_clients(window) or (window.has(Effect.CUTS_NETWORK) and _CLIENT_WORD.fullmatch(window.asked)):
         return [host for host in window.targets if host in history.meta.clients]
     return []
 

@@ -14,7 +14,8 @@ from typing import Any, Final
 
 import numpy as np
 
-from checkers.facts.fault_windows import STORE_REMOVERS, Window
+from checkers.facts.fault_effects import TAKES_STORE
+from checkers.facts.fault_windows import Window
 from checkers.history.columns import DRAIN, OK, History, Int, Mask, Reads, distinct
 
 RULES: Final = ("D2", "D3", "D4", "D5", "D6", "D10")
@@ -170,7 +171,7 @@ def _fault_doubts(windows: Sequence[Window], excluded: frozenset[str]) -> list[s
     if open_faults := unhealed(windows, excluded):
         names = ", ".join(f"{window.kind} ({window.id})" for window in open_faults)
         doubts.append(f"D2: the healing of {names} is not proven")
-    removers = [window for window in windows if window.family in STORE_REMOVERS]
+    removers = [window for window in windows if window.has(*TAKES_STORE)]
     destroyed = {name for window in removers if window.permanent or not window.heal_seen for name in window.targets}
     if stray := sorted(excluded - destroyed):
         doubts.append(f"D3: {', '.join(stray)} left out, though no fault of the plan destroyed it for good")

@@ -9,48 +9,16 @@ heal_end]`. In between nothing is certain.
 from __future__ import annotations
 
 import enum
-import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import lru_cache
 from operator import attrgetter
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
+from checkers.facts.earlier_faults import PERMANENT_KINDS, RELEASED_SETS, effects_by_name, family
+from checkers.facts.fault_effects import NEEDS_HEALING, Effect
 from checkers.history.columns import History
 from checkers.history.event import Event
-
-PERMANENT_KINDS: Final = frozenset({"destroy", "promote", "remove"})
-"""Faults that nothing heals: what they did is part of the configuration that remains."""
-
-STORE_REMOVERS: Final = frozenset({"destroy", "remove"})
-"""Faults that delete the stores of their targets on purpose. The drain may leave such nodes out."""
-
-STORE_LOSS: Final = frozenset({"destroy", "remove", "power", "powerloss", "disk"})
-"""Faults that cost a node all its data, or the data that was not synced. A message without a promise may be missing
-after them."""
-
-FAILING_DISK: Final = "ailing"
-"""The family of a disk that fails for a time and keeps its data: a `disk` fault whose `asked` contains `how=`. Any
-other `disk` fault loses the data."""
-
-MACHINE_FAULTS: Final = frozenset({FAILING_DISK, "corrupt", "starve"})
-"""Faults of a node's machine. The node may go on, work badly, or exit."""
-
-POWER_LOSS: Final = frozenset({"power", "powerloss"})
-"""Faults that cost a node the data that it had not synced."""
-
-ROLE_CHANGES: Final = frozenset({"promote"})
-
-TOLERATED_FAULTS: Final = frozenset({"unplug", "clock"})
-"""Faults of a part that is redundant, or that no group may depend on. They excuse no failure of the service."""
-
-NETWORK_FAULTS: Final = frozenset({"partition", "blackhole"})
-"""Faults that lose packets between hosts; `Window.cut` tells between which."""
-
-NEVER_PERMANENT: Final = NETWORK_FAULTS | {"pause"}
-"""Faults that last until they are healed, even if an event calls them permanent. Before that a missing message
-proves nothing."""
 
 FLOWS: Final = ("new_flows", "established_flows")
 """The connectivity matrices in a proof, for new and for established connections. Rows are sending hosts and columns
@@ -96,6 +64,7 @@ class Window:
     ops: tuple[int, ...]
     evidence: Mapping[str, Any]
     cut: frozenset[tuple[str, str]] | None = frozenset()
+    recorded_effects: frozenset[Effect] | None = None  # None in recordings of earlier releases
 
     # The names of release 0.1.0, for checks that other programs bring along.
     a1 = property(attrgetter("inject_begin"))
@@ -105,10 +74,26 @@ class Window:
 
     @property
     def family(self) -> str:
-        """Return the first word of the kind, such as `partition` for `partition:halves`. A disk that fails only for
-        a time has a family of its own."""
-        first_word = family(self.kind)
-        return FAILING_DISK if first_word == "disk" and "how=" in self.asked else first_word
+        """Return the first word of the kind, by which faults are counted. What a fault does, `effects` tells."""
+        return family(self.kind, self.asked)
+
+    @property
+    def effects(self) -> frozenset[Effect]:
+        """Return what the fault does to its targets; nothing if that is not known."""
+        return effects_by_name(self.kind, self.asked) if self.recorded_effects is None else self.recorded_effects
+
+    def has(self, *effects: Effect) -> bool:
+        """Tell whether the fault has at least one of these effects."""
+        return not self.effects.isdisjoint(effects)
+
+    def has_only(self, *effects: Effect) -> bool:
+        """Tell whether the effects of the fault are known, and all are among these."""
+        return bool(self.effects) and self.effects.issubset(effects)
+
+    @property
+    def only_kills(self) -> bool:
+        """Tell whether the fault ends processes and leaves their machines and stores as they are."""
+        return self.has_only(Effect.ENDS_PROCESS)
 
     @property
     def title(self) -> str:
@@ -131,17 +116,11 @@ class Window:
     @property
     def loses_packets(self) -> bool:
         """Tell whether the fault separates hosts from each other, even if it is not known which."""
-        return self.family in NETWORK_FAULTS or self.cut != frozenset()
+        return self.has(Effect.CUTS_NETWORK) or self.cut != frozenset()
 
     def covers(self, time: int) -> bool:
         """Tell whether an instant lies between the request for the fault and the end of its healing."""
         return self.inject_begin <= time <= self.heal_end
-
-
-@lru_cache(maxsize=1024)
-def family(kind: str) -> str:
-    """Return the first word of a fault's kind."""
-    return re.split(r"[^a-z0-9]+", kind.lower(), maxsplit=1)[0]
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,14 +173,20 @@ def _flat_names(value: Any) -> tuple[str, ...]:
     return ()
 
 
-def _cut(kind: str, value: Mapping[str, Any]) -> frozenset[tuple[str, str]] | None:
+def _recorded_effects(value: Mapping[str, Any]) -> frozenset[Effect] | None:
+    """Return the effects that an event lists; None if it has no such list. Words of later releases are left out."""
+    words = value.get("effects")
+    return frozenset(effect for effect in Effect if effect.value in words) if isinstance(words, list) else None
+
+
+def _cut(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tuple[str, str]] | None:
     """Return the ordered pairs of hosts whose packets a fault loses; None if a network fault does not tell.
 
     They stand in the event or, for network faults, follow from the connectivity matrix of the proof. Hosts that are no
     targets may be among them: a data centre that loses its power takes the hosts of its clients with it.
     """
     recorded_pairs = value.get("cut")
-    if recorded_pairs is None and family(kind) not in NETWORK_FAULTS:
+    if recorded_pairs is None and Effect.CUTS_NETWORK not in effects:
         return frozenset()
     if isinstance(recorded_pairs, Sequence) and not isinstance(recorded_pairs, str):
         pairs = [tuple(pair) for pair in recorded_pairs if isinstance(pair, Sequence) and len(pair) == 2]
@@ -342,14 +327,14 @@ def windows(history: History, span: Phases) -> tuple[Window, ...]:
             window_id = name if name not in window_by_id else f"{name}#{len(order)}"
             latest[name] = window_id
             order.append(window_id)
-        kind = str(value.get("kind", event.f))
-        permanent = (
-            bool(value.get("permanent", family(kind) in PERMANENT_KINDS)) and family(kind) not in NEVER_PERMANENT
-        )
+        kind, asked = str(value.get("kind", event.f)), str(value.get("asked", ""))
+        recorded_effects = _recorded_effects(value)
+        effects = effects_by_name(kind, asked) if recorded_effects is None else recorded_effects
+        permanent = bool(value.get("permanent", family(kind) in PERMANENT_KINDS)) and effects.isdisjoint(NEEDS_HEALING)
         window_by_id[window_id] = Window(
             id=window_id,
             kind=kind,
-            asked=str(value.get("asked", "")),
+            asked=asked,
             targets=_flat_names(value.get("targets", ())),
             done=str(value.get("done", "")),
             inject_begin=_effect_begin(value, first_event.time, end_time),
@@ -362,9 +347,10 @@ def windows(history: History, span: Phases) -> tuple[Window, ...]:
             permanent=permanent,
             ops=tuple(sorted({first_event.index, event.index})),
             evidence={"inject": value.get("evidence")},
-            cut=_cut(kind, value),
+            cut=_cut(effects, value),
+            recorded_effects=recorded_effects,
         )
-        if "cut" not in value and family(kind) in NETWORK_FAULTS:
+        if "cut" not in value and Effect.CUTS_NETWORK in effects:
             ambiguous_cuts.add(window_id)
         else:  # the event of the request did not have the pairs yet
             ambiguous_cuts.discard(window_id)
@@ -387,3 +373,12 @@ def _drop_ambiguous_cut(window: Window, windows: Iterable[Window]) -> Window:
         for other in windows
     )
     return replace(window, cut=None) if overlapped else window
+
+
+if not TYPE_CHECKING:  # so that the type checker refuses these names in brokerlab's own code
+
+    def __getattr__(name):
+        """Return a set of fault names that this module had in earlier releases."""
+        if name not in RELEASED_SETS:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return RELEASED_SETS[name]

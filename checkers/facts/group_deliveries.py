@@ -82,4 +82,4 @@ def deliveries_to(history: History, group: str) -> Occurrences:
 def client_kills(facts: Facts) -> list[Window]:
     """Return the kills of client hosts, in the order of their injection."""
     clients = set(facts.history.meta.clients)
-    return [window for window in facts.windows if window.family == "kill" and not clients.isdisjoint(window.targets)]
+    return [window for window in facts.windows if window.only_kills and not clients.isdisjoint(window.targets)]

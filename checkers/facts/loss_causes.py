@@ -10,7 +10,8 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import ROLE_CHANGES, Window
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
 from checkers.facts.term_leaders import LOG, Term, acknowledgements, claims, timeline
 from checkers.history.columns import Int
 
@@ -52,7 +53,7 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
         if group not in group_windows:
             meta = history.meta.groups.get(group)
             touching = [window for window in facts.windows if window.touches({*(meta.nodes if meta else ()), group})]
-            group_windows[group] = [window for window in touching if window.family not in ROLE_CHANGES] or touching
+            group_windows[group] = [window for window in touching if not window.has_only(Effect.PROMOTES)] or touching
         if (group, epoch) not in cause_by_epoch:
             cause_by_epoch[group, epoch] = _cause_by_next_term(group_windows[group], changes.get(group, []), epoch)
         chosen = cause_by_epoch[group, epoch]

@@ -15,7 +15,8 @@ from typing import Final
 
 import numpy as np
 
-from checkers.facts.fault_windows import ROLE_CHANGES, Window
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
 from checkers.facts.send_answers import PROMISED, WEAKER
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import NEVER, Int, Mask
@@ -103,7 +104,7 @@ class FaultPeriod:
 
 def disruptions(windows: Sequence[Window]) -> list[Window]:
     """Return the faults without the promotions, which are a part of a recovery, in the order of their injection."""
-    return [window for window in windows if window.family not in ROLE_CHANGES]
+    return [window for window in windows if not window.has_only(Effect.PROMOTES)]
 
 
 def _fault_end(window: Window) -> int:

@@ -16,7 +16,8 @@ import numpy as np
 import numpy.typing as npt
 
 from checkers.facts.drain import Drain, promises, split_queue
-from checkers.facts.fault_windows import ROLE_CHANGES, STORE_LOSS, Window
+from checkers.facts.fault_effects import TAKES_COPIES, Effect
+from checkers.facts.fault_windows import Window
 from checkers.history.columns import ALIAS_TOPICS, FAIL, NEVER, OK, History, Int, Mask
 from checkers.history.meta import GroupMeta
 
@@ -108,8 +109,8 @@ def _rewound(history: History, windows: tuple[Window, ...], promised: Mask) -> M
         members = {*group.nodes, name}
         masters = _masters(history, name) or members
         if any(
-            (window.family in ROLE_CHANGES and window.touches(members))
-            or (window.family in STORE_LOSS and window.touches(masters))
+            (window.has(Effect.PROMOTES) and window.touches(members))
+            or (window.has(*TAKES_COPIES) and window.touches(masters))
             for window in windows
         ):
             changed_groups.add(name)
@@ -144,9 +145,7 @@ def _masters(history: History, name: str) -> set[str]:
 def _takes_records(window: Window, group: GroupMeta) -> bool:
     """Tell whether a fault costs a member of a Raft group some of its records. The removal of a member costs no
     committed record (Raft, section 6)."""
-    if window.family in ("power", "powerloss"):
-        return not group.is_synced
-    return window.family in STORE_LOSS and window.family != "remove"
+    return window.has(Effect.LOSES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not group.is_synced)
 
 
 def _quorum_lost(history: History, windows: tuple[Window, ...], name: str) -> bool:

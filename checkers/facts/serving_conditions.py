@@ -17,19 +17,10 @@ from operator import attrgetter
 from typing import Final
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import MACHINE_FAULTS, NETWORK_FAULTS, ROLE_CHANGES, TOLERATED_FAULTS, Proof, Window
+from checkers.facts.fault_effects import DEGRADES, SILENCES, STOPS_WORK, TOLERATED, Effect
+from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.observations import SIDE_CHANNEL, Route, Status, parse_integer
 from checkers.history.columns import NEVER
-
-PROCESS_FAULTS: Final = frozenset({"kill", "destroy", "remove", "pause", "power", "powerloss", "crash", "restart"})
-"""Faults whose targets do not work while they last."""
-
-SILENCING_FAULTS: Final = frozenset({"kill", "destroy", "pause", "power", "powerloss", "crash"})
-"""Faults after which a node answers nothing until it is started or resumed. A node that was removed may still
-answer."""
-
-DEGRADING_FAULTS: Final = MACHINE_FAULTS | {"line"}
-"""Faults that make only their targets work badly: packets from and to their hosts arrive late, if at all."""
 
 MAX_VOTERS: Final = 13
 """Larger groups are not judged, since all their quorums would have to be tried."""
@@ -52,17 +43,17 @@ def merge_spans(spans: Iterable[Span]) -> list[Span]:
 
 def is_process_fault(window: Window) -> bool:
     """Tell whether a fault acts on processes."""
-    return window.family in PROCESS_FAULTS
+    return window.has(*STOPS_WORK)
 
 
 def has_unknown_cut(window: Window) -> bool:
     """Tell whether a network fault does not record which hosts it separated."""
-    return window.family in NETWORK_FAULTS and window.cut is None
+    return window.has(Effect.CUTS_NETWORK) and window.cut is None
 
 
 def _has_unknown_targets(window: Window) -> bool:
     """Tell whether it is not known which nodes a fault keeps from working."""
-    if is_process_fault(window) or window.family in DEGRADING_FAULTS:
+    if is_process_fault(window) or window.has(*DEGRADES):
         return not window.targets
     return has_unknown_cut(window) or not window.cut
 
@@ -73,7 +64,7 @@ def surely_down(facts: Facts, node: str) -> list[Span]:
     node_faults = [window for window in facts.windows if is_process_fault(window) and node in window.targets]
     spans = []
     for window in node_faults:
-        if not window.injected.holds or window.family == "restart":
+        if not window.injected.holds or window.has(Effect.RESTARTS_PROCESS):
             continue
         ends = [other.heal_begin for other in node_faults if other.heal_seen and other.heal_begin >= window.inject_end]
         until = min([window.heal_begin, *ends])
@@ -85,7 +76,7 @@ def surely_down(facts: Facts, node: str) -> list[Span]:
 def answers_while_down(facts: Facts, window: Window) -> list[Status]:
     """Return status answers that a kill, a destruction or a pause rules out: asked after the fault was done and
     answered before any healing, by the incarnation of the node that the fault had hit."""
-    if window.family not in SILENCING_FAULTS:
+    if not window.has(*SILENCES):
         return []
     impossible: list[Status] = []
     for node in window.targets:
@@ -109,7 +100,7 @@ def answers_to_clients(facts: Facts, window: Window) -> list[tuple[int, int, str
     Clients are not told which incarnation of a node answers them, so nodes are left out that may have been started more
     than once. So are the messages that subscribed consumers received, since the time of their request is not known.
     """
-    if window.family not in SILENCING_FAULTS:
+    if not window.has(*SILENCES):
         return []
     impossible: list[tuple[int, int, str]] = []
     for node in window.targets:
@@ -141,7 +132,7 @@ def _started_once(facts: Facts, window: Window, node: str, until: int) -> bool:
     }
     if not before or before[-1] is None or not meanwhile <= {before[-1]}:
         return False
-    return not after or (after[0] is not None and after[0] <= before[-1] + (window.family != "pause"))
+    return not after or (after[0] is not None and after[0] <= before[-1] + window.has(Effect.ENDS_PROCESS))
 
 
 def answers_across_cut(facts: Facts, window: Window) -> list[Route]:
@@ -240,7 +231,7 @@ def restarts(facts: Facts) -> list[tuple[str, int, int]]:
         polls.setdefault(status.node, []).append(status)
     starting = []
     for window in facts.windows:
-        if not window.heal_seen or window.family == "pause":
+        if not window.heal_seen or window.has_only(Effect.FREEZES_PROCESS):
             continue
         was_killed = is_process_fault(window)
         # A node that had given up went on answering until the healing killed it.
@@ -283,11 +274,11 @@ def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> li
 
 def _may_disturb(window: Window, names: set[str]) -> bool:
     """Tell whether a fault may keep some of these nodes and hosts from working or from reaching each other."""
-    if window.family in ROLE_CHANGES | TOLERATED_FAULTS:
+    if window.has_only(Effect.PROMOTES, *TOLERATED):
         return False
     if any(a in names and b in names for a, b in window.cut or ()):
         return True
-    acts_on_targets = is_process_fault(window) or (window.family not in NETWORK_FAULTS and not window.cut)
+    acts_on_targets = is_process_fault(window) or (not window.has(Effect.CUTS_NETWORK) and not window.cut)
     return window.touches(names) if acts_on_targets else has_unknown_cut(window)
 
 
@@ -311,7 +302,7 @@ def _stopped_nodes(windows: Iterable[Window]) -> frozenset[str]:
 
 def _degraded_names(facts: Facts, windows: Iterable[Window], names: Iterable[str]) -> frozenset[str]:
     """Return those of the nodes and hosts that these faults make work badly, directly or through their host."""
-    targets = {target for window in windows if window.family in DEGRADING_FAULTS for target in window.targets}
+    targets = {target for window in windows if window.has(*DEGRADES) for target in window.targets}
     return frozenset(name for name in names if name in targets or facts.history.meta.host_of(name) in targets)
 
 

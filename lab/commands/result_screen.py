@@ -13,7 +13,8 @@ from typing import Any, Final
 import click
 
 from checkers.explanation.formatting import many
-from checkers.facts.fault_windows import STORE_LOSS, family
+from checkers.facts.earlier_faults import effects_by_name
+from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.report.escaping import visible
 from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, render_check, render_text
 from checkers.summary import Summary, outage_text, time_away
@@ -152,7 +153,11 @@ def _faults_with_losses(verdict: Verdict) -> set[str]:
     """
     record = verdict.record("loss-per-fault")
     changes = record.details.get("taken over", ()) if record is not None else ()
-    disk_faults = {fault["id"] for fault in verdict.faults if family(str(fault["kind"])) in STORE_LOSS}
+    disk_faults = {
+        fault["id"]
+        for fault in verdict.faults
+        if not effects_by_name(str(fault["kind"]), str(fault.get("asked", ""))).isdisjoint(TAKES_COPIES)
+    }
     likely = disk_faults | {change["fault"] for change in changes}
     return {fault["id"] for fault in verdict.faults if (fault["rpo"] or {}).get("proven", fault["id"] in likely)}
 

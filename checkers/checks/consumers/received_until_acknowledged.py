@@ -17,6 +17,7 @@ import numpy as np
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
 from checkers.facts.group_deliveries import TIMER_PRECISION_NS
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.history.columns import FAIL
@@ -102,7 +103,7 @@ def _calm_test(facts: Facts) -> Callable[[int, int], bool]:
 
     The kill of a client changes nothing that a broker promises. A pause may change the order in which answers arrive.
     """
-    faults = [w for w in facts.windows if w.family != "kill" or w in facts.cluster_windows]
+    faults = [w for w in facts.windows if not w.only_kills or w in facts.cluster_windows]
     troubles = [(w.inject_begin, w.inject_end if w.permanent else w.heal_end) for w in faults]
     elected_ns = (event.value["t"] for event in facts.history.lab("election") if event.value["event"] == "elected")
     troubles += [(t_ns, t_ns) for t_ns in elected_ns if t_ns > facts.span.load_begin]
@@ -117,7 +118,7 @@ def _report_foreign_and_early(facts: Facts, consumption: _Consumption, findings:
     """Report deliveries of messages that nobody sent, that were rolled back, or whose time had not come."""
     history, sends = facts.history, facts.history.sends
     row_of = {history.values[number]: row for row, number in enumerate(sends.value.tolist())}
-    clocks_hold = all(window.family != "clock" for window in facts.windows)
+    clocks_hold = not any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows)
     for value, (first, *_) in consumption.deliveries.items():
         row = row_of.get(value) if value is not None else None
         if value is None or row is None or sends.type[row] == FAIL:
@@ -169,7 +170,7 @@ def _report_lateness(facts: Facts, consumption: _Consumption, findings: Findings
         if (due_ns := history.time_of(int(sends.invoked[row])) + history.meta.delay_ns) < facts.span.load_end
         and (deliveries := consumption.deliveries.get(history.values[int(sends.value[row])]))
     ]
-    if not arrivals or any(window.family == "clock" for window in facts.windows):
+    if not arrivals or any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows):
         if bound is not None:
             findings.doubt(
                 "timer_lateness_s was not measured: no message was due under load, or a fault changed a clock"

@@ -79,7 +79,7 @@ def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
         return bool(facts.drain.decided[facts.send_queue[message.row]])  # what has left the queue cannot come again
     if not declared.redelivery_s:
         return True
-    troubles = [w.inject_end if w.family == "kill" or w.permanent else w.heal_end for w in facts.windows]
+    troubles = [w.inject_end if w.only_kills or w.permanent else w.heal_end for w in facts.windows]
     last_seen = message.last_seen if message.last_seen >= 0 else int(facts.history.sends.invoked[message.row])
     is_sentinel = facts.history.sends.sentinel[message.row] != 0
     since_ns = max([0 if is_sentinel else facts.history.time_of(last_seen), *troubles])

@@ -17,7 +17,8 @@ import numpy as np
 
 from checkers.explanation.loss_faults import blames, causing_faults
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import POWER_LOSS, STORE_REMOVERS, Window
+from checkers.facts.fault_effects import SILENCES, TAKES_STORE, Effect
+from checkers.facts.fault_windows import Window
 from checkers.facts.term_leaders import acknowledgements
 from checkers.facts.text import send_text, value_text
 from checkers.history.columns import NEVER, OK, Int, Mask
@@ -27,8 +28,7 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 NAME: Final = "C10"
 TITLE: Final = "each level of acknowledgement holds"
 
-DISK: Final = STORE_REMOVERS | {"disk"}
-KILLS: Final = frozenset({"kill", "crash", "restart"})
+KILLS: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)
 
 REPLICATED: Final = "replicated"
 LOCAL: Final = "local"
@@ -204,9 +204,9 @@ class _Judge:
         """Return the nodes whose copy may have been destroyed after the acknowledgement, each with the fault."""
         destroyed: dict[str, Window] = {}
         for window in self.facts.windows:
-            destroys = window.family in DISK or (window.family in POWER_LOSS and not flushed)
+            destroys = window.has(*TAKES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not flushed)
             if not self.facts.history.meta.abilities.writes_before_acknowledging:
-                destroys |= window.family == "corrupt" or (window.family in KILLS and not flushed)
+                destroys |= window.has(Effect.CORRUPTS_STORE) or (window.has(*KILLS) and not flushed)
             if destroys and may_destroy_after(window, acked):
                 targets = window.targets or tuple(meta.nodes)
                 destroyed.update({node: window for node in targets if node in meta.nodes or node in meta.electors})
@@ -284,7 +284,7 @@ class _Judge:
         """Return a node other than `besides` that was promoted by hand after an acknowledgement; empty if there is
         none."""
         for window in self.facts.windows:
-            if window.family == "promote" and window.inject_end >= acked:
+            if window.has(Effect.PROMOTES) and window.inject_end >= acked:
                 for node in window.targets:
                     if node in meta.nodes and node != besides:
                         return node
@@ -292,9 +292,7 @@ class _Judge:
 
     def _all_down(self, meta: GroupMeta, acked: int) -> bool:
         """Tell whether all replicas may have been down at one instant after an acknowledgement."""
-        down = [
-            w for w in self.facts.windows if w.family in ("kill", "pause", *DISK, *POWER_LOSS) and w.heal_end >= acked
-        ]
+        down = [w for w in self.facts.windows if w.has(*SILENCES, *TAKES_STORE) and w.heal_end >= acked]
         return any(
             all(any(w.covers(at) and (not w.targets or node in w.targets) for w in down) for node in meta.nodes)
             for at in (window.inject_end for window in down)

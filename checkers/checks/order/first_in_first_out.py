@@ -26,6 +26,7 @@ import numpy as np
 
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
 from checkers.facts.text import seconds_text, value_text
 from checkers.history.columns import FAIL, MODE_ASSIGN, NEVER, OK, POLL, Int
 from checkers.linearizability.checker import decide
@@ -40,8 +41,6 @@ BUDGET: Final = Budget(wall_ms=20_000, memory_mb=500)
 """For the search of one stream."""
 
 STREAMS_LISTED: Final = 64
-_ENDS: Final = frozenset({"destroy", "kill"})
-"""Faults after which a master is gone."""
 
 CLASSES: Final = {"unexpected": "fresh", "premature": "fresh"}
 """The anomalies of the linearizability engine that this check calls `fresh`. It calls all others `order`."""
@@ -149,11 +148,13 @@ def _groups_with_two_masters(facts: Facts) -> dict[str, str]:
     reasons: dict[str, str] = {}
     for group, meta in facts.history.meta.groups.items():
         promoted = [
-            window.inject_begin for window in facts.windows if window.family == "promote" and window.touches(meta.nodes)
+            window.inject_begin
+            for window in facts.windows
+            if window.has(Effect.PROMOTES) and window.touches(meta.nodes)
         ]
         for ended in facts.windows:
             before = any(ended.inject_begin < at for at in promoted)
-            if before and ended.family in _ENDS and not ended.injected.holds and ended.touches(meta.nodes):
+            if before and ended.has(Effect.ENDS_PROCESS) and not ended.injected.holds and ended.touches(meta.nodes):
                 reasons[group] = f"{ended.title} is not proven, so the old master may serve beside the promoted one"
     return reasons
 

@@ -20,7 +20,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import STORE_REMOVERS
+from checkers.facts.fault_effects import TAKES_STORE
 from checkers.facts.observations import Status, status_gap_texts
 from checkers.facts.serving_conditions import has_unknown_cut, surely_down, surely_unreachable
 from checkers.facts.term_leaders import Acks, Claim, Term, acknowledgements, claims, prefix_maximum, timeline
@@ -186,7 +186,7 @@ def _forgotten_votes(facts: Facts, findings: Findings) -> None:
 def _lost_store(facts: Facts, node: str) -> list[int]:
     """Return when a node's store, and with it its term and vote, was certainly gone. Until then the node may have
     answered."""
-    return sorted(w.inject_end for w in facts.windows if w.family in STORE_REMOVERS and node in w.targets)
+    return sorted(w.inject_end for w in facts.windows if w.has(*TAKES_STORE) and node in w.targets)
 
 
 def _terms_go_back(facts: Facts, acks: Acks, findings: Findings) -> None:
@@ -351,7 +351,7 @@ def _overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings)
                 s.time for s in by_node.get(old.leaders[0], [])
                 if s.asked >= old.last and (s.role != "leader" or (s.term or 0) > old.number)
             ]  # fmt: skip
-            ended += [w.inject_end for w in facts.windows if w.family == "kill" and old.leaders[0] in w.targets
+            ended += [w.inject_end for w in facts.windows if w.only_kills and old.leaders[0] in w.targets
                       and w.inject_end >= old.last]  # fmt: skip
             begun = [
                 s.asked for s in by_node.get(new.leaders[0], [])

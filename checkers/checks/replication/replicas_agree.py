@@ -21,7 +21,7 @@ from checkers.checks.replication.replicas_match_clients import (
     report_unheld,
 )
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import STORE_LOSS, STORE_REMOVERS
+from checkers.facts.fault_effects import LOSES_DATA, TAKES_STORE
 from checkers.facts.observations import Status
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import names_text, term_text, value_text
@@ -355,7 +355,7 @@ def _compare_ends(
 def _report_truncated(facts: Facts, before: Dump, after: Dump, findings: Findings) -> None:
     """Report records that a node once called confirmed and that are missing or changed when it is read again."""
     wiped = any(
-        window.family in STORE_REMOVERS and after.node in window.targets
+        window.has(*TAKES_STORE) and after.node in window.targets
         and before.time <= window.inject_end and window.inject_begin <= after.time
         for window in facts.windows
     )  # fmt: skip
@@ -394,7 +394,7 @@ def _report_lost_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
     top = max(statuses, key=lambda status: status.commit or 0, default=None)
     if top is None or top.commit is None or top.commit <= dump.end:
         return
-    if any(w.family in STORE_REMOVERS and dump.node in w.targets and w.inject_end >= top.asked for w in facts.windows):
+    if any(w.has(*TAKES_STORE) and dump.node in w.targets and w.inject_end >= top.asked for w in facts.windows):
         return
     text = f"{dump.node} of {dump.group} had called {top.commit} committed, and its log ends at {dump.end}"
     ops = (top.index, dump.index)
@@ -411,7 +411,7 @@ def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> Non
     if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
         return
     group_windows = [window for window in facts.windows if window.touches(_nodes(facts, dump.group))]
-    lost_disk = [window for window in group_windows if window.family in STORE_LOSS and window.family != "remove"]
+    lost_disk = [window for window in group_windows if window.has(*LOSES_DATA)]
     since = max((window.inject_end for window in lost_disk), default=-1)
     furthest: dict[int, Status] = {}
     for status in facts.observed.statuses:

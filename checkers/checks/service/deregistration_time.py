@@ -14,9 +14,10 @@ from operator import attrgetter
 from typing import Any
 
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.observations import SIDE_CHANNEL, Route
-from checkers.facts.serving_conditions import PROCESS_FAULTS, is_process_fault
+from checkers.facts.serving_conditions import is_process_fault
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +68,7 @@ def _hides(facts: Facts, window: Window, node: str, ns: str) -> bool:
     if not window.injected.holds:
         return False
     if is_process_fault(window):
-        return node in window.targets and window.family != "restart"
+        return node in window.targets and not window.has(Effect.RESTARTS_PROCESS)
     host = facts.history.meta.host_of
     return bool(window.cut) and (host(node), host(ns)) in (window.cut or ())
 
@@ -75,7 +76,7 @@ def _hides(facts: Facts, window: Window, node: str, ns: str) -> bool:
 def _down(facts: Facts, window: Window, ns: str) -> bool:
     """Tell whether the name server itself may have been away during the fault, so that its answers prove nothing."""
     return any(
-        other.family in PROCESS_FAULTS
+        is_process_fault(other)
         and ns in other.targets
         and other.inject_begin <= window.heal_end
         and other.heal_end >= window.inject_begin

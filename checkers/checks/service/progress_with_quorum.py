@@ -20,7 +20,8 @@ from checkers.checks.service.follower_catch_up import catch_up_text, longest_wit
 from checkers.checks.service.waiting_consumers import readers_of
 from checkers.facts.client_absences import absent_hosts, runs_on
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import ROLE_CHANGES, Window
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import machine_pauses, subtract_spans, total_seconds
 from checkers.facts.send_answers import groups_without_promises, has_slave
@@ -254,7 +255,7 @@ def _under_healthy_leaders(facts: Facts, group: str, state: FaultState, roles: P
 def _promotions(facts: Facts, group: str) -> list[Window]:
     """Return the promotions of a group's nodes by an operator."""
     nodes = facts.history.meta.groups[group].nodes
-    return [window for window in facts.windows if window.family in ROLE_CHANGES and window.touches(nodes)]
+    return [window for window in facts.windows if window.has(Effect.PROMOTES) and window.touches(nodes)]
 
 
 def _last_send(facts: Facts) -> int:
@@ -471,7 +472,7 @@ def _lost_for_good(facts: Facts, group: str) -> str:
     """Return why a group need not recover by itself, whatever is healed, for example since too many of its voters lost
     their disks. Empty if it must."""
     meta, roles = facts.history.meta, participants(facts, group, int(NEVER))
-    destroyed = {node for window in facts.windows if window.family == "destroy" for node in window.targets}
+    destroyed = {node for window in facts.windows if window.has(Effect.LOSES_STORE) for node in window.targets}
     for nodes, needed in ((roles.voters, roles.quorum), *roles.needed_roles):
         gone = [node for node in nodes if node in destroyed and node in facts.drain.excluded]
         if gone and len(nodes) - len(gone) < needed:

@@ -16,9 +16,10 @@ from typing import Any, Final
 
 from checkers.checks.service.name_server_disagreement import disagreements, listing_text
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
-from checkers.facts.serving_conditions import PROCESS_FAULTS, has_unknown_cut, is_process_fault, last_effect
+from checkers.facts.serving_conditions import has_unknown_cut, is_process_fault, last_effect
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
 from checkers.facts.text import seconds_text, term_text
 from checkers.facts.time_index import BestBefore, FirstAnswers
@@ -27,7 +28,6 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 NAME: Final = "C18"
 TITLE: Final = "routes lead to who serves"
 
-DEAD: Final = PROCESS_FAULTS - {"pause", "restart"}
 _ASKED: Final = attrgetter("asked")
 _NUMBER: Final = attrgetter("number")
 
@@ -201,7 +201,7 @@ class _Judge:
                 for window in self._facts.windows
                 if has_unknown_cut(window)
                 or (window.cut and ((a, b) in window.cut or (b, a) in window.cut))
-                or (not window.cut and window.family != "promote" and window.touches([ns, leader]))
+                or (not window.cut and not window.has_only(Effect.PROMOTES) and window.touches([ns, leader]))
             )
             self._troubles[key] = BestBefore(spans, int)
         last_end = self._troubles[key].before(end + 1)
@@ -292,7 +292,11 @@ class _Judge:
 
     def _index_deaths(self, node: str) -> None:
         """Note each proven fault that ended a node, and when this or another fault's healing may have started it."""
-        windows = [window for window in self._facts.windows if window.family in DEAD and node in window.targets]
+        windows = [
+            window
+            for window in self._facts.windows
+            if window.has(Effect.ENDS_PROCESS, Effect.REMOVES_MEMBER) and node in window.targets
+        ]
         starts = [window.heal_begin for window in windows if window.heal_seen]
         self._deaths[node] = [
             (window, min((window.heal_begin, *(start for start in starts if start >= window.inject_end))))

@@ -11,9 +11,10 @@ from typing import Any, Final
 
 import numpy as np
 
-from checkers.facts.client_absences import EVENT, STOPPING, absent_hosts, runs_on
+from checkers.facts.client_absences import EVENT, absent_hosts, runs_on, stops_clients
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import FAILING_DISK, STORE_LOSS, Proof, Window, skipped_faults, wanted_faults
+from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
+from checkers.facts.fault_windows import Proof, Window, skipped_faults, wanted_faults
 from checkers.facts.observations import as_strings
 from checkers.facts.serving_conditions import answers_across_cut, answers_to_clients, answers_while_down, surely_down
 from checkers.facts.text import names_text, seconds_text
@@ -23,8 +24,6 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = "C19"
 TITLE: Final = "faults are proven"
 
-_ON_STORES: Final = (STORE_LOSS - {"remove"}) | {FAILING_DISK, "corrupt"}
-"""Faults that are meant to reach the data of a node."""
 
 _WORDS: Final = {
     Proof.FALSE: "the probes contradict it",
@@ -137,7 +136,7 @@ def _idle_consumers(facts: Facts, findings: Findings) -> None:
 def _missed_data(facts: Facts, findings: Findings, window: Window) -> None:
     """Report a fault of a store for which nothing shows that the data lay there. Its proof shows only that the lab's
     own files in the store were hit."""
-    if not window.injected.holds or window.family not in _ON_STORES:
+    if not window.injected.holds or not window.has(*LOSES_DATA, *HARMS_STORE):
         return
     history = facts.history
     only_stores = "and only that folder loses its power, fails or is destroyed"
@@ -206,7 +205,7 @@ def _contradiction(facts: Facts, window: Window) -> tuple[str, tuple[int, ...]] 
 def _event_of_stopped_client(facts: Facts, window: Window) -> int | None:
     """Return the first invocation by a client that a kill or a pause had stopped, None if there is none."""
     history, events = facts.history, facts.history.events
-    for host in absent_hosts(history, window) if window.family in STOPPING else ():
+    for host in absent_hosts(history, window) if stops_clients(window) else ():
         for begin, end in surely_down(facts, host):
             inside = (events.time > max(begin, window.inject_end)) & (events.time < min(end, window.heal_begin))
             rows = np.flatnonzero(inside & (events.type == 0))

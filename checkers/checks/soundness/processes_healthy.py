@@ -3,11 +3,11 @@ log?"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Set
+from collections.abc import Mapping
 from typing import Any, Final
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import MACHINE_FAULTS
+from checkers.facts.fault_effects import HARMS_MACHINE, Effect
 from checkers.facts.serving_conditions import restarts
 from checkers.facts.text import seconds_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -15,8 +15,8 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = "C20"
 TITLE: Final = "processes stay healthy"
 
-DEADLY: Final = frozenset({"kill", "destroy", "power", "powerloss", "crash", "restart", "remove", "promote"})
-"""Families of faults during which their targets may exit."""
+DEADLY: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.REMOVES_MEMBER, Effect.PROMOTES)
+"""The effects of faults during which their targets may exit."""
 
 SEVERITIES: Final[Mapping[str, Severity]] = {
     "violation": Severity.VIOLATION,
@@ -40,7 +40,7 @@ def check_process_health(facts: Facts) -> Record:
         expected = value.get("expected")  # the supervisor of the nodes knows which ones it has stopped
         if expected is True or (expected is None and _is_explained(facts, node, event.time, DEADLY)):
             continue
-        harmed = _is_explained(facts, node, event.time, MACHINE_FAULTS)  # the supervisor did not stop it
+        harmed = _is_explained(facts, node, event.time, HARMS_MACHINE)  # the supervisor did not stop it
         exit_text = f"signal {value['signal']}" if value.get("signal") else f"code {value.get('code')}"
         text = f"{node} (pid {value.get('pid')}) ended by {exit_text} at {seconds_text(event.time)}, "
         if node in facts.history.meta.supervised and (fault := _recent_fault(facts, event.time)):
@@ -79,13 +79,13 @@ def _recent_fault(facts: Facts, time: int) -> str:
     return ""
 
 
-def _is_explained(facts: Facts, node: str, time: int, families: Set[str]) -> bool:
-    """Tell whether a proven fault of these families explains the exit of a node at an instant.
+def _is_explained(facts: Facts, node: str, time: int, effects: tuple[Effect, ...]) -> bool:
+    """Tell whether a proven fault with one of these effects explains the exit of a node at an instant.
 
     A permanent fault is over when it is done: a node that was promoted must not exit an hour later.
     """
     return any(
-        window.family in families and window.injected.holds and node in window.targets
+        window.has(*effects) and window.injected.holds and node in window.targets
         and window.inject_begin <= time <= (window.inject_end if window.permanent else window.heal_end)
         for window in facts.windows
     )  # fmt: skip

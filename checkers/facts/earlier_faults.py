@@ -1,0 +1,80 @@
+"""Translates the faults of recordings whose events have no `effects`. Only here do the checkers know faults by name.
+
+The table is closed: a new fault records its effects and gets no row.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Final
+
+from checkers.facts import fault_effects
+from checkers.facts.fault_effects import Effect
+
+FAILING_DISK: Final = "ailing"
+"""The family of a disk that fails for a time and keeps its data: a `disk` fault whose `asked` contains `how=`. Any
+other `disk` fault loses the data."""
+
+_EFFECTS: Final[Mapping[str, tuple[Effect, ...]]] = {
+    "kill": (Effect.ENDS_PROCESS,),
+    "crash": (Effect.ENDS_PROCESS,),
+    "restart": (Effect.RESTARTS_PROCESS,),
+    "pause": (Effect.FREEZES_PROCESS,),
+    "power": (Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED),
+    "powerloss": (Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED),
+    "destroy": (Effect.ENDS_PROCESS, Effect.LOSES_STORE),
+    "disk": (Effect.LOSES_STORE,),
+    FAILING_DISK: (Effect.FAILS_DISK,),
+    "corrupt": (Effect.CORRUPTS_STORE,),
+    "starve": (Effect.LIMITS_RESOURCES,),
+    "clock": (Effect.SHIFTS_CLOCK,),
+    "partition": (Effect.CUTS_NETWORK,),
+    "blackhole": (Effect.CUTS_NETWORK,),
+    "line": (Effect.DEGRADES_NETWORK,),
+    "unplug": (Effect.CUTS_REDUNDANT_LINK,),
+    "promote": (Effect.PROMOTES,),
+    "transfer": (Effect.TRANSFERS_LEADERSHIP,),
+    "add": (Effect.ADDS_MEMBER,),
+    "remove": (Effect.REMOVES_MEMBER,),
+}
+
+PERMANENT_KINDS: Final = frozenset({"destroy", "promote", "remove"})
+"""The families that nothing heals, unless the event says otherwise."""
+
+
+@lru_cache(maxsize=1024)
+def family(kind: str, asked: str = "") -> str:
+    """Return the first word of a fault's kind, such as `partition` for `partition:halves`. A disk that fails only for
+    a time has a family of its own."""
+    first_word = re.split(r"[^a-z0-9]+", kind.lower(), maxsplit=1)[0]
+    return FAILING_DISK if first_word == "disk" and "how=" in asked else first_word
+
+
+@lru_cache(maxsize=1024)
+def effects_by_name(kind: str, asked: str) -> frozenset[Effect]:
+    """Return the effects of a fault whose event records none; no effects for an unknown kind."""
+    name = family(kind, asked)
+    if name == FAILING_DISK and "how=slow" in asked.split(","):
+        return frozenset({Effect.SLOWS_DISK})
+    return frozenset(_EFFECTS.get(name, ()))
+
+
+def _families(*effects: Effect) -> frozenset[str]:
+    return frozenset(name for name, own in _EFFECTS.items() if not set(own).isdisjoint(effects))
+
+
+RELEASED_SETS: Final[Mapping[str, object]] = {
+    "FAILING_DISK": FAILING_DISK,
+    "PERMANENT_KINDS": PERMANENT_KINDS,
+    "STORE_REMOVERS": _families(*fault_effects.TAKES_STORE) - {"disk"},
+    "STORE_LOSS": _families(*fault_effects.TAKES_COPIES),
+    "MACHINE_FAULTS": _families(*fault_effects.HARMS_MACHINE),
+    "POWER_LOSS": _families(Effect.LOSES_UNSYNCED),
+    "ROLE_CHANGES": _families(Effect.PROMOTES),
+    "TOLERATED_FAULTS": _families(*fault_effects.TOLERATED),
+    "NETWORK_FAULTS": _families(Effect.CUTS_NETWORK),
+    "NEVER_PERMANENT": _families(*fault_effects.NEEDS_HEALING),
+}
+"""The names that `checkers.facts.fault_windows` had in earlier releases, for checks that other programs bring along."""
