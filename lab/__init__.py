@@ -71,7 +71,9 @@ serve_paths(
             ("systems.shipped", "systems", "kafka_kraft=kafka.system nats_jetstream=nats.system"),
             ("systems.shipped", "systems", "valkey_sentinel=valkey.system starter=starter.system"),
             ("background", "background", "described_topics=stored_topics"),
-            ("plan_checks", "plan_checks", "described_systems=system_files"),
+            ("plan_checks", "systems.files", "described_systems=plan_checks system_files=plan_checks"),
+            ("plan_checks", "systems.compose", "compose_files=plan_checks"),
+            ("plan_checks", "systems.rocketmq.plan_checks", "grpc_load properties proxies releases"),
         )
         for name in names.split()
     }

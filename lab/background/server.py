@@ -23,7 +23,6 @@ from lab.cluster.manifest import start_ticks
 from lab.errors import LabError, SetupError
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_tables
-from lab.plan_checks.system_files import fault_refusal
 from lab.plans.mistakes import Source
 from lab.plans.planfile import read_plan
 from lab.plans.topology import NAMESRV_PORT
@@ -35,6 +34,7 @@ from lab.run.local_infrastructure import PRELOAD, LocalInfrastructure
 from lab.run.meta_event import meta_value
 from lab.run.store_evidence import STORE_FAULTS
 from lab.run.testcluster import TestCluster
+from lab.systems.files.plan_checks import fault_refusal
 from lab.systems.files.programs import refused_faults
 from lab.systems.files.system_file import system_file_of
 from nemesis.catalogue import CatalogueError, parse

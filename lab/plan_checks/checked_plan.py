@@ -8,26 +8,17 @@ seed.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, final
 
-import msgspec
-
-from lab.errors import LabBugError, PlanError, SetupError
+from lab.errors import LabBugError
 from lab.plan_checks.adaptive import outside_envelope, with_adaptive_defaults
 from lab.plan_checks.checks import mistakes_of
-from lab.plan_checks.compose_files import with_services
 from lab.plan_checks.demands import idle_bounds
-from lab.plan_checks.grpc_load import with_grpc_needs
-from lab.plan_checks.properties import setting_mistakes
 from lab.plan_checks.seed_and_versions import resolve
-from lab.plan_checks.system_files import (
-    system_file_mistakes,
-    with_declared_roles,
-    with_located_system,
-    with_possible_readers,
-)
 from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
-from lab.plans.plan import LONGEST_WAIT, ROCKETMQ, Plan
+from lab.plans.plan import LONGEST_WAIT, Plan
 from lab.plans.plan_from_tables import plan_from_tables
+from lab.plans.planfile import with_located_system
 from lab.plans.topology import Topology, topology_of
+from lab.systems.registry import product_of
 
 NOWHERE: Final = Source("")
 """The source of plans that a program made. Their mistakes have no file and no line."""
@@ -78,10 +69,10 @@ def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
     """Return the plan of these tables, which are those of ``source`` with options laid over them. Raises PlanError with
     all its mistakes.
 
-    The settings of a RocketMQ release are not checked, as in `refuse_mistakes`, and no system file is executed.
+    The settings of a downloaded server are not checked, as in `refuse_mistakes`, and no system file is executed.
     """
     plan, unread = plan_from_tables(tables)
-    plan = with_grpc_needs(plan)
+    plan = product_of(plan).with_needs(plan)
     refuse_mistakes(plan, unread, source, tables)
     return with_located_system(plan, source)
 
@@ -89,26 +80,23 @@ def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
 def _checked(
     plan: Plan, unread: Sequence[Mistake], source: Source, tables: Mapping[str, Any], *, may_start: bool = True
 ) -> CheckedPlan:
-    plan = with_declared_roles(with_grpc_needs(plan), source)
+    product = product_of(plan)
+    plan = product.with_roles(product.with_needs(plan), source)
     about_services: list[str] = []
-    if plan.cluster.names_compose_file:
+    if product.survey is not None:
         refuse_mistakes(plan, unread, source, tables)  # before the survey, which takes long
-        plan, about_services = with_services(with_located_system(plan, source), source, tables, may_start=may_start)
+        plan, about_services = product.survey(with_located_system(plan, source), source, tables, may_start=may_start)
     without_effect = refuse_mistakes(plan, unread, source, tables)
-    if plan.cluster.system == ROCKETMQ:  # before `resolve`, so that a missing download hides no mistake
-        mistakes, without_effect = setting_mistakes(_with_release(plan))
-        if mistakes:
-            raise refusal(mistakes, source, tables)
-    plan = resolve(with_located_system(plan, source))
-    if plan.cluster.has_system_file:
-        if refused := [*system_file_mistakes(plan)]:
-            raise refusal(refused, source, tables)
-        plan = with_possible_readers(plan)
+    plan = with_located_system(plan, source)
+    review = product.installed_review(plan)  # before `resolve`, so that a missing download hides no mistake
+    if review.mistakes:
+        raise refusal(review.mistakes, source, tables)
+    plan = product.with_possible_load(resolve(plan))
     if plan.nemesis.adaptive:
         if outside := [*outside_envelope(plan)]:
             raise refusal(outside, source, tables)
         plan = with_adaptive_defaults(plan)
-    remarks = [f"setting {key} is genuine and has no effect here" for key in without_effect]
+    remarks = [f"setting {key} is genuine and has no effect here" for key in (*without_effect, *review.without_effect)]
     return CheckedPlan(_CHECKER, plan, [*_doubts(plan), *idle_bounds(plan), *remarks], about_services)
 
 
@@ -118,32 +106,16 @@ def refuse_mistakes(
     """Return the settings without effect. Raises PlanError with all mistakes, including those in ``unread``, which were
     found while the plan was read.
 
-    The settings of a RocketMQ release are not checked here. Only the release itself knows which it has, and it may be
-    missing on this machine.
+    Settings that only a downloaded server or a system file knows are not checked here, since the server may be missing
+    on this machine (`Product.installed_review`).
     """
-    mistakes = [*mistakes_of(_with_release(plan))]
-    without_effect: Sequence[str] = ()
-    if plan.cluster.system != ROCKETMQ:
-        places = {mistake.at for mistake in mistakes}
-        of_settings, without_effect = setting_mistakes(plan)
-        mistakes += (mistake for mistake in of_settings if not mistake.at or mistake.at not in places)
+    mistakes = [*mistakes_of(plan)]
+    places = {mistake.at for mistake in mistakes}
+    review = product_of(plan).settings_review(plan)
+    mistakes += (mistake for mistake in review.mistakes if not mistake.at or mistake.at not in places)
     if all_mistakes := [*source.mistakes, *unread, *independent_mistakes(mistakes, unread)]:
         raise refusal(all_mistakes, source, tables)
-    return without_effect
-
-
-def _with_release(plan: Plan) -> Plan:
-    """Return the plan with the version of its release, if that is installed: the defaults of some settings depend on
-    it."""
-    if plan.cluster.system != ROCKETMQ:
-        return plan
-    from lab.systems.rocketmq.apache.release import release_of
-
-    try:
-        version = release_of(plan).version
-    except (PlanError, SetupError):  # the run will not start without it, and `resolve` reports why
-        return plan
-    return msgspec.structs.replace(plan, versions={**plan.versions, ROCKETMQ: version})
+    return review.without_effect
 
 
 def _doubts(plan: Plan) -> Iterator[str]:

@@ -4,13 +4,10 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from lab.plan_checks.adaptive import adaptive_mistakes
-from lab.plan_checks.cluster_shape import forgotten_brokers, impossible_groups, wrong_sites
+from lab.plan_checks.cluster_shape import wrong_sites
 from lab.plan_checks.demands import unmeasured_demands
 from lab.plan_checks.faults import impossible_faults
-from lab.plan_checks.grpc_load import grpc_load_mistakes
-from lab.plan_checks.proxies import proxy_mistakes
 from lab.plan_checks.simulation import not_simulated
-from lab.plan_checks.system_files import rocketmq_only_keys
 from lab.plan_checks.values import (
     contradictory_clients,
     refused_names,
@@ -22,19 +19,16 @@ from lab.plan_checks.values import (
 )
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Plan
+from lab.systems.registry import product_of
 
 CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "plan name": unusable_plan_name,
     "words": unknown_words,
-    "keys of RocketMQ": rocketmq_only_keys,
+    "product": lambda plan: product_of(plan).mistakes(plan),
     "gates and bounds": wrong_limits,
     "measured demands": unmeasured_demands,
     "webhook": wrong_webhook,
     "times": wrong_times,
-    "registrations": forgotten_brokers,
-    "groups": impossible_groups,
-    "proxies": proxy_mistakes,
-    "gRPC load": grpc_load_mistakes,
     "sites": wrong_sites,
     "clients": contradictory_clients,
     "topic and group names": refused_names,
@@ -50,6 +44,6 @@ keys has a mistake of its own, this check's mistake is dropped, since it may onl
 
 
 def mistakes_of(plan: Plan) -> Iterator[Mistake]:
-    """Yield everything in the plan that no run could carry out. RocketMQ's properties are checked in `properties`."""
+    """Yield everything in the plan that no run could carry out. The settings of servers are not checked here."""
     for check in CHECKS.values():
         yield from check(plan)

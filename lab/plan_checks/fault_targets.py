@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Final
 
 from lab.generator.threads import client_reports
-from lab.plan_checks.proxies import PROXY_TARGET
 from lab.plans.plan import Plan
 from lab.plans.topology import Topology, disk_of
 from nemesis.catalogue import FaultSpec, kind_of, without_pattern
@@ -27,8 +26,6 @@ def why_unreachable(spec: FaultSpec, plan: Plan, topology: Topology) -> str:
     groups = [group.name for group in topology.groups]
     if spec.kind == "add" and spec.names and spec.names[0] not in groups:
         return f"add takes a broker group: {', '.join(groups)}"
-    if not (topology.proxies or plan.cluster.has_system_file) and PROXY_TARGET.search(without_pattern(spec.text)):
-        return ""  # `proxy_mistakes` reports it
     if not topology.namesrvs and "namesrv" in spec.asked.split(",")[0]:  # `fault_refusal` reports it
         return ""
     if _MOMENT_TARGET.search(without_pattern(spec.asked)):  # the moment chooses a node

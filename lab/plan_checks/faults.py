@@ -6,13 +6,12 @@ from collections.abc import Iterator
 from lab.errors import PlanError
 from lab.generator.faults import FaultPlan, again, drawn_faults, written_fault
 from lab.plan_checks.fault_targets import why_unreachable
-from lab.plan_checks.system_files import NEEDS_OWN_NODES
 from lab.plans.mistakes import Mistake, Place
-from lab.plans.plan import CONTROLLER, DIGEST_KEY, DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
+from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import Topology, disk_of, topology_of
-from nemesis.catalogue import ELECTED_KINDS, KINDS, CatalogueError, FaultSpec, kind_of, parse, without_pattern
-from nemesis.targets import MOMENT_WORDS
-from nemesis.world import Lag, Moment
+from lab.systems.registry import product_of
+from nemesis.catalogue import KINDS, CatalogueError, FaultSpec, kind_of, parse, without_pattern
+from nemesis.world import Lag
 
 WORDS_MAX = 5
 SLAVE_WORDS = ("slave", "slaves", "isolate-slave", "replication", "follower", "followers", "isolate-follower")
@@ -84,8 +83,8 @@ def _impossible(text: str, kind_at: Place, target_at: Place, plan: Plan, topolog
         spec = None
         try:
             spec = parse(text)
-            if plan.cluster.has_system_file and DIGEST_KEY not in plan.versions:
-                return  # only the file knows the names of its roles
+            if not product_of(plan).knows_nodes(plan):
+                return
             spec.check_names(topology.hosts, groups)
         except CatalogueError as error:
             place = target_at if kind_of(text) in KINDS else kind_at
@@ -102,7 +101,7 @@ def _impossible(text: str, kind_at: Place, target_at: Place, plan: Plan, topolog
             yield Mistake(str(error), target_at, (*DECIDED_BY, *([("master",)] if called else [])))
             return
         if text == original and (reason := why_unreachable(spec, plan, topology)):
-            yield Mistake(f"{spec.text}: {reason}", target_at, (*NAMED_BY, ("sites",)))
+            yield Mistake(f"{spec.text}: {reason}", target_at, (*NAMED_BY, ("sites",), target_at))
         return
 
 
@@ -112,42 +111,9 @@ def _is_word(error: CatalogueError) -> bool:
     return bool(error.meant) and not any(name in error.meant for name in ("broker-", "namesrv-", "proxy-", "client-"))
 
 
-def _possible_on_rocketmq(spec: FaultSpec, plan: Plan, fault_words: list[str]) -> None:
-    """Raise PlanError for a fault that RocketMQ does not allow in the plan's mode."""
-    if plan.cluster.mode == CONTROLLER:
-        _registered_members(spec)
-    by_call = spec.kind == "promote" and plan.cluster.promote_by != "restart"
-    if by_call and plan.cluster.system == ROCKETMQ:
-        raise PlanError('Apache\'s brokers change their role by a restart only: set cluster.promote_by = "restart"')
-    master_keys = sorted(set(plan.master) - {"brokerRole"})
-    if by_call and master_keys:
-        raise PlanError(
-            f"{master_keys[0]} in [master]: a slave that a call promotes keeps the settings it was started with, "
-            'and so its SEND_OK guarantees something else; move it to [broker], or set cluster.promote_by = "restart"'
-        )
-    elects = plan.cluster.mode == DLEDGER
-    appoints = plan.cluster.mode == CONTROLLER and spec.kind == "transfer"
-    if spec.kind in ELECTED_KINDS and not elects and not appoints:
-        raise PlanError(f'{spec.text} needs groups that elect their leader: set cluster.mode = "{DLEDGER}"')
-    moments = [
-        word for part in fault_words for word in MOMENT_WORDS if part in (word, f"isolate-{word}", f"when={word}")
-    ]
-    if Moment.VOTER in moments and plan.cluster.system == ROCKETMQ:
-        raise PlanError(f"{spec.text}: {NEEDS_OWN_NODES}")
-    if moments and not elects and plan.cluster.mode != CONTROLLER:
-        raise PlanError(
-            f'{spec.text}: {moments[0]!r} needs groups that elect their leader: set cluster.mode = "{DLEDGER}"'
-        )
-    if elects and plan.cluster.system == ROCKETMQ:
-        _fixed_members(spec)
-    if spec.kind == "promote" and elects:
-        raise PlanError(f"{spec.text}: a DLedger group elects its leader by itself; to hand over, ask for transfer")
-
-
 def _possible(spec: FaultSpec, plan: Plan, topology: Topology) -> None:
     fault_words = re.split(r"[][:/+, ]+", without_pattern(spec.asked))
-    if not plan.cluster.has_system_file:  # `system_file_mistakes` asks the file
-        _possible_on_rocketmq(spec, plan, fault_words)
+    product_of(plan).refuse_fault(spec, plan, fault_words)
     if spec.kind in ("power", "disk") and disk_of(plan) == "folder":
         why = "loses nothing with its power" if spec.kind == "power" else "lies on the machine's own disk"
         raise PlanError(f'{spec.text}: a folder {why}: set cluster.disk = "ext4"')
@@ -165,27 +131,3 @@ def _possible(spec: FaultSpec, plan: Plan, topology: Topology) -> None:
         and any(word in ("halves", "ring", "bridge", "majority") for word in fault_words)
     ):
         raise PlanError(f"{spec.text} needs at least two brokers")
-
-
-def _fixed_members(spec: FaultSpec) -> None:
-    """Raise PlanError for a change of members. The DLedger group of a release keeps the members of its
-    configuration."""
-    if spec.kind in ("add", "remove") or (spec.kind == "destroy" and spec.permanent):
-        alternative = "; with rejoin=yes a destroyed one starts again empty" if spec.kind == "destroy" else ""
-        raise PlanError(f"{spec.text}: a release's DLedger group keeps the members of its configuration{alternative}")
-
-
-def _registered_members(spec: FaultSpec) -> None:
-    """Raise PlanError for promotions and changes of members. In mode controller, the controllers appoint masters and
-    register the members."""
-    if spec.kind == "promote":
-        raise PlanError(
-            f"{spec.text}: in mode {CONTROLLER} controllers appoint masters; to have them appoint this one, ask for "
-            "transfer"
-        )
-    if spec.kind in ("add", "remove") or (spec.kind == "destroy" and spec.permanent):
-        alternative = "; with rejoin=yes a destroyed one starts again empty" if spec.kind == "destroy" else ""
-        raise PlanError(
-            f"{spec.text}: in mode {CONTROLLER} the members of a group are those that its controllers have "
-            f"registered{alternative}"
-        )

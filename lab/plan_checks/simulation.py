@@ -6,7 +6,8 @@ from typing import Final
 from checkers.check_names import code_of, name_of
 from lab.errors import PlanError
 from lab.plans.mistakes import Mistake, Place
-from lab.plans.plan import Cluster, Load, Plan
+from lab.plans.plan import Load, Plan
+from lab.systems.registry import product_of
 from nemesis.catalogue import kind_of
 from nodes.broker.degrading_flaws import DEGRADING_FLAWS
 from nodes.flaws import Flaw
@@ -37,7 +38,7 @@ def refuse_simulated(plan: Plan) -> None:
 
 
 def _real_parts(plan: Plan) -> Iterator[tuple[Place, str, str]]:
-    if plan.cluster.system != Cluster().system:
+    if not product_of(plan).can_be_simulated:
         yield ("cluster", "system"), f"the system {plan.cluster.system}", NO_PROGRAMS
     if plan.load.client != Load().client:
         yield ("load", "client"), f"the client {plan.load.client}", NO_PROGRAMS

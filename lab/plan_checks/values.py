@@ -5,11 +5,12 @@ import re
 from collections.abc import Iterator
 
 from lab.generator.faults import wanted_and_possible
-from lab.plans.mistakes import Mistake
-from lab.plans.plan import NOISE, PLAN_NAME, SHIPPED_SYSTEMS, SYSTEMS, Plan
+from lab.plans.mistakes import MODE, SYSTEM, Mistake
+from lab.plans.plan import NOISE, PLAN_NAME, Plan
 from lab.plans.plan_keys import plan_keys
 from lab.plans.synonyms import nearest
 from lab.recording.rundir import LATEST
+from lab.systems.registry import ENTRIES, is_system, product_of
 from lab.workloads.flaws import ClientFlaw
 from nemesis.flaws import LeverFlaw
 from nodes.flaws import Flaw
@@ -17,7 +18,6 @@ from nodes.flaws import Flaw
 CLIENT_NAME = re.compile(r"[%|a-zA-Z0-9_-]{1,127}")  # RocketMQ class Validators
 COUNTS = ("rpo_count", "lost_weak", "never_handled", "redelivered")
 """Bounds that are a number of messages."""
-SYSTEM = ("cluster", "system")
 
 
 def unusable_plan_name(plan: Plan) -> Iterator[Mistake]:
@@ -33,15 +33,14 @@ def unusable_plan_name(plan: Plan) -> Iterator[Mistake]:
 
 def unknown_words(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each value that its key does not allow."""
-    if plan.cluster.version and plan.cluster.system == "python":
-        mistake = f"cluster.version = {plan.cluster.version!r} is of system rocketmq: --system rocketmq"
-        yield Mistake(mistake, ("cluster", "version"), (SYSTEM,))
-    if not plan.cluster.names_file:
-        yield from _unknown("cluster.system", plan.cluster.system, (*SYSTEMS, *SHIPPED_SYSTEMS), SYSTEM)
+    if not is_system(plan.cluster.system):
+        yield from _unknown("cluster.system", plan.cluster.system, tuple(ENTRIES), SYSTEM)
     for key in plan_keys():
-        if key.words and (key.name != "mode" or not plan.cluster.has_system_file):
+        if key.words and (key.table, key.name) != MODE:  # each product knows its modes
             value = getattr(getattr(plan, key.table) if key.table else plan, key.name)
             yield from _unknown(key.path, value, key.words, (key.table, key.name))
+    if plan.cluster.services and product_of(plan).survey is None:
+        yield Mistake("cluster.services is for compose files; leave it out", ("cluster", "services"))
     check_names = _checkers() if plan.judge.add or plan.judge.remove else ()
     for place, values, known in (
         (("flaws",), plan.flaws, tuple(flaw.value for flaw in Flaw)),
@@ -124,7 +123,7 @@ def contradictory_clients(plan: Plan) -> Iterator[Mistake]:
         )
     pulls = load.workload == "queue" and load.consumers and not load.pushes and not load.pops
     for flaw in (ClientFlaw.COMMIT_BEFORE_HANDLING, ClientFlaw.COMMIT_AT_END):
-        if flaw in plan.client_flaws and (not pulls or plan.cluster.has_system_file):
+        if flaw in plan.client_flaws and not pulls:
             yield Mistake(f"client flaw {flaw} affects RocketMQ's pull consumers only", ("client_flaws",))
     client, handling = ("load", "client"), ("load", "handling")
     if load.handling is not None and load.workload == "log":

@@ -9,6 +9,8 @@ from lab.errors import PlanError
 
 Place = tuple[str | int, ...]
 """The position of a value in a plan's tables, for example ``("fault", 0, "at")``."""
+SYSTEM: Final[Place] = ("cluster", "system")
+MODE: Final[Place] = ("cluster", "mode")
 OPTIONS: Final = "options"
 """The origin of values that come from the command line."""
 _URL: Final = re.compile(r"""(https?://)([^\s/?#'"]*@)?([^\s/?#'":@]+)(?::\d+)?([^\s'"]*)""", re.IGNORECASE)

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
-from lab.plans.mistakes import Source, refusal
+from lab.plans.mistakes import SYSTEM, Source, refusal, value_at
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.synonyms import nearest as nearest
@@ -31,6 +31,13 @@ def build_plan(tables: Mapping[str, Any], origin: str) -> Plan:
     if mistakes:
         raise refusal(mistakes, Source(origin))
     return plan
+
+
+def with_located_system(plan: Plan, source: Source) -> Plan:
+    """Return the plan with the absolute path of its system file. A path in a plan's file is relative to that file, and
+    one from the command line to the current folder."""
+    is_in_file = bool(source.lines) and value_at(source.tables, SYSTEM) == plan.cluster.system
+    return plan.with_system_in(Path(source.name).parent if is_in_file else Path())
 
 
 def plan_tables(plan: Plan) -> dict[str, Any]:

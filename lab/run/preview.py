@@ -13,12 +13,12 @@ from lab.generator.faults import FaultPlan, fault_schedule
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
 from lab.plan_checks.faults import impossible_faults
 from lab.plan_checks.seed_and_versions import seed_of
-from lab.plan_checks.system_files import with_declared_roles
 from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.plans.planfile import plan_tables, write_plan
 from lab.plans.topology import topology_of
 from lab.run.foreign_programs import render_foreign_programs
+from lab.systems import product_of
 from nemesis.catalogue import parse
 
 RECORD_BYTES: Final = 250
@@ -40,13 +40,15 @@ def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool 
     try:
         checked = check_tables(tables, source, may_start=False)
         remarks += [*checked.about_services, *checked.remarks]
-        if checked.plan.cluster.names_compose_file:
+        if checked.plan.cluster.services:
             plan = msgspec.structs.replace(checked.plan, seed=tables.get("seed"))
     except NotSurveyedError as error:
         remarks += [*error.about_services, str(error)]
     except SetupError as error:
         missing = str(error)
-    plan = plan or with_declared_roles(plan_of_tables(tables, source), source)
+    if plan is None:
+        plan = plan_of_tables(tables, source)
+        plan = product_of(plan).with_roles(plan, source)
     return preview(plan, as_json=as_json, missing=missing, remarks=[*render_foreign_programs(plan), *remarks])
 
 
@@ -92,11 +94,12 @@ def room_mb(plan: Plan) -> tuple[int, int]:
 
 def _render_topology(plan: Plan) -> Iterator[str]:
     topology, load = topology_of(plan), plan.load
-    if plan.cluster.names_compose_file and not plan.cluster.services:
+    if product_of(plan).survey is not None and not plan.cluster.services:
         return
     if topology.namesrvs:
         yield f"name servers  {' '.join(topology.namesrvs)}"
-    is_placed_later = plan.cluster.has_system_file and len(topology.groups) > 1  # by the system, when it runs
+    # Groups that share their nodes are partitions, which the system places when it runs.
+    is_placed_later = len(topology.groups) > 1 and len({group.nodes for group in topology.groups}) == 1
     if is_placed_later:
         yield f"{topology.broker_role + 's':<13} {' '.join(topology.brokers)}: {len(topology.groups)} partitions"
     for group in () if is_placed_later else topology.groups:

@@ -2,15 +2,50 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
     from lab.generator.envelope import Promised
     from lab.infrastructure import Hosts
+    from lab.plans.mistakes import Mistake, Source
     from lab.plans.plan import Plan
     from lab.plans.topology import Topology
     from lab.recording.rundir import RunDir
     from lab.systems.contract import System
+    from nemesis.catalogue import FaultSpec
+
+NEEDS_OWN_NODES: Final = "'voter' needs the election log of brokerlab's own nodes"
+DEFAULT_FAULTS: Final = ("partition:isolate-leader", "kill:leader")
+RELEASE_TIME_LIMIT: Final = "90s"
+"""For real servers: they start, register and elect slowly, and a shorter run with faults often proves nothing."""
+
+
+class Review(NamedTuple):
+    """What a product has found in a plan."""
+
+    mistakes: Sequence[Mistake] = ()
+    without_effect: Sequence[str] = ()  # settings that the system has, and that change nothing in this plan
+
+
+class Choices(NamedTuple):
+    """What the options of a run without a plan file have chosen."""
+
+    system: str
+    mode: str
+    settings: Sequence[str]  # only the keys
+    faults: Sequence[str]
+
+
+class Survey(Protocol):
+    """The ability of a product to learn its nodes by starting them once."""
+
+    def __call__(
+        self, plan: Plan, source: Source, tables: Mapping[str, Any], *, may_start: bool
+    ) -> tuple[Plan, list[str]]:
+        """Return the plan with its nodes, and what the user should see before the start. Raises PlanError and
+        SetupError; without ``may_start`` NotSurveyedError if the nodes are not known from an earlier survey."""
 
 
 class Product(Protocol):
@@ -18,6 +53,53 @@ class Product(Protocol):
 
     Products inherit from this class, so a new member with a default needs no change in those that lack the feature.
     """
+
+    can_be_simulated: bool = False
+
+    # The checking of a plan, in the order in which `lab.plan_checks.checked_plan` asks.
+
+    def with_needs(self, plan: Plan) -> Plan:
+        """Return the plan with the nodes, topics and settings that its load needs. This executes nothing."""
+        return plan
+
+    def with_roles(self, plan: Plan, source: Source) -> Plan:
+        """Return the plan with the roles of the system's nodes. This may execute a system file, and raises nothing."""
+        return plan
+
+    @property
+    def survey(self) -> Survey | None:
+        """How the nodes are learned; None if the plan tells them without a start."""
+        return None
+
+    def knows_nodes(self, plan: Plan) -> bool:
+        """Return whether the plan tells the names of all nodes yet, so that its faults and sites can be checked."""
+        return True
+
+    def mistakes(self, plan: Plan) -> Iterator[Mistake]:
+        """Yield the mistakes that show without a server and without executing a system file."""
+
+    def refuse_fault(self, spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> None:
+        """Raise PlanError for a fault that the plan alone rules out. ``fault_words`` are the words of its text."""
+        return
+
+    def settings_review(self, plan: Plan) -> Review:
+        """Check the settings of the servers, if that needs neither a download nor a system file."""
+        return Review()
+
+    def installed_review(self, plan: Plan) -> Review:
+        """Check what only the downloaded server or the system file knows. Raises PlanError for a mistake in that file,
+        and SetupError if something is not on this machine."""
+        return Review()
+
+    def with_versions(self, plan: Plan) -> Plan:
+        """Return the plan whose table [versions] has just what identifies the servers and their clients. Raises
+        SetupError if one of them is missing."""
+
+    def with_possible_load(self, plan: Plan) -> Plan:
+        """Return the plan without the default clients that the system cannot have."""
+        return plan
+
+    # The run.
 
     def claims(self, plan: Plan) -> Promised:
         """Return what the system promises with the settings of a checked plan."""

@@ -39,6 +39,17 @@ SYSTEM_FILE_SUFFIX: Final = ".py"
 COMPOSE_SUFFIXES: Final = (".yml", ".yaml")
 
 
+def is_system(word: str) -> bool:
+    """Return whether a word is the name of a system, or the path of a system file or a compose file."""
+    return word in ENTRIES or word.endswith((SYSTEM_FILE_SUFFIX, *COMPOSE_SUFFIXES))
+
+
+def names_text() -> str:
+    """Return all that a plan may name as its system, for help texts."""
+    names = (f"{name} ({entry.remark})" if entry.remark else name for name, entry in ENTRIES.items())
+    return f"{', '.join(names)}, a system file NAME{SYSTEM_FILE_SUFFIX} or a compose file"
+
+
 def product_of(plan: Plan) -> Product:
     """Return the product that a plan tests."""
     return product_named(plan.cluster.system)

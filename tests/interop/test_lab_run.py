@@ -102,8 +102,8 @@ def test_a_release_that_is_not_here_is_named_with_the_command_that_brings_it(tmp
 def test_every_plan_for_a_release_is_possible(path: Path) -> None:
     """What ships is accepted with the release that it names."""
     from lab.plan_checks.checked_plan import refuse_mistakes
-    from lab.plan_checks.properties import check_settings
     from lab.plans.planfile import build_plan, read_plan
+    from lab.systems.rocketmq.plan_checks.properties import check_settings
 
     plan = build_plan(read_plan(path), str(path))
     release_or_skip(plan.cluster.version, "server")

@@ -1,7 +1,29 @@
 """brokerlab's own nodes as a product."""
 
+from collections.abc import Iterator
 from typing import Final
 
+from lab.plans.mistakes import SYSTEM, Mistake
+from lab.plans.plan import Plan
+from lab.systems.product import Review
 from lab.systems.rocketmq.product import RocketMQProduct
 
-PRODUCT: Final = RocketMQProduct()
+
+class OwnNodes(RocketMQProduct):
+    """They are part of the lab, so they need no download, and their own loader checks their settings."""
+
+    can_be_simulated = True
+
+    def mistakes(self, plan: Plan) -> Iterator[Mistake]:
+        if plan.cluster.version:
+            mistake = f"cluster.version = {plan.cluster.version!r} is of system rocketmq: --system rocketmq"
+            yield Mistake(mistake, ("cluster", "version"), (SYSTEM,))
+        yield from super().mistakes(plan)
+
+    def settings_review(self, plan: Plan) -> Review:
+        from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
+
+        return Review(*setting_mistakes(plan))
+
+
+PRODUCT: Final = OwnNodes()

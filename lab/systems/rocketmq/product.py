@@ -4,19 +4,64 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
+from lab.plans.plan import GRPC, JAVA_CLIENT
 from lab.systems.product import Product
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
     from lab.generator.envelope import Promised
     from lab.infrastructure import Hosts
+    from lab.plans.mistakes import Mistake
     from lab.plans.plan import Plan
     from lab.plans.topology import Topology
     from lab.recording.rundir import RunDir
     from lab.systems.contract import System
+    from nemesis.catalogue import FaultSpec
 
 
 class RocketMQProduct(Product):
     """Name servers and brokers that speak RocketMQ's protocol and take its properties."""
+
+    def with_needs(self, plan: Plan) -> Plan:
+        from lab.systems.rocketmq.plan_checks.grpc_load import with_grpc_needs
+
+        return with_grpc_needs(plan)
+
+    def mistakes(self, plan: Plan) -> Iterator[Mistake]:
+        from lab.systems.rocketmq.plan_checks.checks import CHECKS
+
+        for check in CHECKS.values():
+            yield from check(plan)
+
+    def refuse_fault(self, spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> None:
+        from lab.systems.rocketmq.plan_checks.faults import refuse_fault
+
+        refuse_fault(spec, plan, fault_words)
+
+    def with_versions(self, plan: Plan) -> Plan:
+        from lab.systems.rocketmq.plan_checks.grpc_load import grpc_client_version
+        from lab.systems.rocketmq.plan_checks.proxies import refuse_missing_proxy
+        from nodes import compiled
+
+        refuse_missing_proxy(plan)
+        load = plan.load
+        versions = {"nodes": "compiled" if compiled.describe_modules() == compiled.COMPILED else "sources"}
+        versions |= self._release_versions(plan)
+        if load.client == GRPC:
+            versions["grpc-client"] = grpc_client_version()
+        if load.client == "java":
+            from lab.systems.rocketmq.clients.java.program import client_release
+
+            versions["java-client"] = client_release(plan).version
+            load = replace(load, client_version=load.client_version or JAVA_CLIENT)
+        return replace(plan, versions=versions, load=load)
+
+    def _release_versions(self, plan: Plan) -> dict[str, str]:
+        """Return the version of the servers, unless they are part of the lab."""
+        return {}
 
     def claims(self, plan: Plan) -> Promised:
         from lab.systems.rocketmq.description import promised

@@ -15,15 +15,18 @@ from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
+from lab.systems.rocketmq.plan_checks.checks import CHECKS as ROCKETMQ_CHECKS
 
 MISTAKEN = {
     "plan name": ({"name": "../mine"}, "the runs lie in a folder of this name"),
     "words": ({"flaws": ["drop-aked"]}, "unknown word 'drop-aked'; did you mean 'drop-acked'?"),
-    "keys of RocketMQ": ({"cluster": {"system": "nats"}, "load": {"retries": 2}}, "is for RocketMQ"),
+    "product": ({"cluster": {"system": "nats"}, "load": {"retries": 2}}, "is for RocketMQ"),
     "gates and bounds": ({"judge": {"bounds": {"rto": 3}}}, "unknown key 'rto' in [judge.bounds]"),
     "measured demands": ({"judge": {"bounds": {"detect_s": 3}}}, "nothing measures detect_s"),
     "webhook": ({"monitor": {"webhook": "9093"}}, "HOST:PORT is expected"),
     "times": ({"time_limit": "1s"}, "time_limit = 1s: from 10s to 24h"),
+    "mode": ({"cluster": {"mode": "dleger"}}, "unknown word 'dleger'; did you mean 'dledger'?"),
+    "keys of system files": ({"topic": {"retention.ms": 1}}, "topic is for systems with a system file"),
     "registrations": ({"namesrv": {"brokerChannelExpiredTime": 500}}, "name servers would forget running brokers"),
     "groups": ({"cluster": {"mode": "dledger", "replicas": 4}}, "a DLedger group has 1, 3, 5, 7 replicas"),
     "proxies": ({"cluster": {"topic_types": {"orders": "FIFA"}}}, "unknown type 'FIFA' of orders"),
@@ -50,12 +53,15 @@ def test_a_handling_time_is_refused_where_it_cannot_work(load: dict[str, str], w
         refuse_mistakes(build_plan({"load": {**load, "handling": "6s"}}, "plan"))
 
 
-@pytest.mark.parametrize("check", CHECKS)
+@pytest.mark.parametrize("check", [*CHECKS, *ROCKETMQ_CHECKS])
 def test_each_check_of_the_table_refuses_what_it_is_there_for(check: str) -> None:
     """The plan has no other mistake, so without its check it would start."""
     tables, words = MISTAKEN[check]
     plan = build_plan(tables, "plan")
-    assert [name for name, mistakes in CHECKS.items() if any(mistakes(plan))] == [check]
+    is_of_rocketmq = check in ROCKETMQ_CHECKS
+    table = CHECKS | ROCKETMQ_CHECKS if is_of_rocketmq else CHECKS
+    found = [name for name, mistakes in table.items() if any(mistakes(plan))]
+    assert found == (["product", check] if is_of_rocketmq else [check])
     for refuse in (refuse_mistakes, check_plan):
         with pytest.raises(PlanError) as caught:
             refuse(plan)

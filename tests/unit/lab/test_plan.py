@@ -11,12 +11,13 @@ from lab.commands.options import RunOptions, apply_options
 from lab.commands.run_and_judge import default_plan
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import check_plan, refuse_mistakes
-from lab.plan_checks.properties import check_settings
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.plans.topology import site_latencies, topology_of
 from lab.run.meta_event import expected_faults
+from lab.systems.registry import product_of
+from lab.systems.rocketmq.plan_checks.properties import check_settings
 from lab.systems.rocketmq.send_ok import copies_of, settings_of
 
 PLANS = Path(__file__).resolve().parents[3] / "plans"
@@ -58,7 +59,7 @@ def test_every_plan_in_the_repository_is_possible(path: Path) -> None:
     """A plan file that ships is accepted, and its text form gives the same plan again."""
     built = build_plan(read_plan(path), str(path))
     refuse_mistakes(built)
-    assert check_settings(built) == []
+    assert not any(product_of(built).settings_review(built))
     assert build_plan(tomllib.loads(write_plan(built)), "stored") == built
 
 

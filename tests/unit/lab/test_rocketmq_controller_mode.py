@@ -13,7 +13,6 @@ from lab.cluster.hosts import Hosts
 from lab.commands.options import RunOptions, apply_options, default_tables
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
-from lab.plan_checks.releases import check_controlled
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
@@ -26,6 +25,7 @@ from lab.systems.rocketmq.apache.store_files import StoreFiles
 from lab.systems.rocketmq.calls import NodeStatus
 from lab.systems.rocketmq.description import group_value, promise, weakened
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
+from lab.systems.rocketmq.plan_checks.releases import check_controlled
 from lab.systems.rocketmq.send_ok import settings_of
 from nemesis.world import LeverError
 from nodes.remoting.command import Command, request

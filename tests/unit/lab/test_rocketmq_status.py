@@ -12,7 +12,6 @@ import pytest
 from lab.cluster.hosts import Hosts
 from lab.errors import PlanError
 from lab.plan_checks import releases
-from lab.plan_checks.releases import check_rocketmq
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
@@ -22,6 +21,7 @@ from lab.systems.rocketmq.apache.release import Release
 from lab.systems.rocketmq.apache.store_files import StoreFiles
 from lab.systems.rocketmq.apache.system import delayed_of, ends_of
 from lab.systems.rocketmq.calls import NodeStatus
+from lab.systems.rocketmq.plan_checks.releases import check_rocketmq
 from lab.systems.rocketmq.views import count_caught_up
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import Command, request

@@ -9,42 +9,33 @@ import msgspec
 from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
-from lab.plan_checks.compose_files import service_mistakes
-from lab.plan_checks.values import SYSTEM
-from lab.plans.mistakes import Mistake, Place, Source, value_at
-from lab.plans.plan import BROKER, DIGEST_KEY, DLEDGER, OWN_MONITOR, SYSTEM_FILE_DEFAULTS, Plan
-from lab.plans.planfile import plan_tables, value_text
+from lab.plans.mistakes import SYSTEM, Mistake, Place, Source, value_at
+from lab.plans.plan import DIGEST_KEY, DLEDGER, OWN_MONITOR, POP, SYSTEM_FILE_DEFAULTS, Plan
+from lab.plans.planfile import plan_tables, value_text, with_located_system
 from lab.plans.synonyms import nearest
 from lab.plans.topology import Topology, topology_of
+from lab.systems.product import NEEDS_OWN_NODES
+from lab.workloads.flaws import ClientFlaw
 from nemesis.catalogue import CatalogueError, kind_of, parse, without_pattern
 from nemesis.targets import WORDS
 from nemesis.world import Lag, Moment
 
 ROCKETMQ_KEYS: Final[tuple[Place, ...]] = (
-    *(("cluster", key) for key in ("groups", "more_topics")),
-    *(("load", key) for key in ("client", "retries", "wait_store_msg_ok")),
-    *((table,) for table in ("master", "slave", "namesrv", "flaws")),
+    *(("cluster", key) for key in ("groups", "sizes", "more_topics", "proxies", "topic_types", "ordered_groups")),
+    *(("load", key) for key in ("client", "retries", "wait_store_msg_ok", "transaction_time")),
+    *((table,) for table in ("master", "slave", "namesrv", "proxy", "flaws")),
 )
 """Keys that must keep their defaults, because only RocketMQ's nodes or clients have what they set."""
-NEEDS_OWN_NODES: Final = "'voter' needs the election log of brokerlab's own nodes"
+ROCKETMQ_FLAWS: Final = (
+    ClientFlaw.COMMIT_BEFORE_HANDLING, ClientFlaw.COMMIT_AT_END, ClientFlaw.CONTRARY_CHECK_BACK, ClientFlaw.LATE_TIMER,
+)  # fmt: skip
 _NEEDS_LEADER: Final = re.compile(rf"\b({'|'.join((Moment.ELECTED, *Lag))})\b")
 _LEADER_OF_ROLE: Final = re.compile(r"(\w+)/(?:leader|master)")
-
-
-def with_located_system(plan: Plan, source: Source) -> Plan:
-    """Return the plan with the absolute path of its system file. A path in a plan's file is relative to that file, and
-    one from the command line to the current folder."""
-    if not plan.cluster.names_file:
-        return plan
-    is_in_file = bool(source.lines) and value_at(source.tables, SYSTEM) == plan.cluster.system
-    return plan.with_system_in(Path(source.name).parent if is_in_file else Path())
 
 
 def with_declared_roles(plan: Plan, source: Source) -> Plan:
     """Execute the plan's system file, and return the plan with the roles that it declares, so that the plan alone tells
     the names of all nodes. If the file cannot be executed, the plan is returned as it is: a later check says why."""
-    if not plan.cluster.has_system_file or plan.cluster.names_compose_file:
-        return plan
     from lab.systems.files.system_file import system_file_of
 
     try:
@@ -60,10 +51,6 @@ def with_declared_roles(plan: Plan, source: Source) -> Plan:
 def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each key that sets something which the plan's system does not have. The system file is not
     executed."""
-    yield from service_mistakes(plan)
-    if not plan.cluster.has_system_file:
-        yield from _system_file_keys(plan)
-        return
     name = Path(plan.cluster.system).name
     tables, defaults = plan_tables(plan), plan_tables(Plan())
     for table, values in SYSTEM_FILE_DEFAULTS.items():
@@ -83,20 +70,13 @@ def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
     if plan.load.workload not in ("queue", "log"):
         words = f"load.workload = {value_text(plan.load.workload)} is for RocketMQ; {name} has queue and log"
         yield Mistake(words, ("load", "workload"), (SYSTEM,))
+    if plan.load.consume == POP:
+        words = f"load.consume = {value_text(POP)} is for RocketMQ; leave it out with the system {name}"
+        yield Mistake(words, ("load", "consume"), (SYSTEM,))
+    for flaw in (flaw for flaw in ROCKETMQ_FLAWS if flaw in plan.client_flaws):
+        yield Mistake(f"client flaw {flaw} affects RocketMQ's clients only", ("client_flaws",), (SYSTEM,))
     if plan.monitor.command == OWN_MONITOR:
         yield Mistake(f"`lab monitor` watches RocketMQ, and not {name}", ("monitor", "command"), (SYSTEM,))
-
-
-def _system_file_keys(plan: Plan) -> Iterator[Mistake]:
-    """Yield a mistake for each key of a plan for RocketMQ that only a system file could follow."""
-    given = {
-        ("cluster", "roles"): plan.cluster.roles,
-        ("cluster", "broker_role"): plan.cluster.broker_role != BROKER,
-        ("topic",): plan.topic,
-        ("client",): plan.client,
-    }
-    for place in (place for place, value in given.items() if value):
-        yield Mistake(f"{'.'.join(place)} is for systems with a system file; leave it out", place, (SYSTEM,))
 
 
 def with_possible_readers(plan: Plan) -> Plan:

@@ -1,13 +1,16 @@
-"""Gives a plan whose system is a compose file the services of that file as its nodes."""
+"""Gives a plan whose system is a compose file the services of that file as its nodes, and checks them."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from lab.plans.mistakes import Mistake, Source, refusal, value_at
 from lab.plans.plan import BROKER, DIGEST_KEY, HELPER, Plan
+
+IMAGE_KEY: Final = "image "
+"""In the table [versions], what stands before the name of an image."""
 
 
 def with_services(plan: Plan, source: Source, tables: Mapping[str, Any], *, may_start: bool) -> tuple[Plan, list[str]]:
@@ -32,7 +35,7 @@ def with_services(plan: Plan, source: Source, tables: Mapping[str, Any], *, may_
     if plan.versions.get(DIGEST_KEY, file.digest) != file.digest:
         remarks.insert(0, f"{name}, its mounted files or its images have changed since this plan was stored")
     cluster = replace(plan.cluster, services=roles, replicas=len(roles[BROKER]), roles=counts, version="")
-    versions = {DIGEST_KEY: file.digest} | {f"image {image}": id_ for image, id_ in file.project.image_ids().items()}
+    versions = {DIGEST_KEY: file.digest} | {IMAGE_KEY + image: id_ for image, id_ in file.project.image_ids().items()}
     load = replace(plan.load, queues=partitions or plan.load.queues)
     return replace(plan, cluster=cluster, load=load, versions=versions), [*remarks, *file.topic_remarks(plan)]
 
@@ -40,9 +43,7 @@ def with_services(plan: Plan, source: Source, tables: Mapping[str, Any], *, may_
 def service_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each key that contradicts the services that a run has noted in the plan."""
     cluster = plan.cluster
-    if cluster.services and not cluster.names_compose_file:
-        yield Mistake("cluster.services is for compose files; leave it out", ("cluster", "services"))
-    elif cluster.services and cluster.replicas != len(cluster.services.get(BROKER, ())):
+    if cluster.services and cluster.replicas != len(cluster.services.get(BROKER, ())):
         yield Mistake(f"cluster.replicas follows from {Path(cluster.system).name}", ("cluster", "replicas"))
-    if cluster.names_compose_file and cluster.spares:
+    if cluster.spares:
         yield Mistake("cluster.spares: a compose file has no spare nodes", ("cluster", "spares"))

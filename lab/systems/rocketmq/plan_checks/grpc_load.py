@@ -61,7 +61,7 @@ def grpc_load_mistakes(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(f"load.{key} has no effect with {client}: {reason}", ("load", key), (place,))
     if not is_grpc and (load.client, plan.cluster.system) != (Load().client, Cluster().system):
         yield Mistake(f"{client} needs brokerlab's own nodes and client", place, (CLIENT, ("cluster",)))
-    elif plan.cluster.has_system_file or plan.cluster.version.startswith("4."):
+    elif plan.cluster.version.startswith("4."):
         yield Mistake(f"client {GRPC} needs brokerlab's own nodes or RocketMQ 5", CLIENT, (("cluster",),))
     if len(plan.cluster.nodes) > 1 or load.queues not in (1, Load().queues):
         mistake = f"{client} does not learn which queue a message went to, so there is one group with one queue"

@@ -31,11 +31,9 @@ NAMESRV_OWN: Final = ("listenPort", "bindAddress", "rocketmqHome", "flaws")
 def check_settings(plan: Plan) -> list[str]:
     """Return the properties that RocketMQ has and that have no effect here. Raises PlanError, with the node's own
     message, for settings that a node would refuse."""
-    if plan.cluster.has_system_file:  # only its system file knows its settings, and that is executed just before a run
-        return []
     _refuse_own(plan)
     if plan.cluster.system == "rocketmq":
-        from lab.plan_checks.releases import check_rocketmq
+        from lab.systems.rocketmq.plan_checks.releases import check_rocketmq
 
         return check_rocketmq(plan)
     _refuse_keys(plan)

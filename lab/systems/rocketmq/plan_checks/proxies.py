@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake, Place
-from lab.plans.plan import MESSAGE_TYPES, ROCKETMQ, SYSTEMS, Plan
+from lab.plans.plan import MESSAGE_TYPES, ROCKETMQ, Plan
 from lab.plans.synonyms import nearest
 from nemesis.catalogue import without_pattern
 from nodes import proxy
@@ -28,12 +28,12 @@ def proxy_mistakes(plan: Plan) -> Iterator[Mistake]:
     for number, group in enumerate(cluster.ordered_groups):
         if problem := group_name_problem(group):
             yield Mistake(f"cluster.ordered_groups: {problem}", ("cluster", "ordered_groups", number))
-    if cluster.system not in SYSTEMS or (cluster.system == ROCKETMQ and cluster.version.startswith("4.")):
+    if cluster.system == ROCKETMQ and cluster.version.startswith("4."):
         for key in ("proxies", "topic_types", "ordered_groups"):
             if getattr(cluster, key):
                 mistake = f"cluster.{key} needs brokerlab's own nodes or RocketMQ 5"
                 yield Mistake(mistake, ("cluster", key), (("cluster", "system"), ("cluster", "version")))
-    if not cluster.proxies and not cluster.has_system_file:
+    if not cluster.proxies:
         faults: list[tuple[Place, str]] = [
             (("fault", number), f"{step.kind} {step.target}") for number, step in enumerate(plan.fault)
         ]

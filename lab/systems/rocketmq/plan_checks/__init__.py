@@ -1,0 +1,1 @@
+"""The checks of a plan that only RocketMQ needs; `checks` lists them."""

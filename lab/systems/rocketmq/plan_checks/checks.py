@@ -1,0 +1,33 @@
+"""The list of RocketMQ's checks that need nothing but the plan."""
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final
+
+from lab.plans.mistakes import SYSTEM, Mistake
+from lab.plans.plan import BROKER, Plan
+from lab.systems.rocketmq.plan_checks.groups import forgotten_brokers, impossible_groups, unknown_mode
+from lab.systems.rocketmq.plan_checks.grpc_load import grpc_load_mistakes
+from lab.systems.rocketmq.plan_checks.proxies import proxy_mistakes
+
+
+def system_file_keys(plan: Plan) -> Iterator[Mistake]:
+    """Yield a mistake for each key of a plan for RocketMQ that only a system file could follow."""
+    given = {
+        ("cluster", "roles"): plan.cluster.roles,
+        ("cluster", "broker_role"): plan.cluster.broker_role != BROKER,
+        ("topic",): plan.topic,
+        ("client",): plan.client,
+    }
+    for place in (place for place, value in given.items() if value):
+        yield Mistake(f"{'.'.join(place)} is for systems with a system file; leave it out", place, (SYSTEM,))
+
+
+CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
+    "mode": unknown_mode,
+    "keys of system files": system_file_keys,
+    "registrations": forgotten_brokers,
+    "groups": impossible_groups,
+    "proxies": proxy_mistakes,
+    "gRPC load": grpc_load_mistakes,
+}
+"""The most basic check comes first, as in `lab.plan_checks.checks`."""

@@ -1,0 +1,66 @@
+"""The faults that RocketMQ does not allow, by its replication mode and by whose nodes run."""
+
+from collections.abc import Sequence
+
+from lab.errors import PlanError
+from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, Plan
+from lab.systems.product import NEEDS_OWN_NODES
+from nemesis.catalogue import ELECTED_KINDS, FaultSpec
+from nemesis.targets import MOMENT_WORDS
+from nemesis.world import Moment
+
+
+def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> None:
+    """Raise PlanError for a fault that RocketMQ does not allow in the plan's mode."""
+    if plan.cluster.mode == CONTROLLER:
+        _registered_members(spec)
+    by_call = spec.kind == "promote" and plan.cluster.promote_by != "restart"
+    if by_call and plan.cluster.system == ROCKETMQ:
+        raise PlanError('Apache\'s brokers change their role by a restart only: set cluster.promote_by = "restart"')
+    master_keys = sorted(set(plan.master) - {"brokerRole"})
+    if by_call and master_keys:
+        raise PlanError(
+            f"{master_keys[0]} in [master]: a slave that a call promotes keeps the settings it was started with, "
+            'and so its SEND_OK guarantees something else; move it to [broker], or set cluster.promote_by = "restart"'
+        )
+    elects = plan.cluster.mode == DLEDGER
+    appoints = plan.cluster.mode == CONTROLLER and spec.kind == "transfer"
+    if spec.kind in ELECTED_KINDS and not elects and not appoints:
+        raise PlanError(f'{spec.text} needs groups that elect their leader: set cluster.mode = "{DLEDGER}"')
+    moments = [
+        word for part in fault_words for word in MOMENT_WORDS if part in (word, f"isolate-{word}", f"when={word}")
+    ]
+    if Moment.VOTER in moments and plan.cluster.system == ROCKETMQ:
+        raise PlanError(f"{spec.text}: {NEEDS_OWN_NODES}")
+    if moments and not elects and plan.cluster.mode != CONTROLLER:
+        raise PlanError(
+            f'{spec.text}: {moments[0]!r} needs groups that elect their leader: set cluster.mode = "{DLEDGER}"'
+        )
+    if elects and plan.cluster.system == ROCKETMQ:
+        _fixed_members(spec)
+    if spec.kind == "promote" and elects:
+        raise PlanError(f"{spec.text}: a DLedger group elects its leader by itself; to hand over, ask for transfer")
+
+
+def _fixed_members(spec: FaultSpec) -> None:
+    """Raise PlanError for a change of members. The DLedger group of a release keeps the members of its
+    configuration."""
+    if spec.kind in ("add", "remove") or (spec.kind == "destroy" and spec.permanent):
+        alternative = "; with rejoin=yes a destroyed one starts again empty" if spec.kind == "destroy" else ""
+        raise PlanError(f"{spec.text}: a release's DLedger group keeps the members of its configuration{alternative}")
+
+
+def _registered_members(spec: FaultSpec) -> None:
+    """Raise PlanError for promotions and changes of members. In mode controller, the controllers appoint masters and
+    register the members."""
+    if spec.kind == "promote":
+        raise PlanError(
+            f"{spec.text}: in mode {CONTROLLER} controllers appoint masters; to have them appoint this one, ask for "
+            "transfer"
+        )
+    if spec.kind in ("add", "remove") or (spec.kind == "destroy" and spec.permanent):
+        alternative = "; with rejoin=yes a destroyed one starts again empty" if spec.kind == "destroy" else ""
+        raise PlanError(
+            f"{spec.text}: in mode {CONTROLLER} the members of a group are those that its controllers have "
+            f"registered{alternative}"
+        )
