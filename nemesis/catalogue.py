@@ -30,19 +30,20 @@ import dataclasses
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from typing import Final
 
 from nemesis import vocabulary
 from nemesis.clock import Clock
 from nemesis.corrupt import Corrupt
 from nemesis.degraded_link import DegradedLink, Direction, parse_impairment
 from nemesis.disk import Disk
+from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault
 from nemesis.log_pattern import IN_SPEC, LOG, LogPattern
 from nemesis.log_pattern import without_pattern as without_pattern
 from nemesis.membership import Add, Remove, Transfer
 from nemesis.moments import AtMoment, Trigger
 from nemesis.option_values import (
-    BY_WORD,
     GRAVE,
     parse_after,
     parse_disk_behaviour,
@@ -64,6 +65,7 @@ from nemesis.starve import Starve
 from nemesis.suggest import suggestion, synonym
 from nemesis.targets import MOMENT_WORDS, PLURALS, ROLE_WORDS, THAT_NODE, WORDS, is_data_centre
 from nemesis.unplug import Unplug
+from nemesis.vocabulary import BY_WORD
 from nemesis.vocabulary import effects_of as effects_of
 from nemesis.vocabulary import kind_of as kind_of
 from nemesis.world import Lag, Moment
@@ -115,6 +117,11 @@ class FaultSpec:
     make: Callable[[], Fault] = field(repr=False, compare=False)
     watched: tuple[str, ...] = ()  # the nodes and groups that its option ``of`` names
 
+    @property
+    def effects(self) -> Effects:
+        """What the fault does and needs."""
+        return effects_of(self.text)
+
     def fault(self) -> Fault:
         """A fault to inject once."""
         return self.make()
@@ -125,7 +132,7 @@ class FaultSpec:
         for name in self.watched:
             if name not in (*nodes, *groups):
                 raise unknown_word(self.text, "target", name, [*nodes, *groups, *WORDS])
-        if self.kind == "add":  # what is added is a node that nobody has started yet, and its group decides which
+        if self.effects.has(Effect.ADDS_MEMBER):  # nobody has started the new node yet, and its group decides which
             known, words = [*groups], []
         else:
             known, words = [*nodes, *groups], [*WORDS]
@@ -153,18 +160,19 @@ def parse(text: str) -> FaultSpec:
             raise CatalogueError(f"{text}: {dependent[0]} belongs to a moment; add one, such as when=elected")
         if THAT_NODE in text:
             raise CatalogueError(f"{text}: {THAT_NODE} is the node of a moment; add one, such as when=catching-up")
-        return _parse_kind(text, kind, asked, options, after_s, option_text)
+        return _parse_kind(_Request(text, kind, asked, options, after_s, option_text))
     if kind == "add" and THAT_NODE in asked:
         raise CatalogueError(f"{text}: add takes a broker group")
-    inner, trigger = _parse_kind(text, kind, asked, options), _parse_trigger(text, when, after_s)
+    inner, trigger = _parse_kind(_Request(text, kind, asked, options)), _parse_trigger(text, when, after_s)
     described = ",".join(filter(None, (inner.asked, option_text)))
     # Faults that change a group look for its leader, and a shape without a target is around the leader.
-    needs_roles = kind in (*ELECTED_KINDS, "promote") or asked in _TARGETED_SHAPES or _ROLE_WORD.search(inner.asked)
+    changes_group = kind in ELECTED_KINDS or inner.effects.has(Effect.PROMOTES)
+    needs_roles = changes_group or asked in _TARGETED_SHAPES or _ROLE_WORD.search(inner.asked)
 
     def make(node: str) -> Fault:
         named = asked.replace(f"isolate-{THAT_NODE}", f"isolate:{node}").replace(THAT_NODE, node)
         named_options = {key: value.replace(THAT_NODE, node) for key, value in options.items()}
-        return _parse_kind(text, kind, named, named_options).fault()
+        return _parse_kind(_Request(text, kind, named, named_options)).fault()
 
     return dataclasses.replace(
         inner,
@@ -192,101 +200,110 @@ def _parse_trigger(text: str, when: Mapping[str, str], after_s: float) -> Trigge
         raise CatalogueError(f"{text}: {error}") from None
 
 
-def _parse_kind(
-    text: str, kind: str, asked: str, options: Mapping[str, str], after_s: float = 0.0, option_text: str = ""
+@dataclass(frozen=True, slots=True)
+class _Request:
+    """A spec that is split into its parts, without the moment that it may wait for."""
+
+    text: str
+    kind: str
+    asked: str  # what stands behind the colon
+    options: Mapping[str, str]
+    after_s: float = 0.0  # how long after its election a target that waits is hit
+    after_text: str = ""  # the option that says so
+
+    @property
+    def word(self) -> str:
+        """The target, which may be the default of the kind."""
+        return self.asked or BY_WORD[self.kind].target
+
+    def spec(
+        self,
+        make: Callable[[str], Fault],
+        shown: Mapping[str, str] | None = None,
+        names: tuple[str, ...] | None = None,
+    ) -> FaultSpec:
+        """Return the spec of the fault that ``make`` builds from its description for histories.
+
+        The description has the options ``shown``, by default all. It must have each one that changes the effects or
+        the needs, since those of the event are read from it. ``names`` are by default those in the target.
+        """
+        options = (f"{key}={value}" for key, value in (self.options if shown is None else shown).items())
+        described = ",".join(filter(None, (self.word, *options, self.after_text)))
+        names = _names_in(self.text, self.word) if names is None else names
+        return FaultSpec(
+            self.text, self.kind, described, names, effects_of(self.text).permanent, lambda: make(described)
+        )
+
+    def switch(self, key: str, default: str = "no") -> bool:
+        """Return the value of an option that is yes or no."""
+        return parse_yes_no(self.text, key, self.options.get(key, default))
+
+
+def _parse_kind(request: _Request) -> FaultSpec:
+    """Return the fault that a request means. Raises CatalogueError."""
+    kind, word = request.kind, request.word
+    if BY_WORD[kind].target:
+        _names_in(request.text, word)  # a mistake in the target is reported before one in the options
+        if kind not in _WAITING_KINDS and any(part.rpartition("/")[2] in MOMENT_WORDS for part in word.split("+")):
+            waiting = ", ".join(_WAITING_KINDS)
+            raise CatalogueError(
+                f"{request.text}: {kind} cannot wait for an election; {word} is a target of {waiting} only"
+            )
+    return _PARSERS[kind](request)
+
+
+def _on_targets(
+    request: _Request, fault: Callable[..., Fault], shown: Mapping[str, str] | None = None, **arguments: object
 ) -> FaultSpec:
-    """The fault without the moment that it may wait for; ``after_s`` and its words are of a target that waits."""
-    if kind == "partition":
-        return _parse_partition(text, asked, options, after_s, option_text)
-    if kind == "add":
-        back = parse_yes_no(text, "back", options.get("back", "no"))
-        return FaultSpec(text, kind, asked, (asked,) if asked else (), not back, lambda: Add(asked, back=back))
-    word = asked or BY_WORD[kind].target
-    names = _names_in(text, word)
-    described = ",".join(filter(None, (word, option_text)))
-    if kind == "blackhole":
-        return FaultSpec(
-            text, kind, described, names, False,
-            lambda: Partition(described, Shape.ISOLATE, kind=kind, word=word, after_s=after_s),
-        )  # fmt: skip
-    if kind not in _WAITING_KINDS and any(part.rpartition("/")[2] in MOMENT_WORDS for part in word.split("+")):
-        waiting = ", ".join(_WAITING_KINDS)
-        raise CatalogueError(f"{text}: {kind} cannot wait for an election; {word} is a target of {waiting} only")
-    if kind == "line":
-        described = ",".join(
-            [word, *(f"{key}={value}" for key, value in options.items()), *filter(None, [option_text])]
-        )
-        return _parse_degraded_link(text, described, word, options, after_s)
-    if kind == "transfer":
-        return FaultSpec(text, kind, word, names, True, lambda: Transfer(word))
-    if kind == "remove":
-        back, stop = (
-            parse_yes_no(text, "back", options.get("back", "no")),
-            parse_yes_no(text, "stop", options.get("stop", "yes")),
-        )
-        by = options.get("by", "")
-        if by not in ("", Moment.ELECTED):
-            raise CatalogueError(f"{text}: by={by}{render_nearest(by, [Moment.ELECTED.value])}")
-        described = ",".join([word, *(f"{key}={value}" for key, value in options.items())])
-        return FaultSpec(
-            text, kind, described, names, not back,
-            lambda: Remove(described, word=word, back=back, stop=stop, by_elected=bool(by)),
-        )  # fmt: skip
-    if kind == "destroy":
-        rejoin = parse_yes_no(text, "rejoin", options.get("rejoin", "no"))
-        return FaultSpec(
-            text, kind, described, names, not rejoin,
-            lambda: Destroy(described, word=word, after_s=after_s, rejoin=rejoin),
-        )  # fmt: skip
-    if kind == "promote":
-        return FaultSpec(text, kind, word, names, True, lambda: Promote(word))
-    if kind == "unplug":
-        return FaultSpec(text, kind, described, names, False, lambda: Unplug(described, word=word, after_s=after_s))
-    if kind == "disk":
-        how = parse_disk_behaviour(text, options)
-        # What a history calls a disk without a word of how it failed is one that was lost.
-        shown_options = {"how": how.trouble.value, **options}
-        described = ",".join(
-            [word, *(f"{key}={value}" for key, value in shown_options.items()), *filter(None, [option_text])]
-        )
-        return FaultSpec(text, kind, described, names, False, lambda: Disk(described, how, word=word, after_s=after_s))
-    if kind == "clock":
-        wrong = parse_wrong_time(text, options)
-        described = ",".join(
-            [word, *(f"{key}={value}" for key, value in options.items()), *filter(None, [option_text])]
-        )
-        return FaultSpec(
-            text, kind, described, names, False, lambda: Clock(described, wrong, word=word, after_s=after_s)
-        )
-    if kind == "starve":
-        share = parse_share(text, options)
-        described = ",".join(
-            [word, *(f"{key}={value}" for key, value in options.items()), *filter(None, [option_text])]
-        )
-        return FaultSpec(
-            text, kind, described, names, False, lambda: Starve(described, share, word=word, after_s=after_s)
-        )
-    if kind == "power" and options:
-        tail = parse_tail(text, options)
-        described = ",".join(
-            [word, *(f"{key}={value}" for key, value in options.items()), *filter(None, [option_text])]
-        )
-        return FaultSpec(
-            text, kind, described, names, False,
-            lambda: Power(described, word=word, after_s=after_s, tail=tail),
-        )  # fmt: skip
-    if kind == "kill" and "signal" in options:
-        number = options["signal"].upper().removeprefix("SIG")
-        if number not in vocabulary.SIGNALS:
-            raise CatalogueError(f"{text}: signal={options['signal']}{render_nearest(number, vocabulary.SIGNALS)}")
-        described = ",".join(filter(None, (word, f"signal={number}", option_text)))
-        end = Terminate if number == "TERM" else Kill
-        return FaultSpec(text, kind, described, names, False, lambda: end(described, word=word, after_s=after_s))
-    make = {"kill": Kill, "power": Power, "corrupt": Corrupt}.get(kind, Pause)
-    return FaultSpec(text, kind, described, names, False, lambda: make(described, word=word, after_s=after_s))
+    """Return the spec of a fault whose class takes its description, its target, and these arguments."""
+    return request.spec(lambda asked: fault(asked, word=request.word, after_s=request.after_s, **arguments), shown)
 
 
-def _parse_degraded_link(text: str, described: str, word: str, options: Mapping[str, str], after_s: float) -> FaultSpec:
+def _parse_kill(request: _Request) -> FaultSpec:
+    if (written := request.options.get("signal")) is None:
+        return _on_targets(request, Kill)
+    signal = written.upper().removeprefix("SIG")
+    if signal not in vocabulary.SIGNALS:
+        raise CatalogueError(f"{request.text}: signal={written}{render_nearest(signal, vocabulary.SIGNALS)}")
+    return _on_targets(request, Terminate if signal == "TERM" else Kill, {"signal": signal})
+
+
+def _parse_power(request: _Request) -> FaultSpec:
+    if not request.options:
+        return _on_targets(request, Power)
+    return _on_targets(request, Power, tail=parse_tail(request.text, request.options))
+
+
+def _parse_disk(request: _Request) -> FaultSpec:
+    how = parse_disk_behaviour(request.text, request.options)
+    shown = {"how": how.trouble.value, **request.options}  # to earlier releases a disk without `how` is a lost one
+    return request.spec(lambda asked: Disk(asked, how, word=request.word, after_s=request.after_s), shown)
+
+
+def _parse_clock(request: _Request) -> FaultSpec:
+    wrong = parse_wrong_time(request.text, request.options)
+    return request.spec(lambda asked: Clock(asked, wrong, word=request.word, after_s=request.after_s))
+
+
+def _parse_starve(request: _Request) -> FaultSpec:
+    share = parse_share(request.text, request.options)
+    return request.spec(lambda asked: Starve(asked, share, word=request.word, after_s=request.after_s))
+
+
+def _parse_add(request: _Request) -> FaultSpec:
+    back, group = request.switch("back"), request.asked
+    return request.spec(lambda _: Add(group, back=back), {}, (group,) if group else ())
+
+
+def _parse_remove(request: _Request) -> FaultSpec:
+    back, stop, by = request.switch("back"), request.switch("stop", "yes"), request.options.get("by", "")
+    if by not in ("", Moment.ELECTED):
+        raise CatalogueError(f"{request.text}: by={by}{render_nearest(by, [Moment.ELECTED.value])}")
+    return request.spec(lambda asked: Remove(asked, word=request.word, back=back, stop=stop, by_elected=bool(by)))
+
+
+def _parse_degraded_link(request: _Request) -> FaultSpec:
+    text, word, options = request.text, request.word, request.options
     to, way = options.get("to", ""), options.get("way", Direction.BOTH.value)
     if way not in [known.value for known in Direction]:
         raise CatalogueError(f"{text}: way={way}{render_nearest(way, [known.value for known in Direction])}")
@@ -294,15 +311,15 @@ def _parse_degraded_link(text: str, described: str, word: str, options: Mapping[
         impairment = parse_impairment(options)
     except ValueError as error:
         raise CatalogueError(f"{text}: {error}") from None
-    names = _names_in(text, f"{word}+{to}" if to else word)
-    return FaultSpec(
-        text, "line", described, names, False,
-        lambda: DegradedLink(described, impairment, word=word, to=to, way=Direction(way), after_s=after_s),
-    )  # fmt: skip
+    return request.spec(
+        lambda asked: DegradedLink(asked, impairment, word=word, to=to, way=Direction(way), after_s=request.after_s),
+        names=_names_in(text, f"{word}+{to}" if to else word),
+    )
 
 
-def _parse_partition(text: str, asked: str, options: Mapping[str, str], after_s: float, option_text: str) -> FaultSpec:
-    shape, word, components = _parse_shape(text, asked)
+def _parse_partition(request: _Request) -> FaultSpec:
+    text, options = request.text, request.options
+    shape, word, components = _parse_shape(text, request.asked)
     default = Stand.FREE if shape in _FREE_BY_DEFAULT else Stand.MEMBER
     stands = {
         key: parse_stand(text, key, options[key]) if key in options else default for key in ("clients", "namesrvs")
@@ -318,9 +335,8 @@ def _parse_partition(text: str, asked: str, options: Mapping[str, str], after_s:
         names = (word,)
     elif word:
         names = _names_in(text, word)
-    described = ",".join([asked, *(f"{key}={value}" for key, value in options.items()), *filter(None, [option_text])])
 
-    def make() -> Fault:
+    def make(described: str) -> Fault:
         return Partition(
             described,
             shape,
@@ -328,10 +344,31 @@ def _parse_partition(text: str, asked: str, options: Mapping[str, str], after_s:
             components=components,
             clients=stands["clients"],
             name_servers=stands["namesrvs"],
-            after_s=after_s,
+            after_s=request.after_s,
         )
 
-    return FaultSpec(text, "partition", described, names, False, make)
+    return request.spec(make, names=names)
+
+
+_PARSERS: Final[Mapping[str, Callable[[_Request], FaultSpec]]] = {
+    "kill": _parse_kill,
+    "power": _parse_power,
+    "destroy": lambda request: _on_targets(request, Destroy, {}, rejoin=request.switch("rejoin")),
+    "disk": _parse_disk,
+    "corrupt": lambda request: _on_targets(request, Corrupt),
+    "clock": _parse_clock,
+    "starve": _parse_starve,
+    "pause": lambda request: _on_targets(request, Pause),
+    "partition": _parse_partition,
+    "blackhole": lambda request: _on_targets(request, Partition, shape=Shape.ISOLATE, kind=request.kind),
+    "line": _parse_degraded_link,
+    "unplug": lambda request: _on_targets(request, Unplug),
+    "promote": lambda request: request.spec(Promote),
+    "transfer": lambda request: request.spec(Transfer),
+    "add": _parse_add,
+    "remove": _parse_remove,
+}
+"""For each kind, the function that reads its options and builds it."""
 
 
 def _parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...], ...]]:

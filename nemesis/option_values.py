@@ -12,7 +12,6 @@ from nemesis.suggest import SYNONYMS, suggestion
 from nemesis.targets import MOMENT_WORDS, PLURALS
 from nemesis.world import CrashState, DiskFailure, Share, Tail, WrongTime
 
-BY_WORD = {kind.word: kind for kind in vocabulary.KINDS}
 GRAVE = (*(kind.word for kind in vocabulary.KINDS if kind.grave), "all", "majority", "leader-majority", *PLURALS)
 """Words of grave faults and large targets: suggested only for a word that is nearly the same."""
 
@@ -139,6 +138,6 @@ def unknown_word(text: str, what: str, word: str, known: Sequence[str], where: s
 def render_nearest(word: str, known: Sequence[str]) -> str:
     """The word that was meant, as the end of a message; or all of them if none is near."""
     if meant := suggestion(word, known, grave=GRAVE):
-        other = BY_WORD.get(meant) if word.lower() in SYNONYMS else None
+        other = vocabulary.BY_WORD.get(meant) if word.lower() in SYNONYMS else None
         return f"; did you mean {meant}?{f' {other.sentence}' if other else ''}"
     return f"; known: {', '.join(dict.fromkeys(known))}" if known else "; it takes none"

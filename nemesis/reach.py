@@ -6,20 +6,23 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from nemesis.degraded_link import DegradedLink
+from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault, FaultError
 from nemesis.moments import AtMoment
 from nemesis.partition import Partition
 from nemesis.power import Power
-from nemesis.process import Kill, Pause, ProcessFault
+from nemesis.process import Destroy, Kill, Pause, ProcessFault, Terminate
 from nemesis.targets import BROKER_ROLES, resolve
+from nemesis.vocabulary import effects_of
 from nemesis.world import Role, RoleReport
 
 if TYPE_CHECKING:
     import random
 
-FOR_BROKERS: Final = ("corrupt", "promote", "transfer", "remove")
-"""The kinds that need stored messages or a place in a group."""
-FOR_FOLLOWERS: Final = ("promote", "transfer")
+FOR_FOLLOWERS: Final = (Effect.PROMOTES, Effect.TRANSFERS_LEADERSHIP)
+FOR_BROKERS: Final = (*FOR_FOLLOWERS, Effect.CORRUPTS_STORE, Effect.REMOVES_MEMBER)
+"""The effects that need stored messages or a place in a group."""
+_VERBS: Final[Mapping[type, str]] = {Terminate: "send SIGTERM to", Destroy: "destroy"}
 _NO_PROCESS: Final = "the lab cannot {} clients; it can kill them with SIGKILL, pause them, or break their network"
 
 
@@ -30,36 +33,37 @@ def check_reach(
 
     With `all_have_stores` name servers and proxies have a store, too, although they write nothing to it.
     """
-    word = fault.asked.split(",")[0]
+    word, effects = fault.asked.split(",")[0], effects_of(f"{fault.kind}:{fault.asked}")
     fault = fault.inner if isinstance(fault, AtMoment) else fault
     if isinstance(fault, Partition):
         fault.cut_among(hosts, roles, rng)
     elif isinstance(fault, DegradedLink):
         fault.links_among(hosts, roles, rng)
-    elif fault.kind != "add":
+    elif not effects.has(Effect.ADDS_MEMBER):
         targets = [roles[node] for node in resolve(word, roles, rng)]
-        _check_targets(fault, word, targets)
-        needs_data = (fault.kind == "destroy" and not all_have_stores) or (isinstance(fault, Power) and fault.damages)
+        _check_targets(fault, effects, word, targets)
+        needs_store = effects.has(Effect.LOSES_STORE) and not all_have_stores
+        needs_data = needs_store or (isinstance(fault, Power) and fault.damages)
         empty = [target.node for target in targets if target.role in (Role.NAME_SERVER, Role.PROXY)]
         if needs_data and empty:
             raise FaultError(f"{empty[0]} stores nothing that it could lose; ask for kill")
 
 
-def _check_targets(fault: Fault, word: str, targets: Sequence[RoleReport]) -> None:
+def _check_targets(fault: Fault, effects: Effects, word: str, targets: Sequence[RoleReport]) -> None:
     if isinstance(fault, ProcessFault):  # it passes over the clients of a data centre that is hit as a whole
         zones = word.split("+")
         targets = [target for target in targets if target.role is not Role.CLIENT or target.site not in zones]
         if not targets:
             raise FaultError(f"{word} has only clients, which a fault of a whole data centre leaves running; name them")
         if type(fault) not in (Kill, Pause) and any(target.role is Role.CLIENT for target in targets):
-            verb = {"kill": "send SIGTERM to", "destroy": "destroy"}.get(fault.kind, f"apply {fault.kind} to")
+            verb = _VERBS.get(type(fault), f"apply {fault.kind} to")
             raise FaultError(_NO_PROCESS.format(verb))
     for target in targets:
-        if fault.kind in FOR_BROKERS and target.role not in BROKER_ROLES:
+        if effects.has(*FOR_BROKERS) and target.role not in BROKER_ROLES:
             raise FaultError(f"{fault.kind} acts on brokers, and {target.node} is none")
-        if fault.kind in FOR_FOLLOWERS and target.role is Role.MASTER:
+        if effects.has(*FOR_FOLLOWERS) and target.role is Role.MASTER:
             raise FaultError(f"{word} includes the leader; name the follower that is to lead")
-    if fault.kind in FOR_FOLLOWERS and len({target.group for target in targets}) < len(targets):
+    if effects.has(*FOR_FOLLOWERS) and len({target.group for target in targets}) < len(targets):
         raise FaultError(f"{word} means several nodes of one group, and only one can lead")
-    if fault.kind == "remove" and len(targets) > 1:
+    if effects.has(Effect.REMOVES_MEMBER) and len(targets) > 1:
         raise FaultError(f"{word} means {len(targets)} nodes, and members are removed one at a time")
