@@ -12,7 +12,7 @@ import zstandard
 from click.testing import CliRunner, Result
 
 from checkers.linearizability.models import NAMES
-from lab.commands.check_model import parse_budget
+from lab.commands.check_model_options import parse_budget
 from lab.commands.cli import main
 from lab.errors import ExitCode, PlanError
 from tests.shared import shared

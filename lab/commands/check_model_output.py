@@ -1,0 +1,263 @@
+"""Renders the result of `lab check --model` as text, as JSON and as a picture."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from checkers.api import (
+    Decision,
+    History,
+    Minimal,
+    Operation,
+    witness_operations,
+)
+from checkers.linearizability import picture, vacuous
+from checkers.linearizability.decision import InterpretationVerdict
+from checkers.summary import Summary
+from checkers.verdict import Validity
+from lab.commands.check_model_options import CheckOptions
+
+if TYPE_CHECKING:
+    from checkers.report.history_page.counter_example import CounterExample
+
+
+WITNESS_SHOWN = 12
+CONFIGURATIONS_SHOWN = 3
+DRAWN_MAX = 24
+LAB_NOTE = (
+    "judged as one strict object a queue, whatever the configuration promises; whether promises were kept, faults were "
+    "proven and enough was done is judged by `lab check` without --model"
+)
+
+
+@dataclass(slots=True)
+class ModelResult:
+    """The decision about a history with everything that the output needs: `small` is the minimal invalid history."""
+
+    history: History
+    decision: Decision
+    example: CounterExample | None = None
+    small: Minimal | None = None
+    small_decision: Decision | None = None
+    small_path: Path | None = None
+    ordered: bool = False
+
+
+def _diagram(result: ModelResult) -> picture.Diagram:
+    """Draw the minimal history if there is one, else the counter-example with the operations concurrent to it."""
+    if result.small is not None:
+        proof = witness_operations(result.small_decision) if result.small_decision is not None else []
+        return picture.diagram(result.small.operations, proof)
+    proof = [] if result.example is None else list(result.example.operations)
+    if len(proof) > picture.SHOWN_MAX:
+        return picture.diagram(proof, proof)
+    return picture.diagram(picture.around(result.history.operations, proof), proof)
+
+
+def svg_text(path: Path, result: ModelResult) -> str:
+    """Return the picture of an invalid history as SVG."""
+    anomaly = f"not {result.decision.promise}" if result.example is None else result.example.finding.name
+    title = f"{result.decision.model}: {anomaly}"
+    operations_text = f"{len(result.history)} operations of {path.name}"
+    subtitle = (
+        operations_text
+        if result.small is None
+        else f"{len(result.small.operations)} of {operations_text}; they are invalid alone"
+    )
+    return picture.svg(_diagram(result), title, subtitle)
+
+
+def _counts_text(history: History) -> str:
+    """Render the numbers of operations and processes; of a large history only its length, since the rest takes long."""
+    if len(history) > 100_000:
+        return f"{len(history)} operations"
+    operations = list(history.operations)
+    outcomes = [operation.outcome for operation in operations]
+    processes = len({operation.process for operation in operations})
+    unknown, failed = outcomes.count("info"), outcomes.count("fail")
+    return f"{len(operations)} operations of {processes} processes, {unknown} of unknown outcome, {failed} failed"
+
+
+def _operation_text(operation: Operation) -> str:
+    process = picture.clean(str(operation.process), 20)
+    return f"  lines {picture.where(operation):<13} process {process:<6} {picture.described(operation)}"
+
+
+def _example_text(example: CounterExample) -> Iterator[str]:
+    """Yield the operations of a counter-example; those of a cycle by name, each with why it precedes the next."""
+    operations, finding = example.operations, example.finding
+    if finding.edges:
+        for number, (operation, edge) in enumerate(zip(finding.cited, finding.edges, strict=True), 1):
+            yield f"  T{number}{_operation_text(operation)}"
+            yield f"      {edge.kind}: {picture.clean(edge.reason, 200)}"
+        return
+    if len(operations) > WITNESS_SHOWN:
+        yield f"  {len(operations) - WITNESS_SHOWN} of its operations are left out"
+    yield from map(_operation_text, example.most_telling(WITNESS_SHOWN))
+
+
+def _verdict_text(decision: Decision) -> str:
+    """Render the verdict, with the kind of anomaly if there is one."""
+    verdict = decision.verdict
+    promise_text = {"valid": decision.promise, "invalid": f"not {decision.promise}", "unknown": "not decided"}[verdict]
+    head = f"{promise_text} as {decision.model}{', but vacuous' if vacuous.NOTE in decision.notes else ''}"
+    witness = decision.witness if verdict == "invalid" else None
+    return head if witness is None or witness.anomaly in f"{verdict}: {head}" else f"{head}: {witness.anomaly}"
+
+
+def _reasons(result: ModelResult) -> Iterator[str]:
+    """Yield the reasons of the verdict, the most important first."""
+    decision = result.decision
+    yield _verdict_text(decision)
+    if decision.validity is Validity.INVALID:
+        yield from (witness.text for witness in decision.witnesses[:WITNESS_SHOWN])
+    yield from decision.reasons
+
+
+def result_text(path: Path, options: CheckOptions, result: ModelResult) -> str:
+    """Return the result for a terminal: the verdict, its evidence, and the files that were written."""
+    decision = result.decision
+    verdict = decision.verdict
+    out = [f"{verdict}: {_verdict_text(decision)}"]
+    if (example := result.example) is not None:
+        key = f" of key {example.key}" if example.key else ""
+        out.append(picture.clean(f"anomaly:  {example.finding.name}{key}: {example.finding.sentence}", 2000))
+        out.append("witness:")
+        out.extend(_example_text(example))
+    out.extend(f"because:  {picture.clean(reason, 600)}" for reason in decision.reasons)
+    for reading in decision.readings:
+        out += [
+            f"  {reading.verdict} if {picture.clean(reading.means, 600)}:",
+            f"    {interpretation_command(path, options, reading)}",
+        ]
+    if verdict == "invalid":
+        out.extend(_prefix_text(decision))
+        out.extend(_anomalies_text(decision))
+    out.append(f"history:  {path} ({result.history.format}): {_counts_text(result.history)}")
+    if result.history.format == "lab":
+        out.append(f"note:     {LAB_NOTE}")
+    out.extend(f"note:     {picture.clean(note, 600)}" for note in (*decision.notes, *result.history.notes))
+    out.append(f"method:   {decision.method} ({decision.engine}): {decision.why}")
+    if decision.coverage < 1.0:
+        out.append(f"coverage: {decision.coverage:.1%} of the operations were decided")
+    if result.small is not None:
+        out.extend(_minimal_text(options, result, result.small))
+    elif verdict == "invalid" and len((diagram := _diagram(result)).bars) <= DRAWN_MAX:
+        out.append(picture.text(diagram))
+    if verdict == "invalid" and options.picture is not None:
+        out.append(f"picture:  {options.picture}")
+    if options.report is not None:
+        out.append(f"report:   {options.report}")
+    if verdict == "valid" and options.linearization is not None:
+        written = "a legal order is in" if result.ordered else "no legal order was worked out for"
+        out.append(f"order:    {written} {options.linearization}")
+    return "\n".join(out)
+
+
+def interpretation_command(path: Path, options: CheckOptions, reading: InterpretationVerdict) -> str:
+    """Return the command that checks the file under one interpretation."""
+    return f"{shlex.join(['lab', 'check', str(path), *options.typed()])} {' '.join(reading.options)}"
+
+
+def _prefix_text(decision: Decision) -> Iterator[str]:
+    prefix = decision.prefix
+    if prefix is None:
+        return
+    failing = decision.operations.operation(prefix.failing)
+    if failing is not None:
+        yield f"failing:  after {len(prefix.rows)} operations none can be linearized next; the first that fails:"
+        yield _operation_text(failing)
+    for configuration in prefix.configurations[:CONFIGURATIONS_SHOWN]:
+        state, why = picture.clean(configuration.state, 200), picture.clean(configuration.why, 300)
+        yield f"  state {state} after {len(configuration.linearized)} operations: {why}"
+
+
+def _anomalies_text(decision: Decision) -> Iterator[str]:
+    counts = ", ".join(f"{count} × {name}" for name, count in decision.counts.items() if count)
+    if sum(decision.counts.values()) > 1:
+        yield f"counts:   {counts}"
+    first = decision.witness
+    shown_anomalies = {first.anomaly} if first is not None else set()
+    for witness in decision.witnesses:
+        if witness.anomaly not in shown_anomalies:
+            shown_anomalies.add(witness.anomaly)
+            yield f"also:     {witness.anomaly}: {picture.clean(witness.text, 600)}"
+
+
+def _minimal_text(options: CheckOptions, result: ModelResult, minimal_history: Minimal) -> Iterator[str]:
+    size = f"{len(minimal_history.operations)} of {minimal_history.of}"
+    yield f"minimal:  {size} operations are invalid alone (* marks the counter-example)"
+    yield picture.text(_diagram(result))
+    for note in minimal_history.notes:
+        yield f"note:     {note}"
+    arguments = ["lab", "check", str(result.small_path), "--model", options.model]
+    if options.init is not None:
+        arguments += ["--init", options.init]
+    if options.null_read != "observed":
+        arguments += ["--null-read", options.null_read]
+    if options.delivery is not None:
+        arguments += ["--delivery", options.delivery]
+    if options.level is not None:
+        arguments += ["--level", options.level]
+    yield f"again:    {shlex.join(arguments)}"
+
+
+def _operation_json(operation: Operation) -> dict[str, Any]:
+    return {
+        "f": operation.f, "process": operation.process, "key": operation.key,
+        "argument": operation.argument, "result": operation.result,
+        "outcome": operation.outcome, "invoked_line": operation.invoked_line, "returned_line": operation.returned_line,
+    }  # fmt: skip
+
+
+def json_text(path: Path, options: CheckOptions, result: ModelResult) -> str:
+    """Return the result as one JSON object, for `--json`."""
+    decision = result.decision
+    summary = Summary(decision.verdict, bool(decision.validity), why=tuple(_reasons(result)))
+    report: dict[str, Any] = summary.to_json() | {
+        "valid": decision.validity.json, "model": decision.model, "history": str(path),
+        "format": result.history.format, "operations": len(result.history), "method": decision.method,
+        "method_why": decision.why, "engine": decision.engine, "counts": dict(decision.counts),
+        "metrics": dict(decision.metrics), "reasons": list(decision.reasons), "coverage": decision.coverage,
+        "nodes": decision.nodes, "anomaly": None, "text": None, "witness": [],
+        "notes": [*decision.notes, *result.history.notes],
+        "readings": [
+            {
+                "verdict": reading.verdict, "if": reading.means,
+                "command": interpretation_command(path, options, reading),
+            }
+            for reading in decision.readings
+        ],
+    }  # fmt: skip
+    if result.history.format == "lab":
+        report["note"] = LAB_NOTE
+    if decision.validity is Validity.INVALID:
+        witness = decision.witness
+        if witness is not None:
+            report |= {"anomaly": witness.anomaly, "text": witness.text}
+        report["witness"] = [_operation_json(operation) for operation in witness_operations(decision)]
+        report["anomalies"] = [{"anomaly": witness.anomaly, "text": witness.text} for witness in decision.witnesses]
+        prefix = decision.prefix
+        failing = None if prefix is None else decision.operations.operation(prefix.failing)
+        report["failing"] = None if failing is None else _operation_json(failing)
+        report["picture"] = None if options.picture is None else str(options.picture)
+    if result.example is not None:
+        report["example"] = {
+            "name": result.example.finding.name, "sentence": result.example.finding.sentence,
+            "operations": [_operation_json(operation) for operation in result.example.operations],
+        }  # fmt: skip
+    if options.report is not None:
+        report["report"] = str(options.report)
+    if result.small is not None:
+        report["minimal"] = {
+            "path": str(result.small_path), "notes": list(result.small.notes),
+            "operations": [_operation_json(operation) for operation in result.small.operations],
+        }  # fmt: skip
+    if result.ordered:
+        report["linearization"] = str(options.linearization)
+    return json.dumps(report, indent=1)
