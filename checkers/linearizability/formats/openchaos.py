@@ -66,7 +66,10 @@ def _value(text: str) -> Any:
 
 
 def _time(parts: list[str]) -> int | None:
-    """Return the milliseconds in the only one of `parts`; None if there is no such part, or it is not a time."""
+    """Return the timestamp of a line in milliseconds, or None if it is missing or not a number.
+
+    `parts` is a slice of the line's columns: it holds the column of the timestamp, or nothing if the line is too short.
+    """
     return int(parts[0]) if parts and re.fullmatch(r"[0-9]{1,18}", parts[0]) else None
 
 

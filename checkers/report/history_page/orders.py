@@ -125,7 +125,11 @@ class PartialOrders:
         self.best_with: dict[int, _Path] = {}
 
     def orders(self, tries: int, seconds: float) -> list[Order]:
-        """Return the order that gets furthest, then for each operation outside it the best one that contains it."""
+        """Search for legal orders of the operations, until `tries` operations were tried or `seconds` are over.
+
+        The first order of the result is the one that gets furthest. The others are alternatives: for an operation that
+        the first order lacks, the best order that contains it. There are at most `BRANCHES_MAX` of them.
+        """
         states = [self.state.copy()]
         for _, action in self.seed:
             states.append(states[-1].copy())

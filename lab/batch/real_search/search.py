@@ -74,8 +74,11 @@ class Search:
         return [run for run in self.runs.all if not run.is_repetition]
 
     def _is_finding(self, run: SearchRun) -> bool:
-        """Whether a run belongs into a group: a drawn one that failed, or a repetition that is worse than all groups,
-        as when the plan of a stall loses messages."""
+        """Return whether a run is reported as a finding.
+
+        Every failed run of a new seed is. A failed repetition is only if its failure is more severe than that of every
+        finding so far, for example if a plan that was repeated because of a stall loses messages.
+        """
         symptom = run.outcome.symptom
         if symptom is None or not run.is_repetition:
             return symptom is not None

@@ -45,7 +45,11 @@ class DeletedTopics:
             ) from error
 
     def covers(self, topic: str, messages: int) -> bool:
-        """Whether a topic that has had so many messages was deleted after the last of them."""
+        """Return whether a topic was deleted and has received no message since.
+
+        `messages` is the sum of the end offsets of its queues now. A larger sum than at the deletion means that the
+        topic was created again and used.
+        """
         return messages <= self._messages.get(topic, -1)
 
     def add(self, messages: dict[str, int]) -> None:
