@@ -96,35 +96,44 @@ def started_brokers(texts: Sequence[BrokerText], containers: Sequence[Container]
             started.silent += [remark] if remark not in started.silent else []
         else:
             started.brokers.append(_broker(BrokerFile(), container.where, container.name, (container,), release))
-            for mount in container.mounts:
-                unread = [text for text in texts if _is_in(text, mount)]
-                ignored |= {*unread}
-                if unread:
-                    remark = f"mqbroker starts without -c, so RocketMQ reads no file at {mount.target}"
-                    started.doubts.append(f"{container.where}: {remark}")
+            for target, unread in _texts_by_mount(container, texts):
+                ignored |= unread
+                remark = f"mqbroker starts without -c, so RocketMQ reads no file at {target}"
+                started.doubts.append(f"{container.where}: {remark}")
+    is_alone = len(texts) == 1 and not mounted
     for text in texts:
-        processes = starters.get(text, [])
-        if text in ignored and not processes:
-            continue
-        doubts: list[str] = []
-        file = _file(text, release or release_numbers(processes[0].release if processes else ""), doubts)
-        is_edited = len(processes) > 1 and processes[0].edits_files
-        if unread_text := _unread_text(
-            text, file, is_started=bool(processes) and not is_edited, is_alone=len(texts) == 1 and not mounted
-        ):
-            started.unread.append(unread_text)
-            continue
-        if is_edited:
-            started.silent.append(
-                f"{processes[0].where}: {len(processes)} processes start with one file, {text.default_name}, and a "
-                "script may change it before: their names and ids are unknown"
-            )
-        for container in processes:
-            started.brokers.append(_broker(file, text.name, container.name, (container, *processes), release))
-        if not processes:
-            started.brokers.append(_broker(file, text.name, text.default_name, (), release))
-        started.doubts += [*doubts, *broker_fields(file.settings, text.name, release)[1]]
+        if text in starters or text not in ignored:
+            _add_brokers_of_text(started, text, starters.get(text, []), release, is_alone=is_alone)
     return started
+
+
+def _add_brokers_of_text(
+    started: Started, text: BrokerText, processes: Sequence[Container], release: tuple[int, ...], *, is_alone: bool
+) -> None:
+    """Add to ``started`` a broker for each of the ``processes`` that start with a text, one if there is none, or the
+    reason why the text makes no broker. ``is_alone`` says that the audit has no other text and no container."""
+    doubts: list[str] = []
+    file = _file(text, release or release_numbers(processes[0].release if processes else ""), doubts)
+    is_edited = len(processes) > 1 and processes[0].edits_files
+    if unread_text := _unread_text(text, file, is_started=bool(processes) and not is_edited, is_alone=is_alone):
+        started.unread.append(unread_text)
+        return
+    if is_edited:
+        started.silent.append(
+            f"{processes[0].where}: {len(processes)} processes start with one file, {text.default_name}, and a "
+            "script may change it before: their names and ids are unknown"
+        )
+    for container in processes:
+        started.brokers.append(_broker(file, text.name, container.name, (container, *processes), release))
+    if not processes:
+        started.brokers.append(_broker(file, text.name, text.default_name, (), release))
+    started.doubts += [*doubts, *broker_fields(file.settings, text.name, release)[1]]
+
+
+def _texts_by_mount(container: Container, texts: Sequence[BrokerText]) -> list[tuple[str, set[BrokerText]]]:
+    """Return the target of each mount of a container that has audited files, with these files."""
+    mounts = [(mount.target, {text for text in texts if _is_in(text, mount)}) for mount in container.mounts]
+    return [(target, mounted_texts) for target, mounted_texts in mounts if mounted_texts]
 
 
 def _unused_identity_variables(container: Container) -> str:

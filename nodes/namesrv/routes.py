@@ -212,105 +212,39 @@ class Routes:
 
     def register(self, registration: Registration, now_ms: int, connection: object = None) -> RegistrationResult:
         """Apply or drop a registration. Raises RegistrationRefused."""
-        if registration.broker_id < 0:
-            raise RegistrationRefused(f"brokerId {registration.broker_id} is negative")
-        if registration.topics_since is not None and not self._continues(registration, connection):
-            raise RegistrationRefused("the registration that these changes follow is unknown; register all topics")
+        self._require_well_formed(registration, connection)
         group = self._groups.get(registration.name)
-        if group is not None and group.cluster != registration.cluster and group.addresses:
-            raise RegistrationRefused(f"broker name {registration.name} belongs to cluster {group.cluster}")
-        addresses = group.addresses if group is not None else {}
-        former_address = addresses.get(registration.broker_id)
-        if registration.term is not None and not self._last_wins:
-            registered = self._live.get((registration.cluster, registration.address))
-            if registered is not None and registered.version.state_version > registration.term:
-                return RegistrationResult(dropped=True)
-            newest_term = self._terms.get((registration.cluster, registration.name), 0)
-            if registration.broker_id == MASTER_ID and registration.term < newest_term:
-                self._forget_address(registration)
-                master = None if group is None else self._live_master(group)
-                return RegistrationResult(
-                    dropped=True, known_term=newest_term, master_address=master.address if master else None
-                )
-        former_broker = (
-            None
-            if former_address is None or former_address == registration.address
-            else self._live.get((registration.cluster, former_address))
-        )
+        former_address = None if group is None else group.addresses.get(registration.broker_id)
+        replaced = former_address if former_address != registration.address else None
+        former_broker = None if replaced is None else self._live.get((registration.cluster, replaced))
         if not self._last_wins:
-            newer_epoch = self._superseding_epoch(registration, former_broker)
-            if newer_epoch is not None:
-                self._forget_address(registration)
-                return self._superseded_result(registration, newer_epoch)
-        is_superseding = (
-            former_broker is not None
-            and registration.has_master_epoch
-            and is_superseded(former_broker.rank, registration.rank, serving=True)
-        )
-        is_successor = (  # a DLedger group has elected it, and its former leader has not registered as a slave yet
-            former_broker is not None
-            and registration.broker_id == MASTER_ID
-            and registration.term is not None
-            and registration.term > former_broker.version.state_version
-        )
-        if former_address is None and len(registration.body.topics) == 1:
-            # A 5.x broker sends a single topic to add it to its earlier registration, and there is none.
-            raise RegistrationRefused("register broker failed")
-        if self._topics_after(registration) > self._topics_max:
-            raise RegistrationRefused(f"register broker failed: more than {self._topics_max} topics")
+            dropped = self._drop_for_old_term(registration) or self._drop_for_old_epoch(registration, former_broker)
+            if dropped is not None:
+                return dropped
+        self._require_acceptable_topics(registration, has_free_id=former_address is None)
 
-        if registration.broker_id == MASTER_ID:
-            self._remember_master(registration)
-        if group is None:
-            group = self._groups[registration.name] = Group(registration.cluster, registration.name, {})
-        group.cluster = registration.cluster
-        group.acting_master = bool(registration.acting_master)
-        group.zone = registration.zone
-        if registration.broker_id == MASTER_ID:
-            group.term = registration.term
+        group = self._updated_group(registration)
         key = (registration.cluster, registration.address)
         before = self._live.get(key)
         former_id = self._release_former_id(group, registration)
         group.addresses[registration.broker_id] = registration.address
-        if former_address is not None and former_address != registration.address:
-            self._live.pop((registration.cluster, former_address), None)
+        if replaced is not None:
+            self._live.pop((registration.cluster, replaced), None)
+        keeps_its_id = former_address is not None and former_id is None
+        is_unchanged = keeps_its_id and before is not None and before.version == registration.body.version
+        applied = self._update_queues(group, registration, everything=not is_unchanged)
+        self._live[key] = self._broker_of(registration, now_ms, connection)
 
-        is_first = former_address is None or former_id is not None or before is None
-        unchanged = before is not None and before.version == registration.body.version
-        applied = 0
-        takes_topics = registration.broker_id == MASTER_ID or (
-            registration.acting_master is not None and registration.broker_id == min(group.addresses)
-        )
-        if takes_topics:
-            applied = self._apply_topics(registration, everything=is_first or not unchanged)
-        if group.acting_master and MASTER_ID not in group.addresses:
-            # This includes topics that the registration does not name: the group's master has just registered with
-            # another id.
-            self.set_write_permission(registration.name, writable=False)
-        self._live[key] = Broker(
-            registration.cluster,
-            registration.name,
-            registration.broker_id,
-            registration.address,
-            registration.ha_address,
-            registration.body.version,
-            now_ms,
-            self._timeout(registration.timeout_ms),
-            connection,
-            registration.epoch_id,
-        )
         master = self._live_master(group) if registration.broker_id != MASTER_ID else None
         return RegistrationResult(
             is_new=before is None,
             former_id=former_id,
-            replaced=former_address if former_address != registration.address else None,
+            replaced=replaced,
             topics_applied=applied,
             master_address=master.address if master else None,
             master_ha_address=master.ha_address if master else None,
-            deposed=former_broker if is_superseding and registration.epoch_id else None,
-            conflicting_address=None
-            if former_broker is None or is_superseding or is_successor
-            else former_broker.address,
+            deposed=_deposed_master(registration, former_broker),
+            conflicting_address=_conflicting_address(registration, former_broker),
             newest_epoch=self._promotion_epochs.get((registration.cluster, registration.name), NO_EPOCH).number,
         )
 
@@ -413,6 +347,89 @@ class Routes:
         return sorted(topic for topic, flag in self._flags() if _flag_fits(flag, unit, subscription))
 
     # Inside
+
+    def _require_well_formed(self, registration: Registration, connection: object) -> None:
+        """Raise RegistrationRefused for a negative id, changes to an unknown table, or a name of another cluster."""
+        if registration.broker_id < 0:
+            raise RegistrationRefused(f"brokerId {registration.broker_id} is negative")
+        if registration.topics_since is not None and not self._continues(registration, connection):
+            raise RegistrationRefused("the registration that these changes follow is unknown; register all topics")
+        group = self._groups.get(registration.name)
+        if group is not None and group.cluster != registration.cluster and group.addresses:
+            raise RegistrationRefused(f"broker name {registration.name} belongs to cluster {group.cluster}")
+
+    def _require_acceptable_topics(self, registration: Registration, *, has_free_id: bool) -> None:
+        """Raise RegistrationRefused for too many topics, or for a single one under an id that is not registered."""
+        if has_free_id and len(registration.body.topics) == 1:
+            # A 5.x broker sends a single topic to add it to its earlier registration, and there is none.
+            raise RegistrationRefused("register broker failed")
+        if self._topics_after(registration) > self._topics_max:
+            raise RegistrationRefused(f"register broker failed: more than {self._topics_max} topics")
+
+    def _drop_for_old_term(self, registration: Registration) -> RegistrationResult | None:
+        """Drop a registration from an outdated Raft term and return its result; None if it is not dropped."""
+        if registration.term is None:
+            return None
+        registered = self._live.get((registration.cluster, registration.address))
+        if registered is not None and registered.version.state_version > registration.term:
+            return RegistrationResult(dropped=True)
+        newest_term = self._terms.get((registration.cluster, registration.name), 0)
+        if registration.broker_id != MASTER_ID or registration.term >= newest_term:
+            return None
+        group = self._groups.get(registration.name)
+        self._forget_address(registration)
+        master = None if group is None else self._live_master(group)
+        return RegistrationResult(
+            dropped=True, known_term=newest_term, master_address=master.address if master else None
+        )
+
+    def _drop_for_old_epoch(
+        self, registration: Registration, former_broker: Broker | None
+    ) -> RegistrationResult | None:
+        """Drop a registration that a newer epoch supersedes and return its result; None if it is not dropped."""
+        newer_epoch = self._superseding_epoch(registration, former_broker)
+        if newer_epoch is None:
+            return None
+        self._forget_address(registration)
+        return self._superseded_result(registration, newer_epoch)
+
+    def _updated_group(self, registration: Registration) -> Group:
+        """Return the group of an accepted registration, created if need be, with what the registration says of it."""
+        group = self._groups.setdefault(registration.name, Group(registration.cluster, registration.name, {}))
+        group.cluster = registration.cluster
+        group.acting_master = bool(registration.acting_master)
+        group.zone = registration.zone
+        if registration.broker_id == MASTER_ID:
+            self._remember_master(registration)
+            group.term = registration.term
+        return group
+
+    def _update_queues(self, group: Group, registration: Registration, *, everything: bool) -> int:
+        """Apply the topics of a master or acting master, and return how many were applied."""
+        takes_topics = registration.broker_id == MASTER_ID or (
+            registration.acting_master is not None and registration.broker_id == min(group.addresses)
+        )
+        applied = self._apply_topics(registration, everything=everything) if takes_topics else 0
+        if group.acting_master and MASTER_ID not in group.addresses:
+            # This includes topics that the registration does not name: the group's master has just registered with
+            # another id.
+            self.set_write_permission(registration.name, writable=False)
+        return applied
+
+    def _broker_of(self, registration: Registration, now_ms: int, connection: object) -> Broker:
+        """Return the entry of the table for an accepted registration."""
+        return Broker(
+            registration.cluster,
+            registration.name,
+            registration.broker_id,
+            registration.address,
+            registration.ha_address,
+            registration.body.version,
+            now_ms,
+            self._timeout(registration.timeout_ms),
+            connection,
+            registration.epoch_id,
+        )
 
     def _continues(self, changes: Registration, connection: object) -> bool:
         """Whether the broker is registered over this connection with the table to which these changes apply."""
@@ -552,6 +569,29 @@ class Routes:
 def _queue_data(name: str, config: TopicConfig, *, wipe: bool) -> QueueData:
     perm = config.perm & ~PERM_WRITE if wipe else config.perm
     return QueueData(name, config.read_queues, config.write_queues, perm, config.sys_flag)
+
+
+def _supersedes(registration: Registration, former_broker: Broker) -> bool:
+    """Whether a master outside DLedger groups registers with an epoch that supersedes that of the former one."""
+    return registration.has_master_epoch and is_superseded(former_broker.rank, registration.rank, serving=True)
+
+
+def _deposed_master(registration: Registration, former_broker: Broker | None) -> Broker | None:
+    """The broker that had the id until now, if it must be told that a newer epoch supersedes its own."""
+    is_deposed = former_broker is not None and registration.epoch_id and _supersedes(registration, former_broker)
+    return former_broker if is_deposed else None
+
+
+def _conflicting_address(registration: Registration, former_broker: Broker | None) -> str | None:
+    """The address of the broker that had the id until now, unless a newer epoch or term explains the change."""
+    if former_broker is None or _supersedes(registration, former_broker):
+        return None
+    is_successor = (  # a DLedger group has elected it, and its former leader has not registered as a slave yet
+        registration.broker_id == MASTER_ID
+        and registration.term is not None
+        and registration.term > former_broker.version.state_version
+    )
+    return None if is_successor else former_broker.address
 
 
 def _flag_fits(flag: int, unit: bool | None, subscription: bool | None) -> bool:

@@ -79,6 +79,20 @@ def to_broker(message: Proto, config: ProxyConfig, now_ms: int) -> Outgoing:
     if system.message_type > max(MessageType):
         raise Refusal(Code.NOT_IMPLEMENTED, "lite topics and priorities are not supported")
     properties = _user_properties(message) | {UNIQ_KEY: system.message_id}
+    properties |= _label_properties(system) | _delivery_properties(message, config, now_ms)
+    if system.trace_context:
+        properties[_TRACE_CONTEXT] = system.trace_context
+    if system.born_host:
+        properties[_BORN_HOST] = system.born_host
+    text = _encoded(properties)
+    born_ms = milliseconds_of(system.born_timestamp)
+    born_ms = born_ms if 0 < born_ms <= _TIMESTAMP_MAX_MS else now_ms
+    return Outgoing(_type_of(properties), _plain_body(message, config.body_max), text, born_ms, system.message_group)
+
+
+def _label_properties(system: Proto) -> dict[str, str]:
+    """Return the properties for a message's tag, keys and message group. Raises Refusal."""
+    properties: dict[str, str] = {}
     if system.tag:
         properties[TAGS] = _checked_text(system.tag, "tag", Code.ILLEGAL_MESSAGE_TAG)
         if "|" in system.tag:
@@ -89,6 +103,13 @@ def to_broker(message: Proto, config: ProxyConfig, now_ms: int) -> Outgoing:
         properties[_MESSAGE_GROUP] = _checked_text(system.message_group, "message group", Code.ILLEGAL_MESSAGE_GROUP)
         if len(system.message_group.encode()) > _MESSAGE_GROUP_BYTES_MAX:
             raise Refusal(Code.ILLEGAL_MESSAGE_GROUP, f"a message group has {_MESSAGE_GROUP_BYTES_MAX} bytes at most")
+    return properties
+
+
+def _delivery_properties(message: Proto, config: ProxyConfig, now_ms: int) -> dict[str, str]:
+    """Return the properties that hold a message back until a time or until its transaction commits. Raises Refusal."""
+    system = message.system_properties
+    properties: dict[str, str] = {}
     if system.HasField("delivery_timestamp"):
         deliver_ms = milliseconds_of(system.delivery_timestamp)
         if deliver_ms - now_ms > config.delay_max_ms:
@@ -98,19 +119,18 @@ def to_broker(message: Proto, config: ProxyConfig, now_ms: int) -> Outgoing:
         properties |= half_properties(message.topic.name)
         if system.HasField("orphaned_transaction_recovery_duration"):
             properties[CHECK_IMMUNITY] = str(system.orphaned_transaction_recovery_duration.seconds)
-    if system.trace_context:
-        properties[_TRACE_CONTEXT] = system.trace_context
-    if system.born_host:
-        properties[_BORN_HOST] = system.born_host
+    return properties
+
+
+def _encoded(properties: dict[str, str]) -> str:
+    """Return properties as a broker gets them. Raises Refusal if they are too large or cannot be encoded."""
     try:
         text = encode_properties(properties)
     except RecordError as error:
         raise Refusal(Code.BAD_REQUEST, str(error)) from None
     if len(text.encode()) > _PROPERTY_BYTES_MAX:
         raise Refusal(Code.MESSAGE_PROPERTIES_TOO_LARGE, f"properties have {_PROPERTY_BYTES_MAX} bytes at most")
-    born_ms = milliseconds_of(system.born_timestamp)
-    born_ms = born_ms if 0 < born_ms <= _TIMESTAMP_MAX_MS else now_ms
-    return Outgoing(_type_of(properties), _plain_body(message, config.body_max), text, born_ms, system.message_group)
+    return text
 
 
 def to_client(stored: StoredMessage, topic: Proto) -> Proto:

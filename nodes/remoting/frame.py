@@ -128,20 +128,11 @@ class FrameDecoder:
 
     def feed(self, data: bytes) -> list[Command]:
         """Take the next bytes of the stream; return the commands they complete, in order. Raises FrameError."""
-        if self._skip:
-            if len(data) < self._skip:
-                self._skip -= len(data)
+        if self._skip or self._chunks:
+            continued = self._continue_frame(data)
+            if continued is None:
                 return []
-            data = data[self._skip :]
-            self._skip = 0
-        elif self._chunks:
-            self._chunks.append(data)
-            self._received += len(data)
-            if self._received < self._expected:
-                return []
-            data = b"".join(self._chunks)
-            self._chunks.clear()
-            self._received = 0
+            data = continued
         if self._fresh and data:
             self._fresh = False
             if data[0] == _TLS_HANDSHAKE:
@@ -188,6 +179,25 @@ class FrameDecoder:
             self.frames_begun += 1
         self._expected = need
         return commands
+
+    def _continue_frame(self, data: bytes) -> bytes | None:
+        """Take bytes that continue an incomplete or skipped frame. Return the stream from the start of the next frame
+        to decode, or None if more bytes are needed first."""
+        if self._skip:
+            if len(data) < self._skip:
+                self._skip -= len(data)
+                return None
+            rest = data[self._skip :]
+            self._skip = 0
+            return rest
+        self._chunks.append(data)
+        self._received += len(data)
+        if self._received < self._expected:
+            return None
+        joined = b"".join(self._chunks)
+        self._chunks.clear()
+        self._received = 0
+        return joined
 
     def _length_error_text(self, length: int, header_size: int) -> str:
         if length > self._frame_max - 4:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import json
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from nodes.remoting.record_check import RecordHead
 from nodes.store import recovery
@@ -65,19 +66,10 @@ def _open_locked(
     mark.open()
     log.load()
     disk.fsync_dir(config.root)
-    cut_at = _read_noted_cut(disk, config)
-    if cut_at is not None:
-        if log.end > cut_at:
-            log.cut(cut_at)
-        mark.write_durably(min(mark.flushed, cut_at))
+    cut_at = _finish_noted_cut(disk, config, log, mark)
     recovery.check_layout(disk, log, mark)
 
-    state = queues.load()
-    unreadable = [mark.path] if not mark.found and log.end > log.begin else []
-    if state is None and disk.exists(queues.state_path):
-        disk.replace_atomically(f"{queues.state_path}.damaged", disk.read_bytes(queues.state_path))
-    if state is None and mark.found and log.end > log.begin:
-        unreadable.append(queues.state_path)
+    state, unreadable = _load_queue_state(disk, log, queues, mark)
     if cut_at == 0:
         queues.empty()  # the store was being emptied, so the bounds of the old queues do not apply
         state = None
@@ -92,36 +84,13 @@ def _open_locked(
         assert state is not None
         dispatched = max(state.dispatched, log.begin)
         keys.open(*state.index)
-    dispatched_records = 0
-    unflushed_start = dispatched  # of the record in which the unflushed bytes begin
-
-    def on_record(head: RecordHead) -> None:
-        nonlocal dispatched_records, unflushed_start
-        if head.offset_log <= mark.flushed:
-            unflushed_start = head.offset_log
-        try:
-            queue_entry = queues.dispatch(head)
-        except (QueueGap, ValueError) as error:
-            segment = log.segment_of(head.offset_log)
-            path = segment.path if segment is not None else log.folder
-            raise StoreCorrupt(path, head.offset_log % log.segment_size, str(error)) from None
-        if queue_entry is not None:
-            queue = queue_entry[0]
-            dispatched_records += 1
-            if config.index_keys:
-                keys.put(queue.topic_crc, head.properties, head.offset_log)
-            if len(queue.tail) >= 1 << 16:
-                queue.spill()
-
-    start = recovery.verification_start(log)
-    if dispatched < start:
-        start = dispatched
+    dispatcher = _Dispatcher(config, log, queues, keys, mark, unflushed_start=dispatched)
     scanned = recovery.scan(
         log,
-        start,
+        min(dispatched, recovery.verification_start(log)),
         check_crc=check_crc,
         report_from=dispatched,
-        on_record=on_record,
+        on_record=dispatcher.dispatch,
         torn_from=mark.flushed,
     )
     lost = recovery.assess_damage(log, scanned, mark, refuse_lost_tail=config.refuse_lost_tail)
@@ -142,26 +111,81 @@ def _open_locked(
     log.mark_dirty_from(mark.flushed)
     if end - mark.flushed <= recovery.REWRITE_MAX:
         log.rewrite(max(mark.flushed, log.begin))
-        _verify_again(log, unflushed_start, end, mark, check_crc=check_crc)
+        _verify_again(log, dispatcher.unflushed_start, end, mark, check_crc=check_crc)
     log.sync_now()
+    _save_checkpoint(disk, queues, keys, end)
+    mark.write_durably(end)
+    forget_cut(disk, config)
+    if expected_message is not None:
+        _overwrite(disk, abort, b"")
+    return Recovery(clean, log.begin, end, scanned.records, dispatcher.records, cut, lost, rebuild, tuple(unreadable))
+
+
+def _finish_noted_cut(disk: Disk, config: StoreConfig, log: CommitLog, mark: FlushMark) -> int | None:
+    """Finish a truncation of the log that a crash interrupted, and return its offset; None if there was none."""
+    cut_at = _read_noted_cut(disk, config)
+    if cut_at is not None:
+        if log.end > cut_at:
+            log.cut(cut_at)
+        mark.write_durably(min(mark.flushed, cut_at))
+    return cut_at
+
+
+def _load_queue_state(
+    disk: Disk, log: CommitLog, queues: QueueSet, mark: FlushMark
+) -> tuple[QueueState | None, list[str]]:
+    """Return the last checkpoint of the queues, if it can be read, and the paths of the flush mark or the checkpoint if
+    a log with records lacks them. A damaged checkpoint is kept as a copy."""
+    state = queues.load()
+    unreadable = [mark.path] if not mark.found and log.end > log.begin else []
+    if state is None and disk.exists(queues.state_path):
+        disk.replace_atomically(f"{queues.state_path}.damaged", disk.read_bytes(queues.state_path))
+    if state is None and mark.found and log.end > log.begin:
+        unreadable.append(queues.state_path)
+    return state, unreadable
+
+
+@dataclass(slots=True)
+class _Dispatcher:
+    """Enters the records that a start reads into the queues and the key index."""
+
+    config: StoreConfig
+    log: CommitLog
+    queues: QueueSet
+    keys: KeyIndex
+    mark: FlushMark
+    unflushed_start: int
+    """Log offset of the record in which the unflushed bytes begin."""
+    records: int = 0
+    """Number of records that were entered into a queue."""
+
+    def dispatch(self, head: RecordHead) -> None:
+        """Enter one record. Raises StoreCorrupt if it does not continue its queue."""
+        if head.offset_log <= self.mark.flushed:
+            self.unflushed_start = head.offset_log
+        try:
+            queue_entry = self.queues.dispatch(head)
+        except (QueueGap, ValueError) as error:
+            segment = self.log.segment_of(head.offset_log)
+            path = segment.path if segment is not None else self.log.folder
+            raise StoreCorrupt(path, head.offset_log % self.log.segment_size, str(error)) from None
+        if queue_entry is not None:
+            queue = queue_entry[0]
+            self.records += 1
+            if self.config.index_keys:
+                self.keys.put(queue.topic_crc, head.properties, head.offset_log)
+            if len(queue.tail) >= 1 << 16:
+                queue.spill()
+
+
+def _save_checkpoint(disk: Disk, queues: QueueSet, keys: KeyIndex, end: int) -> None:
+    """Make the queues and the key index durable, and note that they are complete up to this log offset."""
     queues.spill()
     key_position = keys.position_at(end)
     paths, folders = queues.take_dirty()
     paths.extend(sorted(keys.dirty_paths))
     keys.dirty_paths.clear()
-    save_state(
-        disk,
-        queues.files,
-        queues,
-        queues.state(end, key_position),
-        paths,
-        [*folders, keys.folder],
-    )
-    mark.write_durably(end)
-    forget_cut(disk, config)
-    if expected_message is not None:
-        _overwrite(disk, abort, b"")
-    return Recovery(clean, log.begin, end, scanned.records, dispatched_records, cut, lost, rebuild, tuple(unreadable))
+    save_state(disk, queues.files, queues, queues.state(end, key_position), paths, [*folders, keys.folder])
 
 
 def _verify_again(log: CommitLog, start: int, end: int, mark: FlushMark, *, check_crc: bool) -> None:

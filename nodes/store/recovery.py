@@ -18,7 +18,7 @@ from typing import Final
 
 from nodes.remoting.message import FILLER_MIN, MAGIC_FILLER, MAGIC_V1, RecordError, peek
 from nodes.remoting.record_check import RecordHead, check_record, measure_record
-from nodes.store.commit_log import CommitLog, segment_name
+from nodes.store.commit_log import CommitLog, Segment, segment_name
 from nodes.store.disk import Disk
 from nodes.store.errors import RESTORE_REMEDY, StoreCorrupt
 from nodes.store.flush_mark import FlushMark
@@ -118,13 +118,8 @@ def scan(
             return Scan(position, records, None, record_end)
         segment_end = segment.start + log.segment_size
         written_end = segment.start + segment.length
-        if position >= written_end:
-            if written_end < segment_end and segment is not log.segments[-1]:
-                return Scan(position, records, "the file ends here, but a later one exists", record_end)
-            if written_end < segment_end:
-                return Scan(position, records, None, record_end)
         if written_end - position < FILLER_MIN:
-            return Scan(position, records, f"{written_end - position} bytes are too few for a record", record_end)
+            return Scan(position, records, _damage_at_end_of_file(log, segment, position), record_end)
         at = position - base
         if len(buffer) - at < FILLER_MIN:
             buffer, base, at = memoryview(log.read(position, _WINDOW)), position, 0
@@ -156,6 +151,14 @@ def scan(
         records += 1
         position += size
         record_end = position
+
+
+def _damage_at_end_of_file(log: CommitLog, segment: Segment, position: int) -> str | None:
+    """What is wrong with a file that has no room for a record from `position` on; None if the log simply ends there."""
+    left = segment.start + segment.length - position
+    if left > 0 or segment.length >= log.segment_size:
+        return f"{left} bytes are too few for a record"
+    return None if segment is log.segments[-1] else "the file ends here, but a later one exists"
 
 
 def written_bytes_after(log: CommitLog, end: int) -> int:

@@ -86,9 +86,7 @@ def execute(
             case ClearEpochTable():
                 epoch_history.clear_table()
             case RestartLog(offset):
-                store.truncate_to(0)
-                if offset:
-                    store.begin_at(offset)
+                _restart_log(store, offset)
                 callbacks.log_truncated(offset)
             case AdoptEpochTable(table, highest):
                 epoch_history.adopt(table, highest)
@@ -101,3 +99,10 @@ def execute(
     if grown:
         store.write_pending()
     return grown
+
+
+def _restart_log(store: ReplicaLog, offset: int) -> None:
+    """Empty the log, and let it begin at this offset."""
+    store.truncate_to(0)
+    if offset:
+        store.begin_at(offset)

@@ -239,10 +239,7 @@ class Raft:
         leads = self._state.role is Role.LEADER
         match message:
             case Append() | Heartbeat() | InstallSnapshot():
-                if leads:
-                    raise RaftError(f"{message.sender} and {self.name} both lead term {self.term}")
-                if self.leader not in ("", message.sender):
-                    raise RaftError(f"{message.sender} and {self.leader} both lead term {self.term}")
+                self._require_only_leader(message.sender)
                 self._copy(message, now)
             case AppendReply():
                 if leads and message.sender in self._leading.peers:
@@ -265,6 +262,13 @@ class Raft:
             case TimeoutNow():
                 if not self._following.installing_snapshot:
                     self._elections.on_timeout_now(message, now)
+
+    def _require_only_leader(self, sender: str) -> None:
+        """Raise RaftError if another node than `sender` is known to lead the present term."""
+        if self._state.role is Role.LEADER:
+            raise RaftError(f"{sender} and {self.name} both lead term {self.term}")
+        if self.leader not in ("", sender):
+            raise RaftError(f"{sender} and {self.leader} both lead term {self.term}")
 
     def _copy(self, message: Append | Heartbeat | InstallSnapshot, now: float) -> None:
         match message:

@@ -141,131 +141,159 @@ class SimulatedRaftRun:
     meta: dict[str, Any] = field(default_factory=dict)
 
 
+class _RaftRun:
+    """The events of a made-up run, in the order in which its parts add them."""
+
+    def __init__(self, settings: SimulatedRaftRun) -> None:
+        self.settings, self.end = settings, settings.seconds
+        self.rng = random.Random(settings.seed)
+        self.todo: list[tuple[int, int, dict[str, Any]]] = []
+        self.leaderships: list[tuple[float, str, int]] = []
+        """The time from which a node leads, the node and its term."""
+        self.broken: list[tuple[float, float, str, str]] = []
+        """The begin and end of each fault, its kind and its victim."""
+        self.log: list[tuple[float, str]] = []
+        """The acknowledged values, each with the time of its acknowledgement."""
+
+    def put(self, at: float, process: int | str, kind: str, f: str, value: Any = None, **extras: Any) -> None:
+        order = 0 if kind == "invoke" else 1
+        event = dict(process=process, kind=kind, f=f, value=value, **extras)
+        self.todo.append((round(at * 1e9) * 2 + order, len(self.todo), event))
+
+    def leadership_at(self, when: float) -> tuple[float, str, int]:
+        return max(entry for entry in self.leaderships if entry[0] <= when)
+
+    def state(self, node: str, when: float) -> str:
+        return next((kind for a, b, kind, victim in self.broken if victim == node and a <= when <= b + 0.2), "")
+
+    def add_faults(self) -> None:
+        leader, term = self.rng.choice(THREE), 1
+        self.leaderships.append((0.0, leader, term))
+        at = 5.0
+        for number in range(self.settings.faults):
+            at += 1 + self.rng.random()
+            kind = self.rng.choice(["kill", "pause", "partition"])
+            victim = leader if self.rng.random() < 0.8 else self.rng.choice([n for n in THREE if n != leader])
+            until = at + 4.5 + self.rng.random()
+            self.broken.append((at, until, kind, victim))
+            fault = {"id": f"f{number}", "kind": kind, "asked": victim}
+            for action, moment in (("inject", at), ("heal", until)):
+                begin = {**fault, "action": action}
+                done = {**begin, "targets": [victim], "done": "did it", "t_done": round((moment + 0.05) * 1e9),
+                        "verified": True, "evidence": {}}  # fmt: skip
+                if kind == "partition" and action == "inject":
+                    done["cut"] = [
+                        list(p) for p in apart([victim], [n for n in (*THREE, CLIENT, *SERVERS) if n != victim])
+                    ]
+                self.put(moment, f"nemesis/f{number}", "info", kind, begin)
+                self.put(moment + 0.1, f"nemesis/f{number}", "info", kind, done)
+            if victim == leader:
+                term += 1
+                leader = self.rng.choice([node for node in THREE if node != victim])
+                self.leaderships.append((at + 0.3 + self.rng.random() / 2, leader, term))
+            at = until + 4
+
+    def add_sends(self) -> None:
+        now, count = 0.5, 0
+        process = 0
+        while now < self.end:
+            _, leader_then, number = self.leadership_at(now)
+            value = f"r/{process % 8}/{count}"
+            took = 0.002 + self.rng.expovariate(500)
+            self.put(now, process, "invoke", "send", value, queue=QUEUE, intended=round(now * 1e9))
+            if self.state(leader_then, now) or self.state(leader_then, now + took):
+                kind = "info" if self.rng.random() < 0.2 else "fail"
+                self.put(now + took, process, kind, "send", value, error={"phase": "connect", "code": "refused"})
+            else:
+                offset = len(self.log)
+                self.log.append((now + took, value))
+                self.put(now + took, process, "ok", "send", value, queue=QUEUE, offset=offset, status="SEND_OK",
+                    ack="replicated", flushed=True, node=ADDRESS[leader_then], epoch=number, attempts=1)  # fmt: skip
+            process = count + 1
+            count += 1
+            now += 1 / self.settings.rate
+
+    def add_polls(self) -> None:
+        read, now = 0, 0.6
+        while now < self.end:
+            have = sum(1 for acked, _ in self.log if acked <= now)
+            self.put(now, 5000, "invoke", "poll", None, queue=QUEUE, mode="assign")
+            batch = [[place, self.log[place][1]] for place in range(read, have)]
+            self.put(now + 0.004, 5000, "ok", "poll", {QUEUE: batch}, queue=QUEUE, mode="assign")
+            read, now = have, now + 0.2
+
+    def add_statuses(self) -> None:
+        now = 0.2
+        lives = dict.fromkeys(THREE, 1)
+        dead = dict.fromkeys(THREE, False)
+        commits = dict.fromkeys(THREE, 0)
+        terms = dict.fromkeys(THREE, 1)
+        while now < self.end + 1:
+            for node in THREE:
+                trouble = self.state(node, now)
+                if trouble == "kill":
+                    dead[node] = True
+                elif dead[node]:
+                    dead[node], lives[node], commits[node] = False, lives[node] + 1, 0
+                asked = {"node": node, "group": GROUP, "incarnation": lives[node], "t_asked": round(now * 1e9)}
+                if trouble in ("kill", "pause"):
+                    self.put(now + 0.05, "lab", "info", "status", {**asked, "answered": False})
+                    continue
+                _, leader_then, number = self.leadership_at(now)
+                if trouble != "partition":
+                    terms[node] = max(terms[node], number)
+                    commits[node] = max(commits[node], sum(1 for acked, _ in self.log if acked <= now))
+                leads = node == leader_then and trouble != "partition"
+                deposed = trouble == "partition" and terms[node] < number and any(
+                    leader_of_term == node and n == terms[node] for _, leader_of_term, n in self.leaderships
+                ) and now < next(a for a, _, _, victim in self.broken if victim == node and a <= now) + 0.8  # fmt: skip
+                held = commits[node] * 100
+                self.put(now + 0.001, "lab", "info", "status", {
+                    **asked, "answered": True, "role": "leader" if leads or deposed else "follower", "serving": leads,
+                    "term": terms[node], "begin": 0, "end": held + (100 if leads else 0), "durable": held,
+                    "commit": held, "queues": {QUEUE: [0, commits[node]]},
+                })  # fmt: skip
+            now += 0.25
+
+    def add_elections(self) -> None:
+        for begun, leader_of_term, number in self.leaderships:
+            self.put(
+                begun,
+                "lab",
+                "info",
+                "election",
+                {"node": leader_of_term, "group": GROUP, "event": "elected", "term": number, "t": round(begun * 1e9)},
+            )
+            for voter in self.rng.sample(THREE, 2):
+                vote = {"node": voter, "group": GROUP, "event": "granted", "term": number, "to": leader_of_term}
+                self.put(begun, "lab", "info", "election", vote)
+
+    def add_routes(self) -> None:
+        now = 0.3
+        while now < self.end:
+            for server in SERVERS:
+                begun, leader_then, number = self.leadership_at(now)
+                if begun + 0.5 > now and number > 1:
+                    _, leader_then, number = self.leadership_at(begun - 0.001)
+                groups = {GROUP: {"brokers": {"0": leader_then}, "term": number, "queues": 1}}
+                self.put(now + 0.001, "lab", "info", "route", {
+                    "ns": server, "incarnation": 1, "from": "lab", "t_asked": round(now * 1e9), "answered": True,
+                    "topic": "t", "groups": groups,
+                })  # fmt: skip
+            now += 0.5
+
+
 def simulate_raft_run(settings: SimulatedRaftRun) -> list[Event]:
     """Play a legal run: load on one queue, leaders killed and cut off in turn, failover within a second, a drain."""
-    rng = random.Random(settings.seed)
+    run = _RaftRun(settings)
+    run.add_faults()
+    run.add_sends()
+    run.add_polls()
+    run.add_statuses()
+    run.add_elections()
+    run.add_routes()
     story = RaftStory(gates=settings.gates, not_applicable={"C7": "no dumps in this run"}, **settings.meta)
-    todo: list[tuple[int, int, dict[str, Any]]] = []
-
-    def put(at: float, process: int | str, kind: str, f: str, value: Any = None, **extras: Any) -> None:
-        order = 0 if kind == "invoke" else 1
-        todo.append(
-            (round(at * 1e9) * 2 + order, len(todo), dict(process=process, kind=kind, f=f, value=value, **extras))
-        )
-
-    # The leader of each term with the time from which it leads, and the faults.
-    leader, term = rng.choice(THREE), 1
-    leaderships: list[tuple[float, str, int]] = [(0.0, leader, term)]
-    broken: list[tuple[float, float, str, str]] = []
-    at = 5.0
-    for number in range(settings.faults):
-        at += 1 + rng.random()
-        kind = rng.choice(["kill", "pause", "partition"])
-        victim = leader if rng.random() < 0.8 else rng.choice([n for n in THREE if n != leader])
-        until = at + 4.5 + rng.random()
-        broken.append((at, until, kind, victim))
-        fault = {"id": f"f{number}", "kind": kind, "asked": victim}
-        for action, moment in (("inject", at), ("heal", until)):
-            begin = {**fault, "action": action}
-            done = {**begin, "targets": [victim], "done": "did it", "t_done": round((moment + 0.05) * 1e9),
-                    "verified": True, "evidence": {}}  # fmt: skip
-            if kind == "partition" and action == "inject":
-                done["cut"] = [list(p) for p in apart([victim], [n for n in (*THREE, CLIENT, *SERVERS) if n != victim])]
-            put(moment, f"nemesis/f{number}", "info", kind, begin)
-            put(moment + 0.1, f"nemesis/f{number}", "info", kind, done)
-        if victim == leader:
-            term += 1
-            leader = rng.choice([node for node in THREE if node != victim])
-            leaderships.append((at + 0.3 + rng.random() / 2, leader, term))
-        at = until + 4
-
-    def leadership_at(when: float) -> tuple[float, str, int]:
-        return max(entry for entry in leaderships if entry[0] <= when)
-
-    def state(node: str, when: float) -> str:
-        return next((kind for a, b, kind, victim in broken if victim == node and a <= when <= b + 0.2), "")
-
-    end = settings.seconds
-    log: list[tuple[float, str]] = []
-    now, count = 0.5, 0
-    process = 0
-    while now < end:
-        _, leader_then, number = leadership_at(now)
-        value = f"r/{process % 8}/{count}"
-        took = 0.002 + rng.expovariate(500)
-        put(now, process, "invoke", "send", value, queue=QUEUE, intended=round(now * 1e9))
-        if state(leader_then, now) or state(leader_then, now + took):
-            kind = "info" if rng.random() < 0.2 else "fail"
-            put(now + took, process, kind, "send", value, error={"phase": "connect", "code": "refused"})
-        else:
-            offset = len(log)
-            log.append((now + took, value))
-            put(now + took, process, "ok", "send", value, queue=QUEUE, offset=offset, status="SEND_OK",
-                ack="replicated", flushed=True, node=ADDRESS[leader_then], epoch=number, attempts=1)  # fmt: skip
-        process = count + 1
-        count += 1
-        now += 1 / settings.rate
-    read, now = 0, 0.6
-    while now < end:
-        have = sum(1 for acked, _ in log if acked <= now)
-        put(now, 5000, "invoke", "poll", None, queue=QUEUE, mode="assign")
-        batch = [[place, log[place][1]] for place in range(read, have)]
-        put(now + 0.004, 5000, "ok", "poll", {QUEUE: batch}, queue=QUEUE, mode="assign")
-        read, now = have, now + 0.2
-    now = 0.2
-    lives = dict.fromkeys(THREE, 1)
-    dead = dict.fromkeys(THREE, False)
-    commits = dict.fromkeys(THREE, 0)
-    terms = dict.fromkeys(THREE, 1)
-    while now < end + 1:
-        for node in THREE:
-            trouble = state(node, now)
-            if trouble == "kill":
-                dead[node] = True
-            elif dead[node]:
-                dead[node], lives[node], commits[node] = False, lives[node] + 1, 0
-            asked = {"node": node, "group": GROUP, "incarnation": lives[node], "t_asked": round(now * 1e9)}
-            if trouble in ("kill", "pause"):
-                put(now + 0.05, "lab", "info", "status", {**asked, "answered": False})
-                continue
-            _, leader_then, number = leadership_at(now)
-            if trouble != "partition":
-                terms[node] = max(terms[node], number)
-                commits[node] = max(commits[node], sum(1 for acked, _ in log if acked <= now))
-            leads = node == leader_then and trouble != "partition"
-            deposed = trouble == "partition" and terms[node] < number and any(
-                leader_of_term == node and n == terms[node] for _, leader_of_term, n in leaderships
-            ) and now < next(a for a, _, _, victim in broken if victim == node and a <= now) + 0.8  # fmt: skip
-            held = commits[node] * 100
-            put(now + 0.001, "lab", "info", "status", {
-                **asked, "answered": True, "role": "leader" if leads or deposed else "follower", "serving": leads,
-                "term": terms[node], "begin": 0, "end": held + (100 if leads else 0), "durable": held,
-                "commit": held, "queues": {QUEUE: [0, commits[node]]},
-            })  # fmt: skip
-        now += 0.25
-    for begun, leader_of_term, number in leaderships:
-        put(
-            begun,
-            "lab",
-            "info",
-            "election",
-            {"node": leader_of_term, "group": GROUP, "event": "elected", "term": number, "t": round(begun * 1e9)},
-        )
-        for voter in rng.sample(THREE, 2):
-            put(begun, "lab", "info", "election", {"node": voter, "group": GROUP, "event": "granted", "term": number,
-                                                   "to": leader_of_term})  # fmt: skip
-    now = 0.3
-    while now < end:
-        for server in SERVERS:
-            begun, leader_then, number = leadership_at(now)
-            if begun + 0.5 > now and number > 1:
-                _, leader_then, number = leadership_at(begun - 0.001)
-            groups = {GROUP: {"brokers": {"0": leader_then}, "term": number, "queues": 1}}
-            put(now + 0.001, "lab", "info", "route", {
-                "ns": server, "incarnation": 1, "from": "lab", "t_asked": round(now * 1e9), "answered": True,
-                "topic": "t", "groups": groups,
-            })  # fmt: skip
-        now += 0.5
+    todo, log = run.todo, run.log
     for _, _, entry in sorted(todo, key=lambda item: item[:2]):
         story.now = max(story.now, 0)
         extras = {key: value for key, value in entry.items() if key not in ("process", "kind", "f", "value")}
@@ -273,7 +301,7 @@ def simulate_raft_run(settings: SimulatedRaftRun) -> list[Event]:
     for (when, _, _), event in zip(sorted(todo, key=lambda item: item[:2]), story.events[-len(todo) :], strict=True):
         event.time = when // 2
     story.now = max(event.time for event in story.events) + MS
-    _, leader_then, number = leadership_at(end)
+    _, leader_then, number = run.leadership_at(settings.seconds)
     story.lead(leader_then, number)
     story.drain("[" + ",".join(f"{place}:{value}" for place, (_, value) in enumerate(log)) + "]", top=len(log))
     return story.events

@@ -4,6 +4,7 @@ verdicts."""
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -132,6 +133,19 @@ def simulate_run(settings: SimulatedRun) -> list[Event]:
             read[number] = min(read[number], len(logs[number])) if moved else len(logs[number])
         now += 1.0 / settings.rate * (0.5 + rng.random())
 
+    _put_faults(put, settings, cut, destroyed, promoted)
+    _put_drain(put, settings, names, logs, read)
+    for place, (when, _, fields) in enumerate(sorted(todo, key=lambda item: item[:2])):
+        events.append(Event(place, when // 2, **fields))
+    return events
+
+
+def _put_faults(
+    put: Callable[..., None], settings: SimulatedRun, cut: float, destroyed: float, promoted: float
+) -> None:
+    """Record the three faults at these times, and the healing of the cut after the load."""
+    load_end = float(settings.seconds)
+
     def fault(at: float, name: str, kind: str, targets: list[str], lasts: float, action: str = "inject") -> None:
         start = {
             "id": name,
@@ -159,6 +173,13 @@ def simulate_run(settings: SimulatedRun) -> list[Event]:
     )
     fault(promoted, "promote-1", "promote", [NODES[1]], 0.3)
     fault(load_end + 0.2, "cut-1", "partition:replication", [NODES[0], NODES[1]], 0.05, "heal")
+
+
+def _put_drain(
+    put: Callable[..., None], settings: SimulatedRun, names: list[str], logs: list[list[str]], read: list[int]
+) -> None:
+    """Record a drain of the queues `names`, which hold `logs`. The consumer group goes on from the offsets `read`."""
+    load_end = float(settings.seconds)
     put(load_end, "lab", "info", "phase", "load-end")
     put(load_end + 0.1, "lab", "info", "phase", "drain-begin")
     at = load_end + 0.5
@@ -203,6 +224,3 @@ def simulate_run(settings: SimulatedRun) -> list[Event]:
         {"group": "readers", "lag": dict.fromkeys(names, 0), "retry": [], "dead": [], "ok": True},
     )
     put(at + 0.1, "lab", "info", "phase", "drain-end")
-    for place, (when, _, fields) in enumerate(sorted(todo, key=lambda item: item[:2])):
-        events.append(Event(place, when // 2, **fields))
-    return events

@@ -93,14 +93,19 @@ class _Inode:
             for offset, data in self.pending:
                 if data is None:
                     _apply(content, offset, None)
-                    continue
-                position = 0
-                while position < len(data):
-                    stop = min(len(data), position + SECTOR - (offset + position) % SECTOR)
-                    if rng.random() < 0.5:
-                        _apply(content, offset + position, data[position:stop])
-                    position = stop
+                else:
+                    _apply_random_sectors(content, offset, data, rng)
         return bytes(content)
+
+
+def _apply_random_sectors(content: bytearray, offset: int, data: bytes, rng: random.Random) -> None:
+    """Apply each sector of a write with a chance of one half."""
+    position = 0
+    while position < len(data):
+        stop = min(len(data), position + SECTOR - (offset + position) % SECTOR)
+        if rng.random() < 0.5:
+            _apply(content, offset + position, data[position:stop])
+        position = stop
 
 
 def _apply(content: bytearray, offset: int, data: bytes | None) -> None:

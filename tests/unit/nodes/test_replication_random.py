@@ -35,12 +35,7 @@ def live(world: World, acts: list[tuple[str, int, int]]) -> None:
             case "append" if node.up and node.primary is not None:
                 world.append(name)
             case "deliver":
-                links = sorted(world.links.values(), key=lambda link: link.number)
-                if links:
-                    link = links[one % len(links)]
-                    for _ in range(1 + two % 4):
-                        guarded(world, lambda link=link: world.deliver_down(link))  # type: ignore[misc]
-                        world.deliver_up(link)
+                deliver(world, one, rounds=1 + two % 4)
             case "sync":
                 node.log.sync()
             case "kill" | "power" if node.up:
@@ -62,6 +57,16 @@ def live(world: World, acts: list[tuple[str, int, int]]) -> None:
             case "fuse" if node.up and node.replica is not None:
                 node.log.fuse.steps = two % 5
                 node.disk.fuse = node.log.fuse
+
+
+def deliver(world: World, number: int, rounds: int) -> None:
+    """Deliver in both directions of the link that `number` picks, if there is any link."""
+    links = sorted(world.links.values(), key=lambda link: link.number)
+    if links:
+        link = links[number % len(links)]
+        for _ in range(rounds):
+            guarded(world, lambda: world.deliver_down(link))
+            world.deliver_up(link)
 
 
 def guarded(world: World, act: Callable[[], object]) -> None:
