@@ -437,6 +437,11 @@ def kind_of(text: str) -> str:
     return text.strip().split(":")[0].split(",")[0]
 
 
+def kinds_with(*members: Effect | Need) -> tuple[str, ...]:
+    """Return the kinds that have one of these effects or needs when they are written without options."""
+    return tuple(kind.word for kind in KINDS if kind.effects.has(*members))
+
+
 def effects_of(text: str) -> Effects:
     """Return the declared effects of a fault as a plan writes it, such as ``disk:leader,how=slow`` or ``partition``.
 

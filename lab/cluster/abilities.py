@@ -39,6 +39,7 @@ from lab.cluster.supervisor import Supervisor
 from lab.container_spec import Container, Image, Mount, MountKind
 from lab.errors import SetupError
 from lab.infrastructure import NodeSpec
+from nemesis.effects import Need
 from nemesis.impairment import Impairment, render_deviations
 from nemesis.world import DiskFailure, LeverError
 from nodes import compiled
@@ -432,8 +433,8 @@ _TRIALS: dict[str, Callable[[], None]] = {
     "realtime": _realtime,
 }
 
-OF_FAULTS = {"line": ("line",), "disk": ("fuse",), "clock": ("preload",), "starve": ("limits",)}
-"""Abilities that single kinds of faults need, in addition to a disk of its own for each node."""
+OF_NEEDS = {Need.OWN_CLOCK: "preload", Need.FAILING_DISK: "fuse", Need.RESOURCE_LIMITS: "limits"}
+"""The abilities that meet needs of faults and are tried before a run, besides a disk of its own for each node."""
 
 IN_HOSTS = frozenset({"line", "iptables", "fast-heal", "machines", "containers"})
 """Abilities beyond the required ones that are tried in a network namespace."""

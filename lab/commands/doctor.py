@@ -2,8 +2,9 @@
 
 from dataclasses import dataclass
 
-from lab.cluster.abilities import IN_HOSTS, OF_FAULTS, REQUIRED, missing
+from lab.cluster.abilities import IN_HOSTS, OF_NEEDS, REQUIRED, missing
 from lab.systems.rocketmq.apache.release import bringing
+from nemesis.effects import Need
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,9 +30,9 @@ def features() -> list[tuple[Feature, str]]:
         Feature("compose files", "their images run as containers, with crun", ("containers",)),
         Feature("fault line; --latency", "slow, lossy and narrow links between hosts", ("line",)),
         Feature("fault power", "hosts that lose what was not synced", disks),
-        Feature("fault disk", "disks that fail, are full or hang", (*disks, *OF_FAULTS["disk"])),
-        Feature("fault clock", "wall clocks that are wrong", OF_FAULTS["clock"]),
-        Feature("fault starve", "nodes short of processor time or memory", OF_FAULTS["starve"]),
+        Feature("fault disk", "disks that fail, are full or hang", (*disks, OF_NEEDS[Need.FAILING_DISK])),
+        Feature("fault clock", "wall clocks that are wrong", (OF_NEEDS[Need.OWN_CLOCK],)),
+        Feature("fault starve", "nodes short of processor time or memory", (OF_NEEDS[Need.RESOURCE_LIMITS],)),
         Feature('disk = "xfs"', "nodes that store on XFS", ("private-mounts", "loop-xfs")),
         Feature("--lever iptables", "cuts by the rule that an operator would type", ("iptables",)),
         Feature("--system rocketmq", "Apache's releases, and its Java client", ("java",)),

@@ -8,10 +8,12 @@ from typing import Final
 
 from lab.errors import PlanError
 from lab.plans.duration import Duration
-from lab.plans.plan import FaultStep, Plan, Setting
+from lab.plans.fault_tables import spec_of as spec_of
+from lab.plans.plan import FaultStep, Plan
 from lab.plans.synonyms import nearest
 from lab.recording.randomness import random_stream
-from nemesis.catalogue import CatalogueError, kind_of, parse
+from nemesis.catalogue import CatalogueError, effects_of, kind_of, parse
+from nemesis.effects import Effects
 
 QUIET_SHARE: Final = 0.2  # part of the load phase that stays without faults at its beginning, and again at its end
 QUIET_MIN: Final = Duration.seconds(2)
@@ -43,6 +45,11 @@ class FaultPlan:
     def kind(self) -> str:
         """The fault's name in the catalogue."""
         return kind_of(self.spec)
+
+    @property
+    def effects(self) -> Effects:
+        """What the fault does and needs."""
+        return effects_of(self.spec)
 
 
 def fault_schedule(plan: Plan, seed: int) -> tuple[FaultPlan, ...]:
@@ -106,19 +113,6 @@ def with_leader(faults: tuple[FaultPlan, ...], assumed: str, actual: str) -> tup
     swapped = {assumed: actual, actual: assumed}
     names = re.compile(rf"(?<![\w-])({re.escape(assumed)}|{re.escape(actual)})(?![\w-])")
     return tuple(replace(fault, spec=names.sub(lambda name: swapped[name[0]], fault.spec)) for fault in faults)
-
-
-def spec_of(step: FaultStep) -> str:
-    """Return a fault of a plan in the form that the catalogue reads: kind, target, options."""
-    subject = f"{step.kind}:{step.target}" if step.target else step.kind
-    options = [f"{key}={_option_text(value)}" for key, value in sorted(step.options.items())]
-    return ",".join([subject, *options])
-
-
-def _option_text(value: Setting) -> str:
-    if isinstance(value, bool):
-        return "yes" if value else "no"
-    return str(value)
 
 
 def again(fault: FaultPlan, every_ns: int | None) -> list[FaultPlan]:

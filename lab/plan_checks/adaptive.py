@@ -13,7 +13,7 @@ from lab.plans.mistakes import Mistake
 from lab.plans.plan import Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
-from nemesis.catalogue import kind_of, parse
+from nemesis.catalogue import effects_of, kind_of
 
 ADAPTIVE: Final = ("nemesis", "adaptive")
 SPARE_TARGETS: Final = ("", "one", "follower", "slave", "isolate-one", "isolate-follower", "isolate-slave")
@@ -52,7 +52,7 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
             reason = envelope.left_out.get(kind, "adaptive faults leave the members and their roles to the system")
         elif reach is not Reach.ANY and target not in SPARE_TARGETS:
             reason = f"it may hit {reach.value}, so write {kind_of(word)} without a target"
-        elif kind == "destroy" and target and parse(word).permanent:
+        elif target and effects_of(word).changes_members:
             reason = "a node that stays away is one copy less, so write destroy,rejoin=yes"
         else:
             continue

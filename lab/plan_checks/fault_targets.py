@@ -8,7 +8,8 @@ from typing import Final
 from lab.generator.threads import client_reports
 from lab.plans.plan import Plan
 from lab.plans.topology import Topology, disk_of
-from nemesis.catalogue import FaultSpec, kind_of, without_pattern
+from nemesis.catalogue import FaultSpec, effects_of, without_pattern
+from nemesis.effects import Effect
 from nemesis.fault import FaultError
 from nemesis.reach import check_reach
 from nemesis.targets import MOMENT_WORDS, THAT_NODE
@@ -16,22 +17,22 @@ from nemesis.world import Part, Role, RoleReport
 
 DRAWS: Final = 256
 """A fault is refused if it fails with so many drawn assignments of roles. The draws are the same for every plan."""
-MEMBER_KINDS: Final = ("add", "remove", "destroy")
-"""Faults after which a group may have other members."""
+MEMBER_EFFECTS: Final = (Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER, Effect.LOSES_STORE)
+"""The effects after which a group may have other members."""
 _MOMENT_TARGET: Final = re.compile(rf"(?<!when=)(?<!by=)\b({'|'.join((*MOMENT_WORDS, THAT_NODE))})\b")
 
 
 def why_unreachable(spec: FaultSpec, plan: Plan, topology: Topology) -> str:
     """Return why a fault cannot hit its whole target at any time of the run; empty if it may."""
     groups = [group.name for group in topology.groups]
-    if spec.kind == "add" and spec.names and spec.names[0] not in groups:
+    if spec.effects.has(Effect.ADDS_MEMBER) and spec.names and spec.names[0] not in groups:
         return f"add takes a broker group: {', '.join(groups)}"
     if not topology.namesrvs and "namesrv" in spec.asked.split(",")[0]:  # `fault_refusal` reports it
         return ""
     if _MOMENT_TARGET.search(without_pattern(spec.asked)):  # the moment chooses a node
         return ""
-    kinds = [*(kind_of(step.kind) for step in plan.fault), *map(kind_of, plan.nemesis.faults)]
-    members_change = sum(kind in MEMBER_KINDS for kind in kinds) > (spec.kind in MEMBER_KINDS)
+    texts = [*(step.kind for step in plan.fault), *plan.nemesis.faults]
+    members_change = sum(effects_of(text).has(*MEMBER_EFFECTS) for text in texts) > spec.effects.has(*MEMBER_EFFECTS)
     rng, reasons, clients = random.Random(0), [], client_reports(plan, topology)
     for _ in range(DRAWS):
         roles = _drawn_roles(topology, clients, rng, members_change=members_change)

@@ -2,7 +2,8 @@
 
 from lab.errors import SetupError
 from lab.plans.plan import Plan
-from lab.plans.topology import disk_of, disks_fail, has_fault
+from lab.plans.topology import disk_of, disks_fail, has_effect
+from nemesis.effects import Need
 
 
 def refuse_lacking(plan: Plan) -> None:
@@ -15,12 +16,13 @@ def refuse_lacking(plan: Plan) -> None:
     if plan.simulated:
         return
     disk = disk_of(plan)
-    needed = {"clock": has_fault(plan, "clock"), "disk": disks_fail(plan), "starve": has_fault(plan, "starve")}
-    if disk == "folder" and not any(needed.values()):
+    needs = [need for need in (Need.OWN_CLOCK, Need.RESOURCE_LIMITS) if has_effect(plan, need)]
+    needs += [Need.FAILING_DISK] if disks_fail(plan) else []
+    if disk == "folder" and not needs:
         return
-    from lab.cluster.abilities import OF_FAULTS, missing  # imported late, since it loads all fault injection
+    from lab.cluster.abilities import OF_NEEDS, missing  # imported late, since it loads all fault injection
 
-    names = [name for kind, is_needed in needed.items() if is_needed for name in OF_FAULTS[kind]]
+    names = [name for need, name in OF_NEEDS.items() if need in needs]
     names += [] if disk == "folder" else ["private-mounts", f"loop-{disk}"]
     if lacking := missing(*names):
         raise SetupError(f"this machine cannot run the plan; it lacks {lacking} (`lab doctor` lists all)")

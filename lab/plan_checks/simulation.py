@@ -8,7 +8,8 @@ from lab.errors import PlanError
 from lab.plans.mistakes import Mistake, Place
 from lab.plans.plan import Load, Plan
 from lab.systems.registry import product_of
-from nemesis.catalogue import kind_of
+from nemesis.catalogue import effects_of
+from nemesis.effects import Need
 from nodes.broker.degrading_flaws import DEGRADING_FLAWS
 from nodes.flaws import Flaw
 
@@ -19,7 +20,8 @@ NOT_JUDGED: Final[Mapping[str, str]] = {
 """The checks that have nothing to look at in a simulated run, with the reason."""
 NO_PROGRAMS: Final = "only brokerlab's own nodes and clients run in virtual time"
 REAL_RUNS: Final = "it needs a real run, as `lab run` makes by default and `lab search` with --real-nodes"
-FAULTS: Final[Mapping[str, str]] = {"starve": "simulated nodes share no processor and no memory"}
+UNMET_NEEDS: Final[Mapping[Need, str]] = {Need.RESOURCE_LIMITS: "simulated nodes share no processor and no memory"}
+"""The needs of faults that a simulation cannot meet, with the reason."""
 REAL_FLAWS: Final = frozenset(flaw.value for flaw in (*DEGRADING_FLAWS, Flaw.KEEP_CLOSED))
 """Planted flaws that only the check nodes-stay-steady finds."""
 
@@ -49,8 +51,9 @@ def _real_parts(plan: Plan) -> Iterator[tuple[Place, str, str]]:
     faults: list[tuple[Place, str]] = [(("fault", number, "kind"), step.kind) for number, step in enumerate(plan.fault)]
     faults += [(("nemesis", "faults", number), word) for number, word in enumerate(plan.nemesis.faults)]
     for place, word in faults:
-        if kind_of(word) in FAULTS:
-            yield place, f"the fault {word}", FAULTS[kind_of(word)]
+        for need, reason in UNMET_NEEDS.items():
+            if effects_of(word).has(need):
+                yield place, f"the fault {word}", reason
     for number, flaw in enumerate(plan.flaws):
         if flaw in REAL_FLAWS:
             yield ("flaws", number), f"the flaw {flaw}", "it shows only in what real processes use of their machine"

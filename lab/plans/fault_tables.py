@@ -84,3 +84,16 @@ class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             "a node's name: if another node leads when the load begins, the two swap names in all faults", "broker-a-1"
         ),
     ] = ""
+
+
+def spec_of(step: FaultStep) -> str:
+    """Return a fault of a plan in the form that the catalogue reads: kind, target, options."""
+    subject = f"{step.kind}:{step.target}" if step.target else step.kind
+    options = [f"{key}={_option_text(value)}" for key, value in sorted(step.options.items())]
+    return ",".join([subject, *options])
+
+
+def _option_text(value: object) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    return str(value)

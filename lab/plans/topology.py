@@ -7,8 +7,10 @@ from string import ascii_lowercase
 import msgspec
 
 from checkers.explanation.formatting import many, plural
+from lab.plans.fault_tables import spec_of
 from lab.plans.plan import BROKER, HELPER, Plan, Setting
-from nemesis.catalogue import kind_of
+from nemesis.catalogue import effects_of, kind_of
+from nemesis.effects import Effect, Need
 
 NAMESRV_PORT = 9876
 BROKER_PORT = 10911
@@ -176,26 +178,29 @@ def _numbered(role: str, count: int) -> tuple[str, ...]:
 
 def disk_of(plan: Plan) -> str:
     """Return where the nodes store: "folder", or the type of a file system of their own."""
-    return plan.cluster.disk or ("ext4" if any(_faults(plan, "power", "disk")) else "folder")
+    return plan.cluster.disk or ("ext4" if has_effect(plan, Need.OWN_DISK) else "folder")
 
 
 def disks_fail(plan: Plan) -> bool:
     """Return whether a fault of the plan makes disks fail, or delays a sync. Disks that support this are a little
     slower."""
-    specs = [*plan.nemesis.faults]
-    specs += [f"{step.kind}:{step.target}" + "".join(f",{key}=" for key in step.options) for step in plan.fault]
-    leaves_parts = any(kind_of(spec) == "power" and ("tail=" in spec or "state=" in spec) for spec in specs)
-    return any(_faults(plan, "disk")) or leaves_parts or (plan.nemesis.adaptive and has_fault(plan, "power"))
+    draws_crash_states = plan.nemesis.adaptive and has_effect(plan, Effect.LOSES_UNSYNCED)
+    return draws_crash_states or has_effect(plan, Need.FAILING_DISK)
+
+
+def has_effect(plan: Plan, *members: Effect | Need) -> bool:
+    """Return whether the plan has a fault with one of these effects or needs, or may draw one."""
+    return any(_faults(plan, *members))
 
 
 def has_fault(plan: Plan, *kinds: str) -> bool:
     """Whether the plan has a fault of one of these kinds, or may draw one."""
-    return any(_faults(plan, *kinds))
+    return any(kind_of(text) in kinds for text in (*(step.kind for step in plan.fault), *plan.nemesis.faults))
 
 
 def needs_slow_links(plan: Plan) -> bool:
     """Return whether the plan needs network links that delay or lose packets."""
-    return any(_faults(plan, "line")) or bool(plan.sites.latency.ns or plan.sites.latencies)
+    return has_effect(plan, Need.SLOW_LINKS) or bool(plan.sites.latency.ns or plan.sites.latencies)
 
 
 def site_latencies(plan: Plan, topology: Topology) -> dict[tuple[str, str], float]:
@@ -211,15 +216,15 @@ def site_latencies(plan: Plan, topology: Topology) -> dict[tuple[str, str], floa
     return {pair: travel_s[pair] for a in topology.hosts for b in topology.hosts if (pair := (a, b)) in travel_s}
 
 
-def _faults(plan: Plan, *kinds: str) -> tuple[int, int]:
-    """How many faults of these kinds the plan lists, and how many it may draw from."""
-    listed = sum(kind_of(step.kind) in kinds for step in plan.fault)
-    return listed, sum(kind_of(name) in kinds for name in plan.nemesis.faults)
+def _faults(plan: Plan, *members: Effect | Need) -> tuple[int, int]:
+    """How many faults with one of these effects or needs the plan lists, and how many it may draw from."""
+    listed = sum(effects_of(spec_of(step)).has(*members) for step in plan.fault)
+    return listed, sum(effects_of(text).has(*members) for text in plan.nemesis.faults)
 
 
 def _spares_needed(plan: Plan) -> int:
     """Return how many spare nodes the plan's faults may need, to replace destroyed nodes and to add new ones."""
-    listed, drawn = _faults(plan, "destroy", "add")
+    listed, drawn = _faults(plan, Need.SPARE_NODE)
     return listed + (max(SPARES_MAX, plan.nemesis.count) if drawn and not plan.nemesis.adaptive else 0)
 
 

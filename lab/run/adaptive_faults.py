@@ -11,7 +11,6 @@ from typing import Final
 
 from lab.cluster.log_tails import LogTails
 from lab.generator.aiming import Aim, Aiming, Step
-from lab.generator.envelope import SLOW_DISK
 from lab.generator.episodes import Episode, Episodes
 from lab.generator.faults import FaultPlan
 from lab.generator.log_lines import line_pattern
@@ -26,6 +25,8 @@ from lab.run.present_state import PresentState
 from lab.run.testcluster import TestCluster
 from lab.systems import envelope_of
 from lab.workloads.load_clock import LoadClock
+from nemesis.catalogue import effects_of
+from nemesis.effects import Effect
 
 POLL_S: Final = 0.05
 SERVED: Final = 5  # acknowledgements that show that the cluster serves again
@@ -88,7 +89,7 @@ class AdaptiveFaults:
     async def _run_episodes(self) -> None:
         goal, needs_level, is_hasty = self._warm_sends, False, True
         while (episode := self._episodes.next(self._clock.now() / 1e9, self._log_lines)) is not None:
-            if episode.steps[0].word.kind == "corrupt":
+            if effects_of(episode.steps[0].word.kind).has(Effect.CORRUPTS_STORE):
                 goal = max(goal, DAMAGE_BYTES // self._cluster.plan.load.message_bytes)
             is_hasty = not (is_hasty and self._acknowledged() < goal) and not episode.needs_service  # never twice
             if not await self._await_start(episode, 0 if is_hasty else goal, needs_level or episode.needs_level):
@@ -155,7 +156,8 @@ class AdaptiveFaults:
         injected = InjectedFault(f"f{len(self._injected) + 1}", fault, after, during, (clock.now() - since_ns) / 1e9)
         self._injected.append(injected)
         led = state.led_by(fault.nodes) if step.outlasts_failover and self._envelope.fails_over else []
-        holds_nodes = step.lasting_s is not None and step.word.family not in (SLOW_DISK, "line")
+        only_slows = effects_of(fault.spec).has(Effect.SLOWS_DISK, Effect.DEGRADES_NETWORK)
+        holds_nodes = step.lasting_s is not None and not only_slows
         state.hold(injected.id, fault.nodes if holds_nodes else ())
         try:
             notes = {"leaders": sorted(node for node in present.leaders if node in present.free)}

@@ -4,23 +4,24 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Final
 
 from lab.generator.faults import FaultPlan
 from lab.recording.event import NEMESIS, encode_line
 from lab.recording.journal import Journal
 from lab.workloads.load_clock import LoadClock
 from nemesis import catalogue
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Action, Fault, FaultRun, Record, Verified, start_value
 from nemesis.world import World
 
 MakeFault = Callable[[FaultPlan], Fault]
 Permanent = Callable[[Record], Awaitable[None]]
 
-MEMBER_CHANGES: Final = ("add", "remove")
-RESTARTING: Final = ("kill", "power", "disk")
-"""The faults whose healing may start nodes again."""
-NEED_RUNNING_NODES: Final = (*RESTARTING, "pause", "clock", "starve", "transfer", *MEMBER_CHANGES)
+
+def restarts_nodes(effects: Effects) -> bool:
+    """Tell whether the healing of a fault may start nodes again on the stores that they had."""
+    may_end = effects.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.FAILS_DISK, Effect.SLOWS_DISK)
+    return may_end and not effects.has(Effect.LOSES_STORE)
 
 
 class FaultRecorder:
@@ -228,8 +229,9 @@ class FaultScheduler:
             course = self._courses[earlier.id]
             if earlier.heal_ns is None or not earlier.at_ns < earlier.heal_ns <= fault.at_ns:
                 continue
-            ends_nodes = earlier.kind in RESTARTING and course.begun.reached.is_set()
-            takes_target = earlier.kind in MEMBER_CHANGES or (ends_nodes and fault.kind in NEED_RUNNING_NODES)
+            ends_nodes = restarts_nodes(earlier.effects) and course.begun.reached.is_set()
+            changes_members = earlier.effects.has(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
+            takes_target = changes_members or (ends_nodes and fault.effects.has(Need.RUNNING_TARGET))
             if takes_target and not course.over.reached.is_set():
                 overdue.append(course)
         return overdue

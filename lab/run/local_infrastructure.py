@@ -22,10 +22,11 @@ from lab.cluster.supervisor import Supervisor
 from lab.errors import SetupError
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plans.plan import Plan
-from lab.plans.topology import Topology, disk_of, disks_fail, has_fault, needs_slow_links
+from lab.plans.topology import Topology, disk_of, disks_fail, has_effect, needs_slow_links
 from lab.recording.rundir import RunDir
 from lab.run.store_disks import StoreDisks
 from nemesis import world
+from nemesis.effects import Need
 from nemesis.world import LeverError
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ class LocalInfrastructure:
         self._topology = topology
         self._folder = folder
         self._may = may
-        self._with_limits = LIMITS in may or has_fault(plan, "starve")
+        self._with_limits = LIMITS in may or has_effect(plan, Need.RESOURCE_LIMITS)
         self._manifest = Manifest(folder.manifest)
         self._manifest.will_create(Kind.FOLDER, folder.nodes)  # removed after a killed run; the recording stays
         try:
@@ -187,7 +188,7 @@ class LocalInfrastructure:
     def _prepare_for_faults(self, supervisor: Supervisor) -> None:
         """Make what hosts need from their start for the faults that may be injected. Raises SetupError."""
         try:
-            if PRELOAD in self._may or has_fault(self._plan, "clock"):
+            if PRELOAD in self._may or has_effect(self._plan, Need.OWN_CLOCK):
                 folder = new_folder()
                 self._manifest.will_create(Kind.FOLDER, folder)
                 supervisor.cleanup.remove_temporary(folder)

@@ -7,8 +7,9 @@ know when faults end that wait for each other.
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from lab.run.fault_scheduler import RESTARTING
+from lab.run.fault_scheduler import restarts_nodes
 from lab.workloads.load_clock import LoadClock
+from nemesis.catalogue import effects_of
 from nemesis.fault import Record
 
 AFTER_RESTART_S: Final = 20.0
@@ -47,7 +48,7 @@ class Overtime:
 
     def note_healing(self, record: Record) -> None:
         """Take note of a healing that has just ended."""
-        if record.kind in RESTARTING or self._recover_s is not None:
+        if restarts_nodes(effects_of(f"{record.kind}:{record.asked}")) or self._recover_s is not None:
             longest_s = min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S)
             self._at_restart, self._deadline_ns = self._acknowledged(), self._now_ns() + int(longest_s * 1e9)
             self._counted_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)

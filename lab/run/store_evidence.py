@@ -26,12 +26,21 @@ from lab.cluster.power_cuts import SYNCED, UNSYNCED
 from lab.container_spec import Container, MountKind
 from lab.run.testcluster import TestCluster
 from lab.systems.contract import TopicUnreadError
+from nemesis.effects import Effect
+from nemesis.vocabulary import kinds_with
 from nemesis.world import LeverError
 
 PIECE: Final = 4 << 20
 SET_ASIDE: Final = ".brokerlab-set-aside"
 OWN_FILES: Final = (SYNCED, UNSYNCED, LOOK, SET_ASIDE)
-STORE_FAULTS: Final = ("power", "disk", "destroy", "corrupt")
+STORE_EFFECTS: Final = (
+    Effect.LOSES_UNSYNCED,
+    Effect.LOSES_STORE,
+    Effect.CORRUPTS_STORE,
+    Effect.FAILS_DISK,
+    Effect.SLOWS_DISK,
+)
+STORE_FAULTS: Final = kinds_with(*STORE_EFFECTS)
 CAUSE: Final = "store-evidence"
 SHORTEST_TEXT: Final = 8
 """Fewer bytes may be in a file by chance."""

@@ -15,15 +15,16 @@ from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
 from lab.systems.files.api import Node, Program
 from lab.systems.files.system_file import SystemFile, short
+from nemesis.effects import Need
+from nemesis.vocabulary import kinds_with
 
 PING_S: Final = 2.0
-FAULT_METHODS: Final = {
-    "transfer": ("hand_over",),
-    "promote": ("promote",),
-    "add": ("add_member", "remove_member"),
-    "remove": ("add_member", "remove_member"),
+NEEDED_METHODS: Final = {
+    Need.HAND_OVER: ("hand_over",),
+    Need.PROMOTION: ("promote",),
+    Need.MEMBERSHIP: ("add_member", "remove_member"),
 }
-"""The optional methods that each of these kinds of faults needs."""
+"""The optional methods by which a system file meets these needs of faults."""
 
 
 def node_of(file: SystemFile, plan: Plan, name: str, address: Callable[[str], str], folder: Path) -> Node:
@@ -106,11 +107,12 @@ def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
 
     refused = {
         kind: f"{file.name} has no method {missing[0]}()"
-        for kind, methods in FAULT_METHODS.items()
+        for need, methods in NEEDED_METHODS.items()
         if (missing := [method for method in methods if not file.has(method)])
+        for kind in kinds_with(need)
     }
     if plan.load.queues > 1:
-        refused = dict.fromkeys(FAULT_METHODS, "the topic has several partitions") | refused
+        refused = dict.fromkeys(kinds_with(*NEEDED_METHODS), "the topic has several partitions") | refused
     topology = topology_of(plan)
     addresses = {name: f"192.0.2.{number}" for number, name in enumerate(topology.nodes, 1)}
     for name, *_ in topology.roles.values():
@@ -123,13 +125,15 @@ def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
                     "processes see; write into node.folder, or prepare the store with Program(before=[command])"
                 )
             if program.container is not None:
-                refused["clock"] = "the lab changes the time with a library of this machine, which a container lacks"
+                reason = "the lab changes the time with a library of this machine, which a container lacks"
+                refused |= dict.fromkeys(kinds_with(Need.OWN_CLOCK), reason)
                 continue
             executable = str(_executable(program.argv, program, node))
             if is_go_program(Path(executable)) or static_program([executable]):
-                refused["clock"] = (
+                refused |= dict.fromkeys(
+                    kinds_with(Need.OWN_CLOCK),
                     f"{Path(executable).name} is written in Go or linked statically, so it reads the time without the "
-                    "C library, where the lab changes it"
+                    "C library, where the lab changes it",
                 )
     return refused
 

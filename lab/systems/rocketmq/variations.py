@@ -13,6 +13,8 @@ from lab.generator.fault_combinations import FOR_COPIES, FOR_ELECTIONS, Draw, co
 from lab.plans.plan import DLEDGER, POP, TIMERS, TRANSACTIONS, Judge, Nemesis, Plan
 from lab.recording.randomness import random_stream
 from lab.systems.rocketmq.send_ok import flush_of, settings_of
+from nemesis.catalogue import effects_of
+from nemesis.effects import Effect, Need
 
 FAULTS: Final = (
     "kill:leader",
@@ -143,8 +145,10 @@ def variant(tables: Mapping[str, Any], plan: Plan, seed: int, attempt: int = 0) 
             drawn["fault"] = steps
         else:
             # Invisible times and timers follow the wall clock, so a step of it delays messages beyond the drain.
-            left_out = ("clock:",) if drawn["load"]["consume"] == POP else ()
-            drawn["nemesis"]["faults"] = [fault for fault in _survivable_faults(plan) if not fault.startswith(left_out)]
+            left_out = [Effect.SHIFTS_CLOCK] if drawn["load"]["consume"] == POP else []
+            drawn["nemesis"]["faults"] = [
+                fault for fault in _survivable_faults(plan) if not effects_of(fault).has(*left_out)
+            ]
     if drawn.get("nemesis", {}).get("faults"):
         long_enough = [ms for ms in FAULT_MS if ms * plan.load.rate >= SENDS_IN_FAULT * 1000] or [max(FAULT_MS)]
         draw("nemesis", {"count": FAULT_COUNTS, "lasting": [f"{ms}ms" for ms in long_enough]})
@@ -180,5 +184,6 @@ def _survivable_faults(plan: Plan) -> list[str]:
     if _syncs(plan):
         faults += SYNC_FLUSH_FAULTS
     needs_more = ("follower", "halves", "replication") if min(cluster.nodes) == 1 else ()
-    needs_disk = ("disk:", "power:") if cluster.disk == "folder" else ()
-    return [fault for fault in faults if not any(word in fault for word in (*needs_more, *needs_disk))]
+    if cluster.disk == "folder":
+        faults = [fault for fault in faults if not effects_of(fault).has(Need.OWN_DISK)]
+    return [fault for fault in faults if not any(word in fault for word in needs_more)]
