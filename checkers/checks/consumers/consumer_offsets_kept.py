@@ -256,57 +256,66 @@ class _GroupQueue:
             self.findings.doubt(f"a fetch-offset of {self.group} on {self.queue} ended with no offset")
             return False
         self.judged += 1
-        before = self.wrong
-        is_none = value <= 0
-        if value in self.concurrent[operation.invoked.index]:
-            floor = None  # the answer is that of a later commit, which may be of a smaller offset
-        if floor is not None and floor[0] > 0 and is_none:
-            is_excused = self._excused(operation) and not self._forgot_without_fault(floor[1], operation)
+        wrong_before = self.wrong
+        # An answer that is the offset of a concurrent commit is not a rollback: a later commit may be a smaller one.
+        if floor is not None and value not in self.concurrent[operation.invoked.index]:
+            self._report_rollback(operation, value, floor)
+        self._report_uncommitted(operation, value)
+        self._report_beyond_end(operation, value)
+        is_right = self.wrong == wrong_before
+        self._report_before_begin(operation, value)
+        return is_right
+
+    def _report_rollback(self, operation: Operation, value: int, floor: tuple[int, Operation]) -> None:
+        """Report an answer that is below `floor`: the offset of the last acknowledged commit, and that commit."""
+        committed, commit = floor
+        if committed > 0 and value <= 0:
+            is_excused = self._excused(operation) and not self._forgot_without_fault(commit, operation)
             severity = Severity.NOTE if is_excused else Severity.VIOLATION
             self._report("vanished", severity, operation, f"answered {'none' if value < 0 else value}", floor)
-            self._rebase(max(value, 0), operation)
-        elif floor is not None and value < floor[0]:
-            lost = floor[0] - max(value, 0)
+            self._rebase(0, operation)
+        elif value < committed:
+            lost = committed - max(value, 0)
             self.largest, self.taken_back = max(self.largest, lost), self.taken_back + lost
-            severity = self._severity(lost, floor[1], operation)
+            severity = self._severity(lost, commit, operation)
             if value in self.unsure:  # a commit without an answer, or beside another, may have taken effect late
                 severity = Severity.NOTE
             self._report("rollback", severity, operation, f"answered {value}, {lost} less", floor)
             self._rebase(max(value, 0), operation)
-        has_commits = self.ceiling >= 0
-        if not has_commits and not is_none:
-            if self.commits_recorded:
-                self._report(
-                    "from-nowhere", Severity.VIOLATION, operation, f"answered {value}, and nothing was committed yet"
-                )
-            else:
+
+    def _report_uncommitted(self, operation: Operation, value: int) -> None:
+        """Report an answer that is the offset of no commit. Zero and below mean that the group has no offset."""
+        if value <= 0 or value in self.known:
+            return
+        kind, severity = "from-nowhere", Severity.VIOLATION
+        if self.ceiling < 0:
+            if not self.commits_recorded:
                 self.findings.doubt(f"{self.group} found offsets of which no commit is recorded")
-        if has_commits and value > self.ceiling:
-            self._report(
-                "from-nowhere",
-                Severity.VIOLATION,
-                operation,
-                f"answered {value}, and at most {self.ceiling} was committed",
-            )
-        elif has_commits and not is_none and value not in self.known:
-            if value < self.lowered_below and value <= self._length_at(operation.end):
-                text = f"answered {value}; the commit of {self.beyond_end} lay beyond the end of the queue"
-                self._report("lowered-to-end", Severity.NOTE, operation, text)
-            else:
-                text = f"answered {value}, which nobody ever committed"
-                self._report("from-nowhere", Severity.VIOLATION, operation, text)
-        is_rewound = self.lengths is not None and self.facts.logs.rewound[self.facts.history.queue_numbers[self.queue]]
-        if self.lengths is not None and not is_rewound and value > 0:
-            length = self._length_at(operation.end)
-            if value > length:
-                text = f"answered {value}, but the queue had at most {length} messages by then"
-                self._report("beyond-end", Severity.VIOLATION, operation, text)
-        right = self.wrong == before
+                return
+            text = f"answered {value}, and nothing was committed yet"
+        elif value > self.ceiling:
+            text = f"answered {value}, and at most {self.ceiling} was committed"
+        elif value < self.lowered_below and value <= self._length_at(operation.end):
+            kind, severity = "lowered-to-end", Severity.NOTE
+            text = f"answered {value}; the commit of {self.beyond_end} lay beyond the end of the queue"
+        else:
+            text = f"answered {value}, which nobody ever committed"
+        self._report(kind, severity, operation, text)
+
+    def _report_beyond_end(self, operation: Operation, value: int) -> None:
+        """Report an answer beyond the end of the queue, unless that end may rightly have moved back."""
+        if self.lengths is None or self.facts.logs.rewound[self.facts.history.queue_numbers[self.queue]]:
+            return
+        if value > 0 and value > (length := self._length_at(operation.end)):
+            text = f"answered {value}, but the queue had at most {length} messages by then"
+            self._report("beyond-end", Severity.VIOLATION, operation, text)
+
+    def _report_before_begin(self, operation: Operation, value: int) -> None:
+        """Note a committed offset whose message the queue no longer had."""
         low = self._queue_begin(operation)
         if low is not None and 0 <= value < low[0] and value in self.known:
             text = f"answered {value}, but the queue began at {low[0]} already (event {low[1]})"
             self._report("before-begin", Severity.NOTE, operation, text)
-        return right
 
     def _queue_begin(self, operation: Operation) -> tuple[int, int] | None:
         """Return the first offset of the queue that a serving node had reported before the question, and the event

@@ -402,14 +402,9 @@ def _report_lost_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
     findings.found(Anomaly("truncated-commit", Severity.VIOLATION, text, dump.group, (), offsets, ops, ops))
 
 
-def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
-    """Report committed records of a Raft group that a later term has replaced.
-
-    A node in term T holds records of terms up to T only. So where it called the log committed up to C, a record below C
-    that is of a later term has taken the place of a committed one.
-    """
-    if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
-        return
+def _furthest_commits(facts: Facts, dump: Dump) -> dict[int, Status]:
+    """Return for each term the status with the highest commit position of a dump's group. Only statuses between the
+    group's last loss of data and the dump count."""
     group_windows = [window for window in facts.windows if window.touches(_nodes(facts, dump.group))]
     lost_disk = [window for window in group_windows if window.has(*LOSES_DATA)]
     since = max((window.inject_end for window in lost_disk), default=-1)
@@ -419,6 +414,18 @@ def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> Non
             known = furthest.get(status.term)
             if status.commit is not None and (known is None or status.commit > (known.commit or 0)):
                 furthest[status.term] = status
+    return furthest
+
+
+def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
+    """Report committed records of a Raft group that a later term has replaced.
+
+    A node in term T holds records of terms up to T only. So where it called the log committed up to C, a record below C
+    that is of a later term has taken the place of a committed one.
+    """
+    if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
+        return
+    furthest = _furthest_commits(facts, dump)
     terms, top, place = sorted(furthest), None, 0
     for epoch in sorted(dump.epochs, key=lambda entry: entry.number):
         while place < len(terms) and terms[place] < epoch.number:

@@ -12,7 +12,7 @@ goes on committing.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Final
 
@@ -32,30 +32,41 @@ def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
         s for s in facts.observed.of_group(group) if s.node in voters and begin <= s.asked and s.time <= deadline
     ]
     answers_by_node = {node: [s for s in statuses if s.node == node and s.answered] for node in voters}
-    leaders = {status.node for status in statuses if status.leads}
-    terms = {status.term for answers in answers_by_node.values() for status in answers}
-    if len(leaders) != 1 or len(terms) != 1 or not all(answers_by_node.values()):
+    leader = _only_leader(statuses, answers_by_node)
+    if leader is None or not _is_named_everywhere(facts, group, begin, deadline, leader):
         return ""
-    (leader,) = leaders
-    if not _is_named_everywhere(facts, group, begin, deadline, leader):
+    goal = _committed_end(answers_by_node.pop(leader))
+    follower_texts = None if goal is None else _follower_texts(answers_by_node, leader, goal)
+    if follower_texts is None:
         return ""
-    leader_status = answers_by_node[leader][-1]
-    if (
-        leader_status.end is None
-        or leader_status.commit != leader_status.end
-        or not all(s.leads and s.serving for s in answers_by_node[leader])
-    ):
-        return ""
-    follower_texts = []
-    for node in voters:
-        if node != leader:
-            progress = _progress_text(answers_by_node[node], leader, leader_status.end)
-            if progress is None:
-                return ""
-            follower_texts += [f"{node} {progress}"] if progress else []
     if follower_texts or all(status.answered for status in statuses):
         return ", ".join(follower_texts)  # empty if all were equal and answered: then D4 failed for another reason
     return "all replicas were equal in their last answers, but some came too late to see it hold"
+
+
+def _only_leader(statuses: Sequence[Status], answers_by_node: Mapping[str, Sequence[Status]]) -> str | None:
+    """Return the leader if every voter answered, all in one term, and only one node led; None otherwise."""
+    leaders = {status.node for status in statuses if status.leads}
+    terms = {status.term for answers in answers_by_node.values() for status in answers}
+    return leaders.pop() if len(leaders) == 1 and len(terms) == 1 and all(answers_by_node.values()) else None
+
+
+def _committed_end(answers: Sequence[Status]) -> int | None:
+    """Return the end of a leader's log, if it served in all these answers and had committed everything in the last."""
+    last = answers[-1]
+    return last.end if last.commit == last.end and all(s.leads and s.serving for s in answers) else None
+
+
+def _follower_texts(answers_by_follower: Mapping[str, Sequence[Status]], leader: str, goal: int) -> list[str] | None:
+    """Return a text for each follower that was still catching up; None if one of them hung."""
+    texts = []
+    for node, answers in answers_by_follower.items():
+        progress = _progress_text(answers, leader, goal)
+        if progress is None:
+            return None
+        if progress:
+            texts.append(f"{node} {progress}")
+    return texts
 
 
 def longest_without_commit(facts: Facts, group: str, voters: Sequence[str], quorum: int, span: tuple[int, int]) -> int:

@@ -288,10 +288,7 @@ def check_recovery_time(facts: Facts) -> Record:
     load = (facts.span.load_begin, facts.span.load_end)
     last_send = min(load[1], next((int(scope.end.max()) for scope in among if scope.name == ALL_SENDS), load[1]))
     measured = [row for scope in among for row in recoveries(scope, facts.windows, load, last_send)]
-    by_fault: dict[str, list[Recovery]] = {}
-    for row in measured:
-        by_fault.setdefault(row.window.id, []).append(row)
-    by_fault = {fault: _with_one_delivery_row(rows) for fault, rows in by_fault.items()}
+    by_fault = _recoveries_by_fault(measured)
     of_sends = [row for row in measured if not row.scope.startswith(DELIVERY)]
     of_consumers = [row for rows in by_fault.values() for row in rows if row.scope == DELIVERY]
     findings.details["recoveries"] = [row.to_json() for row in (*of_sends, *of_consumers)]
@@ -299,12 +296,7 @@ def check_recovery_time(facts: Facts) -> Record:
     bounds = facts.history.meta.bounds
     pauses = machine_pauses(facts) if (bounds.rto_s, bounds.consumer_rto_s) != (None, None) else ()
     if bounds.rto_s is not None:
-        for group in groups_without_promises(facts):
-            if has_slave(facts, group):
-                words = facts.history.meta.words
-                findings.doubt(
-                    f"{group} has a {words.follower} and never {words.acknowledged}, not even before the first fault"
-                )
+        _doubt_groups_that_never_promised(facts, findings)
     service_rows: dict[str, Any] = {}
     findings.details["service"] = service_rows
     deregistration = deregistrations(facts)
@@ -317,13 +309,8 @@ def check_recovery_time(facts: Facts) -> Record:
         if service is not None:
             findings.metrics[f"RTO {window.id} s"] = _metric(service)
             service_rows[window.id] = service.to_json() | {"shared_with": _sharing_faults(service, services.values())}
-            queues = sorted(_queues_of(rows), key=lambda row: (row.upper, row.lower, row.scope))
-            if queues:
-                findings.details.setdefault("queues", {})[window.id] = {
-                    "first": queues[0].to_json(),
-                    "median": queues[len(queues) // 2].to_json(),
-                    "last": queues[-1].to_json(),
-                }
+            if spread := _spread_of_queues(rows):
+                findings.details.setdefault("queues", {})[window.id] = spread
             _bounded(findings, service, bounds.rto_s, "service", pauses)
         elif bounds.rto_s is not None:
             findings.doubt(f"{window.kind} ({window.id}): no sends to measure")
@@ -335,6 +322,32 @@ def check_recovery_time(facts: Facts) -> Record:
         if (listed := longest_listing(deregistration, window.id)) is not None:
             findings.metrics[f"listed after {window.id} s"] = (round(listed[0], 3), round(listed[1], 3))
     return replace(findings.record(), version=RECOVERY_VERSION)
+
+
+def _recoveries_by_fault(measured: Iterable[Recovery]) -> dict[str, list[Recovery]]:
+    """Return the recoveries by the id of their fault, with one row for all deliveries."""
+    by_fault: dict[str, list[Recovery]] = {}
+    for row in measured:
+        by_fault.setdefault(row.window.id, []).append(row)
+    return {fault: _with_one_delivery_row(rows) for fault, rows in by_fault.items()}
+
+
+def _doubt_groups_that_never_promised(facts: Facts, findings: Findings) -> None:
+    """Add a doubt for each group with a follower that acknowledged nothing, since it has no recovery to measure."""
+    words = facts.history.meta.words
+    for group in groups_without_promises(facts):
+        if has_slave(facts, group):
+            findings.doubt(
+                f"{group} has a {words.follower} and never {words.acknowledged}, not even before the first fault"
+            )
+
+
+def _spread_of_queues(rows: Sequence[Recovery]) -> dict[str, Any]:
+    """Return the first, the median and the last queue to recover from one fault, as JSON; empty without queues."""
+    queues = sorted(_queues_of(rows), key=lambda row: (row.upper, row.lower, row.scope))
+    if not queues:
+        return {}
+    return {"first": queues[0].to_json(), "median": queues[len(queues) // 2].to_json(), "last": queues[-1].to_json()}
 
 
 def _sharing_faults(row: Recovery, rows: Iterable[Recovery | None]) -> list[str]:

@@ -6,6 +6,7 @@ contradicts. If the plan allows it, a fault that touched nothing is skipped and 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -35,40 +36,17 @@ _WORDS: Final = {
 def check_fault_proof(facts: Facts) -> Record:
     """Run C19."""
     findings = Findings(NAME, TITLE)
-    proven: dict[str, int] = {}
     for window in facts.windows:
-        if window.injected.holds and not window.targets:
-            text = f"{window.title} ({window.id}) at {seconds_text(window.inject_begin)} hit nothing"
-            findings.found(
-                Anomaly("no-target", Severity.UNDECIDED, text, ops=window.ops, core=window.ops, fault=window.id)
-            )
-        elif window.injected.holds:
-            for word in {window.kind, window.family}:
-                proven[word] = proven.get(word, 0) + 1
-            if unknown_targets := _unknown_targets(facts, window):
-                text = f"{window.title} ({window.id}) hit {names_text(unknown_targets)}, which the run does not name"
-                findings.found(
-                    Anomaly("no-target", Severity.UNDECIDED, text, ops=window.ops, core=window.ops, fault=window.id)
-                )
-        else:
-            _unproven(findings, window, "unproven-injection", "injection", window.injected, window.inject_begin)
+        _judge_injection(facts, findings, window)
         _contradicted(facts, findings, window)
         _missed_data(facts, findings, window)
-        gone = window.gone_with(facts.drain.excluded)
-        if window.healed.holds or (gone and window.healed is Proof.MISSING):
-            continue
-        if window.healed is Proof.MISSING and not window.heal_seen:
-            text = f"{window.kind} ({window.id}) on {', '.join(window.targets) or 'all'} was never healed"
-            findings.found(
-                Anomaly("unhealed", Severity.UNDECIDED, text, ops=window.ops, core=window.ops, fault=window.id)
-            )
-            continue
-        _unproven(findings, window, "unproven-heal", "healing", window.healed, window.heal_begin)
+        _judge_healing(facts, findings, window)
     _heals_without_injection(facts, findings)
     _idle_consumers(facts, findings)
+    proven = _proven_by_kind(facts)
     for kind, wanted in sorted(wanted_faults(facts.history).items()):
-        if proven.get(kind, 0) < wanted:
-            text = f"the plan asked for {wanted} × {kind}, proven are {proven.get(kind, 0)}"
+        if proven[kind] < wanted:
+            text = f"the plan asked for {wanted} × {kind}, proven are {proven[kind]}"
             findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
     findings.counts["faults"] = len(facts.windows)
     findings.counts["injections proven"] = sum(1 for window in facts.windows if window.injected.holds)
@@ -80,6 +58,40 @@ def check_fault_proof(facts: Facts) -> Record:
     if facts.windows:
         findings.coverage["faults"] = findings.counts["injections proven"] / len(facts.windows)
     return findings.record()
+
+
+def _proven_by_kind(facts: Facts) -> Counter[str]:
+    """Count the faults that are proven and hit something, both by their kind and by their family."""
+    proven = (window for window in facts.windows if window.injected.holds and window.targets)
+    return Counter(word for window in proven for word in {window.kind, window.family})
+
+
+def _undecided_fault(kind: str, text: str, window: Window) -> Anomaly:
+    """Return an undecided finding that cites the events of a fault."""
+    return Anomaly(kind, Severity.UNDECIDED, text, ops=window.ops, core=window.ops, fault=window.id)
+
+
+def _judge_injection(facts: Facts, findings: Findings, window: Window) -> None:
+    """Report a fault that is not proven, that hit nothing, or that hit something that the run does not name."""
+    if not window.injected.holds:
+        _unproven(findings, window, "unproven-injection", "injection", window.injected, window.inject_begin)
+    elif not window.targets:
+        text = f"{window.title} ({window.id}) at {seconds_text(window.inject_begin)} hit nothing"
+        findings.found(_undecided_fault("no-target", text, window))
+    elif unknown_targets := _unknown_targets(facts, window):
+        text = f"{window.title} ({window.id}) hit {names_text(unknown_targets)}, which the run does not name"
+        findings.found(_undecided_fault("no-target", text, window))
+
+
+def _judge_healing(facts: Facts, findings: Findings, window: Window) -> None:
+    """Report a fault whose healing is not proven. One that acted only on nodes that are gone needs no healing."""
+    if window.healed.holds or (window.healed is Proof.MISSING and window.gone_with(facts.drain.excluded)):
+        return
+    if window.healed is Proof.MISSING and not window.heal_seen:
+        text = f"{window.kind} ({window.id}) on {', '.join(window.targets) or 'all'} was never healed"
+        findings.found(_undecided_fault("unhealed", text, window))
+    else:
+        _unproven(findings, window, "unproven-heal", "healing", window.healed, window.heal_begin)
 
 
 def _skipped(facts: Facts, findings: Findings) -> None:
