@@ -12,10 +12,16 @@ from typing import Final
 from lab.generator.envelope import Envelope, Reach, family_of
 from lab.plans.topology import majority
 from nemesis.catalogue import kind_of
+from nemesis.effects import Effect
 from nemesis.targets import THAT_NODE
+from nemesis.vocabulary import kinds_with
 
 CRASH_STATE_SHARE: Final = 0.6  # of the power cuts; the others lose all that was not synced
-STOPPING: Final = ("kill", "power", "pause", "partition", "blackhole")
+STOPPING: Final = tuple(
+    kind
+    for kind in kinds_with(Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS, Effect.CUTS_NETWORK)
+    if kind not in kinds_with(Effect.LOSES_STORE)
+)
 GRACEFUL_SHARES: Final = (0.0, 0.0, 0.3, 0.8)
 """Of the kills in a run, the share that ask the node to end; each run has one of these."""
 _DISK_FAILURES: Final = ("fail-writes", "fail-syncs", "full", "hung")

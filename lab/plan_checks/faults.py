@@ -11,6 +11,7 @@ from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import Topology, disk_of, topology_of
 from lab.systems.registry import product_of
 from nemesis.catalogue import KINDS, CatalogueError, FaultSpec, kind_of, parse, without_pattern
+from nemesis.effects import Effect, Need
 from nemesis.world import Lag
 
 WORDS_MAX = 5
@@ -97,7 +98,7 @@ def _impossible(text: str, kind_at: Place, target_at: Place, plan: Plan, topolog
             if text == original:  # no further checks for a fault that is only a guess
                 _possible(spec, plan, topology)
         except PlanError as error:
-            called = spec.kind == "promote" and plan.cluster.mode == MASTER_SLAVE
+            called = spec.effects.has(Need.PROMOTION) and plan.cluster.mode == MASTER_SLAVE
             yield Mistake(str(error), target_at, (*DECIDED_BY, *([("master",)] if called else [])))
             return
         if text == original and (reason := why_unreachable(spec, plan, topology)):
@@ -114,15 +115,16 @@ def _is_word(error: CatalogueError) -> bool:
 def _possible(spec: FaultSpec, plan: Plan, topology: Topology) -> None:
     fault_words = re.split(r"[][:/+, ]+", without_pattern(spec.asked))
     product_of(plan).refuse_fault(spec, plan, fault_words)
-    if spec.kind in ("power", "disk") and disk_of(plan) == "folder":
-        why = "loses nothing with its power" if spec.kind == "power" else "lies on the machine's own disk"
+    if spec.effects.has(Need.OWN_DISK) and disk_of(plan) == "folder":
+        cuts_power = spec.effects.has(Effect.LOSES_UNSYNCED)
+        why = "loses nothing with its power" if cuts_power else "lies on the machine's own disk"
         raise PlanError(f'{spec.text}: a folder {why}: set cluster.disk = "ext4"')
-    if spec.kind == "unplug" and plan.cluster.lines < 2:
+    if spec.effects.has(Need.SECOND_LINK) and plan.cluster.lines < 2:
         raise PlanError(
             f"{spec.text}: hosts have one network link, and would be cut off: set cluster.lines = 2, or use blackhole"
         )
     is_of_brokers = topology.others.keys().isdisjoint(fault_words)
-    wants_slave = spec.kind == "promote" or any(word in (*SLAVE_WORDS, *LAG_WORDS) for word in fault_words)
+    wants_slave = spec.effects.has(Need.PROMOTION) or any(word in (*SLAVE_WORDS, *LAG_WORDS) for word in fault_words)
     if wants_slave and max(plan.cluster.nodes) < 2 and is_of_brokers:
         raise PlanError(f"{spec.text} needs followers, but cluster.replicas = 1 gives each group a leader only")
     if (

@@ -6,15 +6,18 @@ from lab.errors import PlanError
 from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, Plan
 from lab.systems.product import NEEDS_OWN_NODES
 from nemesis.catalogue import ELECTED_KINDS, FaultSpec
+from nemesis.effects import Effect, Need
 from nemesis.targets import MOMENT_WORDS
 from nemesis.world import Moment
+
+_REJOIN = "; with rejoin=yes a destroyed one starts again empty"
 
 
 def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> None:
     """Raise PlanError for a fault that RocketMQ does not allow in the plan's mode."""
     if plan.cluster.mode == CONTROLLER:
         _registered_members(spec)
-    by_call = spec.kind == "promote" and plan.cluster.promote_by != "restart"
+    by_call = spec.effects.has(Need.PROMOTION) and plan.cluster.promote_by != "restart"
     if by_call and plan.cluster.system == ROCKETMQ:
         raise PlanError('Apache\'s brokers change their role by a restart only: set cluster.promote_by = "restart"')
     master_keys = sorted(set(plan.master) - {"brokerRole"})
@@ -24,7 +27,7 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
             'and so its SEND_OK guarantees something else; move it to [broker], or set cluster.promote_by = "restart"'
         )
     elects = plan.cluster.mode == DLEDGER
-    appoints = plan.cluster.mode == CONTROLLER and spec.kind == "transfer"
+    appoints = plan.cluster.mode == CONTROLLER and spec.effects.has(Need.HAND_OVER)
     if spec.kind in ELECTED_KINDS and not elects and not appoints:
         raise PlanError(f'{spec.text} needs groups that elect their leader: set cluster.mode = "{DLEDGER}"')
     moments = [
@@ -38,28 +41,28 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
         )
     if elects and plan.cluster.system == ROCKETMQ:
         _fixed_members(spec)
-    if spec.kind == "promote" and elects:
+    if spec.effects.has(Need.PROMOTION) and elects:
         raise PlanError(f"{spec.text}: a DLedger group elects its leader by itself; to hand over, ask for transfer")
 
 
 def _fixed_members(spec: FaultSpec) -> None:
     """Raise PlanError for a change of members. The DLedger group of a release keeps the members of its
     configuration."""
-    if spec.kind in ("add", "remove") or (spec.kind == "destroy" and spec.permanent):
-        alternative = "; with rejoin=yes a destroyed one starts again empty" if spec.kind == "destroy" else ""
+    if spec.effects.changes_members:
+        alternative = _REJOIN if spec.effects.has(Effect.LOSES_STORE) else ""
         raise PlanError(f"{spec.text}: a release's DLedger group keeps the members of its configuration{alternative}")
 
 
 def _registered_members(spec: FaultSpec) -> None:
     """Raise PlanError for promotions and changes of members. In mode controller, the controllers appoint masters and
     register the members."""
-    if spec.kind == "promote":
+    if spec.effects.has(Need.PROMOTION):
         raise PlanError(
             f"{spec.text}: in mode {CONTROLLER} controllers appoint masters; to have them appoint this one, ask for "
             "transfer"
         )
-    if spec.kind in ("add", "remove") or (spec.kind == "destroy" and spec.permanent):
-        alternative = "; with rejoin=yes a destroyed one starts again empty" if spec.kind == "destroy" else ""
+    if spec.effects.changes_members:
+        alternative = _REJOIN if spec.effects.has(Effect.LOSES_STORE) else ""
         raise PlanError(
             f"{spec.text}: in mode {CONTROLLER} the members of a group are those that its controllers have "
             f"registered{alternative}"
