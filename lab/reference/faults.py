@@ -4,19 +4,33 @@ from collections.abc import Iterator
 
 from lab.plans.fault_reference import Entry, sections
 from lab.reference.table import Table, code
+from nemesis.effects import Effects
 from nemesis.vocabulary import KINDS
 
 
 def tables() -> Iterator[Table]:
-    """Yield the table of kinds, then one for each other part of the notation."""
+    """Yield the tables of kinds and of their effects, then one for each other part of the notation."""
     kinds_section, *other_sections = sections()
     kinds = [
         (code(kind.word), kind.says, kind.healing or "none", kind.proven, code(kind.target), code(kind.example))
         for kind in KINDS
     ]
     yield Table(kinds_section.title, ("kind", "effect", "healing", "proven by", "default target", "example"), kinds)
+    effects = [
+        _effects_row(f"{kind.word},{option}" if option else kind.word, effects)
+        for kind in KINDS
+        for option, effects in (("", kind.effects), *kind.effects_with.items())
+    ]
+    yield Table(
+        "Effects: what the checks and a search know of a fault", ("fault", "effects", "needs", "permanent"), effects
+    )
     for section in other_sections:
         yield Table(section.title, ("word", "meaning", "example"), [_entry_row(entry) for entry in section.entries])
+
+
+def _effects_row(fault: str, effects: Effects) -> tuple[str, ...]:
+    does, needs = (", ".join(code(word) for word in sorted(words)) for words in (effects.does, effects.needs))
+    return (code(fault), does, needs, "yes" if effects.permanent else "no")
 
 
 def _entry_row(entry: Entry) -> tuple[str, ...]:
