@@ -60,8 +60,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--brokerlab-system",
         metavar="NAME",
-        help="the brokers: python (brokerlab's own), rocketmq (Apache's), nats, valkey, kafka, rabbitmq, FILE.py or "
-        "a compose file",
+        help="the brokers: a name that `lab run --help` lists for --system, a system file or a compose file",
     )
     group.addoption("--brokerlab-version", metavar="VERSION", help="the release of the system")
     group.addoption(

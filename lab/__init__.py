@@ -57,6 +57,7 @@ serve_paths(
             ("systems", "systems.rocketmq", "python=own_nodes system=calls dledger elections log_entries proxies"),
             ("run", "systems.rocketmq", "dump consumer_group_state in_sync_guarantee grpc_meta"),
             ("generator", "systems.rocketmq", "variations"),
+            ("generator", "batch", "smaller_plans"),
             ("run", "run", "described_run=system_copy"),
             ("run", "commands", "contract_trial=system_trial"),
             ("systems.rocketmq", "systems.rocketmq.apache", "controller_mode controller_port dledger_files system"),

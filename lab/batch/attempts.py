@@ -11,8 +11,8 @@ import msgspec
 
 from lab.batch.executors import LocalExecutor
 from lab.batch.result_file import ResultFile
+from lab.batch.smaller_plans import render_faults, render_size
 from lab.errors import SetupError
-from lab.generator.smaller_plans import render_faults, render_size
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.show import Show

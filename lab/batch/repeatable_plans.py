@@ -6,7 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.safe_files import read_regular
-from lab.generator.smaller_plans import written_out
+from lab.batch.smaller_plans import written_out
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.planfile import build_plan, read_plan
 from lab.recording.rundir import RunDir

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from lab.batch.attempts import plan_digest
 from lab.batch.result_file import ResultFile
 from lab.batch.simulated_runs import CRASHED, Trial, run_trials
-from lab.generator.smaller_plans import render_faults, render_size, smaller, written_out
+from lab.batch.smaller_plans import render_faults, render_size, smaller, written_out
 from lab.plan_checks.checks import mistakes_of
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan

@@ -21,8 +21,8 @@ from checkers.explanation.formatting import many
 from checkers.safe_files import is_inside, read_regular, replace_file
 from lab.batch.attempts import Attempts, Ending, plan_digest
 from lab.batch.repeatable_plans import repeatable_plan, with_hit_nodes
+from lab.batch.smaller_plans import render_faults, render_size, render_step, smaller
 from lab.errors import ExitCode, PlanError, UnprovenError
-from lab.generator.smaller_plans import render_faults, render_size, render_step, smaller
 from lab.plan_checks.checks import mistakes_of
 from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.duration import Duration

@@ -9,13 +9,12 @@ import click
 
 from lab.commands.console import RUNS, end, enter_namespace, out_option
 from lab.errors import ExitCode
+from lab.systems.registry import names_text
 
 
 @click.command()
 @click.argument("plan", required=False, type=click.Path(path_type=Path))
-@click.option(
-    "--system", help="The brokers: python (ours), rocketmq, nats, valkey, kafka, rabbitmq, FILE.py or FILE.yml."
-)
+@click.option("--system", help=f"The brokers: {names_text()}.")
 @click.option("--version", help="The system's release.")
 @click.option("--mode", help="How brokers replicate: dledger, or master-slave (the default).")
 @click.option("--replicas", type=int, metavar="N", help="Nodes of each broker group, the master included.")

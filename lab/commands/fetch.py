@@ -10,15 +10,23 @@ import click
 
 from lab.batch.termination import sigterm_as_interrupt
 from lab.commands.console import end
-from lab.errors import PlanError, SetupError
-from lab.plans.plan import ROCKETMQ
+from lab.errors import PlanError
 from lab.show import show_for
-from lab.systems import servers
-from lab.systems.downloading import cache_root, remove_abandoned_downloads, reporting_to
-from lab.systems.rocketmq.apache import release
+from lab.systems.downloading import VERSION, cache_root, remove_abandoned_downloads, reporting_to
+from lab.systems.registry import ENTRIES, product_named
 
-SYSTEMS: Final = sorted([*servers.SERVERS, ROCKETMQ])
-ROCKETMQ_VERSION: Final = "5.3.3"
+DOWNLOADS: Final = {name: download for name in sorted(ENTRIES) if (download := product_named(name).download())}
+SYSTEMS: Final = list(DOWNLOADS)
+ORIGINS: Final = "\n".join(f"{name:<10} {download.origin}" for name, download in DOWNLOADS.items())
+HELP: Final = f"""\
+Download a server and its client library: lab fetch nats 2.12.1. Without SYSTEM, list what is in the cache.
+
+\b
+{ORIGINS}
+
+Without VERSION it is the one that the shipped plans use. The cache is $XDG_CACHE_HOME/brokerlab; deleting a folder
+there removes a server. The client library is installed into the lab's own Python environment.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,34 +40,22 @@ class CachedServer:
     parts: list[str]  # client, server, proxy; the client of a system file is a library in the lab's environment
 
 
-@click.command("fetch")
+@click.command("fetch", help=HELP)
 @click.argument("system", required=False, type=click.Choice(SYSTEMS, case_sensitive=False), metavar="[SYSTEM]")
 @click.argument("version", required=False, default="")
 @click.option(
     "--part",
     "parts",
     multiple=True,
-    type=click.Choice(sorted(release.PARTS)),
+    type=click.Choice(sorted({part for download in DOWNLOADS.values() for part in download.parts})),
     help="Of RocketMQ; by default client and server. gRPC clients need the proxy, too.",
 )
 @click.option("--json", "as_json", is_flag=True, help="The result as JSON on stdout.")
 def fetch(system: str | None, version: str, parts: tuple[str, ...], as_json: bool) -> None:
-    """Download a server and its client library: lab fetch nats 2.12.1. Without SYSTEM, list what is in the cache.
-
-    \b
-    kafka      from Maven Central; needs Java 17 and Maven
-    nats       built from its Go module; needs Go
-    rabbitmq   from apt if that has the version, else from conda-forge
-    rocketmq   from Maven Central; needs Java and Maven
-    valkey     from conda-forge; needs micromamba, mamba or conda
-
-    Without VERSION it is the one that the shipped plans use. The cache is $XDG_CACHE_HOME/brokerlab; deleting a folder
-    there removes a server. The client library is installed into the lab's own Python environment.
-    """
-    if parts and system != ROCKETMQ:
-        raise PlanError(f"--part is for rocketmq: lab fetch rocketmq {ROCKETMQ_VERSION} --part {parts[0]}")
-    if system == ROCKETMQ and version and not (servers.VERSION.fullmatch(version) or Path(version, "lib").is_dir()):
-        raise PlanError(f"{version!r} is not a version of rocketmq: write one such as {ROCKETMQ_VERSION}")
+    """Download a server, or list the cache."""
+    for part in (part for part in parts if system is None or part not in DOWNLOADS[system].parts):
+        name, download = next((name, download) for name, download in DOWNLOADS.items() if part in download.parts)
+        raise PlanError(f"--part is for {name}: lab fetch {name} {download.default_version} --part {part}")
     remove_abandoned_downloads()
     if system is None:
         cached = [_described(name, folder) for name in SYSTEMS for folder in _cached_versions(name)]
@@ -74,29 +70,20 @@ def _downloaded(system: str, version: str, parts: tuple[str, ...]) -> Path:
     try:
         with sigterm_as_interrupt(), reporting_to(show.progress):
             show.line(f"fetching {system} {version}".strip())
-            if system != ROCKETMQ:
-                return servers.download(system, version)
-            releases = [release.resolve(version or ROCKETMQ_VERSION, part) for part in parts or release.USUAL_PARTS]
-            return releases[0].lib.parent
-    except release.ReleaseMissing as missing:
-        raise SetupError(str(missing).removeprefix(f"{missing.ability}: ")) from None
+            return DOWNLOADS[system].fetch(version, parts)
     finally:
         show.close()
 
 
 def _cached_versions(system: str) -> list[Path]:
     """Return the folders of a system's versions, the oldest first."""
-    folders = [path for path in (cache_root() / system).glob("*") if servers.VERSION.fullmatch(path.name)]
+    folders = [path for path in (cache_root() / system).glob("*") if VERSION.fullmatch(path.name)]
     return sorted(folders, key=lambda folder: [int(number) for number in folder.name.split(".")])
 
 
 def _described(system: str, folder: Path) -> CachedServer:
-    if system == ROCKETMQ:
-        parts = [part for part in release.PARTS if (folder / part).is_dir()]
-    else:
-        parts = ["client", "server"] if servers.has_client_library(system) else ["server"]
     size = sum(os.lstat(os.path.join(parent, name)).st_size for parent, _, names in os.walk(folder) for name in names)
-    return CachedServer(system, folder.name, str(folder), round(size / 1e6), parts)
+    return CachedServer(system, folder.name, str(folder), round(size / 1e6), DOWNLOADS[system].cached_parts(folder))
 
 
 def _listing(cached: list[CachedServer]) -> str:

@@ -2,23 +2,12 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 from lab.errors import PlanError
-from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, PLAN_NAME, ROCKETMQ, Cluster
-from lab.plans.plan_keys import property_table
-
-DEFAULT_FAULTS = ("partition:isolate-leader", "kill:leader")
-COMPOSE_FAULTS = (
-    {"kind": "kill:leader", "at": "5s", "for": "8s"},
-    {"kind": "partition:isolate-leader,clients=split", "after": "f1", "at": "12s", "for": "20s"},
-    {"kind": "power:all", "after": "f2", "at": "20s", "for": "3s"},
-)
-COMPOSE_LOAD = {
-    "rate": 50,  # so that a cluster that syncs every message keeps up on a slow disk
-    "operation_timeout": "3s",  # a JVM that has just started needs more than a second for its first answers
-}
+from lab.plans.plan import Cluster
+from lab.systems.product import Choices
+from lab.systems.registry import product_named
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,50 +41,11 @@ class RunOptions:
     simulated: bool = False
 
 
-MASTER_SLAVE_KEYS = ("brokerRole", "inSyncReplicas")
-"""RocketMQ properties that only mode master-slave has. One of them in `--set` selects that mode."""
-
-
-RELEASE_TIME_LIMIT = "90s"
-"""For Apache's releases: JVMs start, register and elect slowly, and a shorter run with faults often proves nothing."""
-
-
 def default_tables(options: RunOptions) -> dict[str, Any]:
-    """Return the tables of the default plan: a DLedger group whose leader is first cut off and later killed.
-
-    An explicit mode, a property of masters and slaves, or a promotion selects another mode. Explicit faults replace
-    the default ones.
-    """
-    if Cluster(system=options.system or "").names_compose_file:
-        return _compose_tables(options)
-    if Cluster(system=options.system or "").has_system_file:
-        faults = {} if options.nemesis else {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}
-        return {"time_limit": RELEASE_TIME_LIMIT, "nemesis": faults}
-    keys = {setting.partition("=")[0].strip() for setting in options.settings}
-    appointed = bool(keys & set(MASTER_SLAVE_KEYS)) or any(spec.startswith("promote") for spec in options.nemesis)
-    release = options.system == ROCKETMQ  # most users run releases with masters and slaves
-    mode = options.mode or (MASTER_SLAVE if appointed or release else DLEDGER)
-    tables: dict[str, Any] = {"time_limit": RELEASE_TIME_LIMIT} if release else {}
-    if mode not in (DLEDGER, CONTROLLER):
-        return tables | {"cluster": {"mode": mode}}
-    tables["cluster"] = {"mode": mode, "namesrvs": 3}
-    if not options.nemesis:
-        tables["nemesis"] = {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}
-    return tables
-
-
-def _compose_tables(options: RunOptions) -> dict[str, Any]:
-    """Return the default plan for a compose file, which is named after the file, or after its folder if the file has
-    Compose's usual name. The power cut comes last and after a calm time, so that it finds fresh messages."""
-    from lab.systems.compose.system import can_cut_power
-
-    path = Path(options.system or "").absolute()
-    name = path.parent.name if path.stem in ("compose", "docker-compose") else path.stem
-    tables: dict[str, Any] = {"name": name if PLAN_NAME.fullmatch(name) else "compose", "load": {**COMPOSE_LOAD}}
-    if options.nemesis:
-        return tables | {"time_limit": RELEASE_TIME_LIMIT}
-    faults = list(COMPOSE_FAULTS if can_cut_power() else COMPOSE_FAULTS[:-1])
-    return tables | {"time_limit": "80s" if len(faults) == len(COMPOSE_FAULTS) else "60s", "fault": faults}
+    """Return the tables of the default plan of the system that the options name."""
+    keys = [setting.partition("=")[0].strip() for setting in options.settings]
+    choices = Choices(options.system or Cluster().system, options.mode or "", keys, options.nemesis)
+    return product_named(choices.system).default_tables(choices)
 
 
 def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, Any]:
@@ -154,8 +104,8 @@ def _set_property(merged: dict[str, Any], setting: str) -> None:
     for table in ("broker", "master", "slave", "namesrv", "proxy"):
         if isinstance(merged.get(table), dict):
             merged[table].pop(key, None)
-    has_system_file = Cluster(system=str(_table(dict(merged), "cluster").get("system"))).has_system_file
-    _table(merged, "broker" if has_system_file else property_table(key) or "broker")[key] = value
+    product = product_named(str(_table(dict(merged), "cluster").get("system")))
+    _table(merged, product.table_of_setting(key))[key] = value
 
 
 def _table(merged: dict[str, Any], name: str) -> dict[str, Any]:

@@ -7,6 +7,7 @@ import click
 
 from lab.commands.console import RUNS, RunPath, end, enter_namespace, out_option, yes_option
 from lab.errors import VERDICT_EXIT, ExitCode
+from lab.systems.registry import names_text
 
 simulated_option = click.option(
     "--simulated", is_flag=True, help="In one process and in virtual time: quick, repeatable, without namespaces."
@@ -28,9 +29,7 @@ times_option = click.option(
 @click.option("--topic", required=True, help="The topic of its messages.")
 @click.option("--key", metavar="PATTERN", help="Matches the key in a message's body, if the message has no key.")
 @click.option("--plan", type=click.Path(path_type=Path), help="Take cluster and faults from this plan.")
-@click.option(
-    "--system", help="The brokers: python (ours), rocketmq, nats, valkey, kafka, rabbitmq, FILE.py or FILE.yml."
-)
+@click.option("--system", help=f"The brokers: {names_text()}.")
 @click.option("--version", help="The system's release.")
 @click.option("--mode", help="How brokers replicate: dledger (the default) or master-slave.")
 @click.option(

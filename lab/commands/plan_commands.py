@@ -9,6 +9,7 @@ import click
 
 from lab.commands.console import end
 from lab.errors import ExitCode, PlanError, SetupError
+from lab.systems.registry import SHIPPED_SYSTEMS
 
 
 class PlanCommand(click.Command):
@@ -41,7 +42,7 @@ def faults(word: str) -> None:
     "--system",
     type=click.Path(path_type=Path),
     metavar="FILE.py",
-    help="Write a system file and a plan for it; --from nats, valkey, kafka or rabbitmq copies that one.",
+    help=f"Write a system file and a plan for it; --from copies a shipped one: {', '.join(SHIPPED_SYSTEMS)}.",
 )
 def new(file: Path | None, source: str | None, all_keys: bool, listed: bool, system: Path | None) -> None:
     """Write a commented plan to begin with. An existing file is never overwritten."""

@@ -27,13 +27,13 @@ from lab.generator.search_plans import narrowed, search_plan
 from lab.plan_checks.checked_plan import check_plan, check_tables
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import Source
-from lab.plans.plan import ROCKETMQ, Cluster, Nemesis, Plan, names_folder
+from lab.plans.plan import Nemesis, Plan, names_folder
 from lab.plans.planfile import value_text
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
 from lab.stored.index_page import write_index
 from lab.systems import envelope_of
-from lab.systems.servers import SERVERS
+from lab.systems.registry import product_of
 
 RUNS: Final = "runs"
 """Subfolder of a search for the runs that it keeps."""
@@ -63,9 +63,8 @@ def run_real_search(
     checked = check_tables(
         {**tables, "seed": limits.first}, source, (lambda plan: plan) if as_written else narrowed
     ).plan
-    if checked.cluster.system in SERVERS and not checked.cluster.version:  # a finding must name its release
-        version = SERVERS[checked.cluster.system].default_version
-        checked = replace(checked, cluster=replace(checked.cluster, version=version))
+    if not checked.cluster.version and (download := product_of(checked).download()):  # a finding must name its release
+        checked = replace(checked, cluster=replace(checked.cluster, version=download.default_version))
     base = replace(checked, versions={})
     envelope = envelope_of(checked)
     if scheduler is None:
@@ -130,10 +129,10 @@ def _possible_here(envelope: Envelope, base: Plan) -> Envelope:
 
 
 def _subject(checked: Plan, assumptions: tuple[str, ...], command: str) -> Subject:
-    cluster = checked.cluster
-    name = "brokerlab's own nodes" if cluster.system == Cluster().system else Path(cluster.system).name
+    cluster, product = checked.cluster, product_of(checked)
+    name = product.title(checked)
     settings = {**checked.broker, **checked.topic, **checked.client, **checked.master, **checked.slave}
-    is_release = cluster.system in (*SERVERS, ROCKETMQ) and not names_folder(cluster.version)
+    is_release = product.download() is not None and not names_folder(cluster.version)
     return Subject(
         system=" ".join(filter(None, (name, cluster.version, cluster.mode and f"in mode {cluster.mode}"))),
         nodes=sum(cluster.nodes),

@@ -20,8 +20,8 @@ from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_re
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables, plan_of_tables
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import OPTIONS, Source
-from lab.plans.plan import COMPOSE_SUFFIXES, Plan
-from lab.plans.planfile import nearest
+from lab.plans.plan import Plan
+from lab.plans.planfile import nearest, stands_for_default_plan
 from lab.plans.shipped_plans import find_plan
 from lab.plans.toml_reader import read_source
 from lab.recording.merge import merge_again
@@ -40,7 +40,7 @@ def tables_of(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], S
     Without a path the plan is empty; a compose file in its place is the system of the default plan. The returned source
     locates mistakes in the plan. Raises PlanError.
     """
-    if path is not None and path.suffix in COMPOSE_SUFFIXES:
+    if path is not None and stands_for_default_plan(path):
         if options.system:
             raise PlanError(f"{path} is a compose file, and so the system; leave out --system")
         return tables_to_run(None, replace(options, system=str(path)))

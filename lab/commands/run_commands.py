@@ -14,13 +14,14 @@ from lab.commands.console import BEGAN, RUNS, RunPath, end, enter_namespace, out
 from lab.commands.pipeline_commands import simulated_option, times_option
 from lab.commands.plan_commands import PlanCommand
 from lab.errors import ExitCode, PlanError
+from lab.systems.registry import names_text
 
 
 @click.command(cls=PlanCommand)
 @click.argument("plan", required=False, type=click.Path(path_type=Path))
 @click.option(
     "--system",
-    help="System under test: python (our nodes), rocketmq, nats, valkey, kafka, rabbitmq, FILE.py or FILE.yml.",
+    help=f"System under test: {names_text()}.",
 )
 @click.option(
     "--version", metavar="VERSION|DIR", help="The system's release; of rocketmq also an unpacked one's folder."

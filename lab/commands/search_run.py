@@ -19,15 +19,15 @@ from lab.batch.process import run_once
 from lab.batch.result_file import ResultFile
 from lab.batch.seed_search import FAILURES, SeedSearch, render_counts
 from lab.batch.simulated_runs import CRASHED, Trial
+from lab.batch.smaller_plans import render_faults, render_size, written_out
 from lab.commands.options import RunOptions, apply_options, default_tables
 from lab.commands.run_and_judge import tables_of
 from lab.errors import ExitCode, PlanError, SetupError
-from lab.generator.smaller_plans import render_faults, render_size, written_out
 from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plans.duration import Duration
 from lab.plans.mistakes import OPTIONS, Source
-from lab.plans.plan import COMPOSE_SUFFIXES, MAX_TIME_LIMIT, PLAN_NAME, Cluster, Plan
-from lab.plans.planfile import write_plan
+from lab.plans.plan import MAX_TIME_LIMIT, PLAN_NAME, Cluster, Plan
+from lab.plans.planfile import stands_for_default_plan, write_plan
 from lab.show import show_for
 from lab.systems.rocketmq.variations import variant
 from nodes.compiled import digest
@@ -102,7 +102,7 @@ def tables_to_search(path: Path | None, overrides: RunOptions) -> tuple[dict[str
 
     Without a plan they have the default cluster of `lab run`, and leave faults and times to the search.
     """
-    if path is not None and path.suffix in COMPOSE_SUFFIXES and overrides.system is None:
+    if path is not None and stands_for_default_plan(path) and overrides.system is None:
         path, overrides = None, replace(overrides, system=str(path))
     if path is not None:
         return tables_of(path, overrides)

@@ -7,29 +7,32 @@ import click
 
 from lab.commands.console import end, enter_namespace, out_option
 from lab.errors import ExitCode
+from lab.systems.registry import SHIPPED_SYSTEMS, is_system
+
+HELP = f"""\
+Try each method of a system file: start, create, send, read, consume, kill the leader, read again.
+
+Name the file, a shipped system ({", ".join(SHIPPED_SYSTEMS)}), or a plan that uses one. Exit code 1 means that a
+method is wrong; the output names it.
+"""
 
 
-@click.command("try-system")
+@click.command("try-system", help=HELP)
 @click.argument("system", metavar="FILE.py|SYSTEM|PLAN")
 @click.option("--version", help="The system's release.")
 @click.option("--replicas", type=int, metavar="N", help="Nodes (3 by default).")
 @click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="A setting of the system file.")
 @out_option
 def try_system(system: str, out: Path, **options: Any) -> None:
-    """Try each method of a system file: start, create, send, read, consume, kill the leader, read again.
-
-    Name the file, a shipped system (nats, valkey, kafka, rabbitmq), or a plan that uses one. Exit code 1 means that a
-    method is wrong; the output names it.
-    """
+    """Try a system file, and end with the exit code of the trial."""
     from lab.commands.options import RunOptions
     from lab.commands.run_and_judge import tables_of
     from lab.commands.system_trial import WrongMethodError, has_idle_consumer, try_contract
     from lab.plan_checks.checked_plan import check_tables
-    from lab.plans.plan import Cluster
     from lab.show import show_for
 
     enter_namespace()
-    if Cluster(system=system).has_system_file:
+    if is_system(system):
         tables, source = tables_of(None, RunOptions(system=system, **options))
     else:
         tables, source = tables_of(Path(system), RunOptions(**options))

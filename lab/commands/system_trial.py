@@ -20,7 +20,8 @@ from lab.show import Show
 from lab.systems.files.adapter import SystemOfFile
 from lab.systems.files.api import REPLICA, Delivery, NotStored
 from lab.systems.files.connection import READ_BATCH, Entry
-from lab.systems.files.system_file import CallFailedError, short, system_file_of
+from lab.systems.files.system_file import CallFailedError, short
+from lab.systems.registry import product_of
 from lab.workloads.values import body_of, value_of
 from nemesis.world import LeverError, PortState
 
@@ -41,7 +42,8 @@ class WrongMethodError(Exception):
 
 def has_idle_consumer(plan: Plan) -> bool:
     """Return whether the plan's system file has a consumer that the plan does not use; the trial shall try it, too."""
-    return plan.cluster.has_system_file and not plan.load.consumes and system_file_of(plan).has("consumer")
+    file = product_of(plan).system_file(plan)
+    return file is not None and not plan.load.consumes and file.has("consumer")
 
 
 def try_contract(checked: CheckedPlan, out: Path, show: Show) -> None:
@@ -49,7 +51,7 @@ def try_contract(checked: CheckedPlan, out: Path, show: Show) -> None:
 
     Raises WrongMethodError, whose text also says where the nodes' logs are kept; otherwise they are deleted.
     """
-    if not checked.plan.cluster.has_system_file:
+    if product_of(checked.plan).system_file(checked.plan) is None:
         raise PlanError(f"no system file describes the system {checked.plan.cluster.system}, so there is none to try")
     clean()
     folder = RunDir.create(out, FOLDER)

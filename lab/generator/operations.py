@@ -18,10 +18,8 @@ from lab.recording.randomness import random_stream
 JITTER: Final = 0.2  # part of the interval, so that threads do not send in step
 APPEND_SHARE: Final = 0.7  # workload log: the other operations are reads, and one in ten asks for the end offset
 END_SHARE: Final = 0.1
-OVERTIME_NS: Final = 120 * NS_PER_S
-"""So long the schedule for a system file goes on after the time limit. The run stops it (`lab.run.overtime`)."""
 OPEN_END_NS: Final = 1800 * NS_PER_S
-"""The same for a plan whose faults wait for each other."""
+"""So long the schedule goes on after the time limit if faults wait for each other. `lab.run.overtime` stops it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,30 +33,29 @@ class Op:
     position: float = 0.0
 
 
-def send_schedule(plan: Plan, seed: int, thread: Thread) -> Iterator[Op]:
+def send_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) -> Iterator[Op]:
     """Yield the sends of one thread: its part of the plan's rate, over all queues in random turns."""
     rng = random_stream(seed, "send", thread.number)
     remaining: list[Queue] = []
-    for counter, at_ns in enumerate(_times(plan, thread, rng)):
+    for counter, at_ns in enumerate(_times(plan, thread, rng, overtime_ns)):
         if not remaining:
             remaining = rng.sample(thread.queues, len(thread.queues))
         yield Op(at_ns, "send", remaining.pop(), counter)
 
 
-def log_schedule(plan: Plan, seed: int, thread: Thread) -> Iterator[Op]:
+def log_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) -> Iterator[Op]:
     """Yield appends, reads from an offset, and requests for the end offset."""
     rng = random_stream(seed, "log", thread.number)
-    for counter, at_ns in enumerate(_times(plan, thread, rng)):
+    for counter, at_ns in enumerate(_times(plan, thread, rng, overtime_ns)):
         draw = rng.random()
         f = "append" if draw < APPEND_SHARE else "end" if draw >= 1 - END_SHARE else "read"
         yield Op(at_ns, f, rng.choice(thread.queues), counter, rng.random())
 
 
-def _times(plan: Plan, thread: Thread, rng: Random) -> Iterator[int]:
+def _times(plan: Plan, thread: Thread, rng: Random, overtime_ns: int) -> Iterator[int]:
     interval = plan.load.clients * NS_PER_S / plan.load.rate
     start = interval * (thread.number % plan.load.clients) / plan.load.clients
-    limit = plan.time_limit.ns + (OVERTIME_NS if plan.cluster.has_system_file else 0)
-    limit += OPEN_END_NS if plan.is_open_ended else 0
+    limit = plan.time_limit.ns + overtime_ns + (OPEN_END_NS if plan.is_open_ended else 0)
     for count in range(int(limit / interval) + 1):
         at_ns = int(start + count * interval + rng.uniform(0, JITTER) * interval)
         if at_ns >= limit:

@@ -17,6 +17,7 @@ from lab.generator.envelope import SLOW_DISK, Envelope
 from lab.generator.faults import EVERY, spec_of
 from lab.plans.duration import Duration
 from lab.plans.plan import NOISE, Drain, Load, Nemesis, Plan
+from lab.plans.topology import topology_of
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import kind_of
 
@@ -59,7 +60,7 @@ def search_plan(base: Plan, envelope: Envelope, seed: int) -> Plan:
         clients=12,
         operation_timeout=Duration.seconds(3),
         bodies=Load().bodies if load.client == "java" else NOISE,
-        **({} if base.cluster.has_system_file else {"route_poll": Duration.seconds(1)}),
+        **({"route_poll": Duration.seconds(1)} if topology_of(base).namesrvs else {}),
     )
     load_s = min(max(LOAD_S[0], ELECTIONS_PER_RUN * envelope.election_s), LOAD_S[1])
     return replace(

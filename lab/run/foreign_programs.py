@@ -7,7 +7,8 @@ from collections.abc import Iterator
 
 from checkers.report.escaping import visible_line
 from lab.plan_checks.checked_plan import check_plan
-from lab.plans.plan import OWN_MONITOR, ROCKETMQ, Plan, names_folder
+from lab.plans.plan import OWN_MONITOR, Plan, names_folder
+from lab.systems import product_of
 
 
 def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
@@ -19,22 +20,17 @@ def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
 def render_before_batch(plan: Plan) -> list[str]:
     """Return the same, and the images and services of a compose file, for runs whose own output nobody sees. Raises
     PlanError and SetupError."""
-    about_services = check_plan(plan).about_services if plan.cluster.names_compose_file else ()
+    about_services = check_plan(plan).about_services if product_of(plan).survey is not None else ()
     return [*render_foreign_programs(plan), *about_services]
 
 
 def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
-    monitor, cluster, load = plan.monitor, plan.cluster, plan.load
+    monitor, load = plan.monitor, plan.load
     if watched and monitor.command not in ("", OWN_MONITOR):
         frequency = "once, and it stays" if monitor.stays else f"every {monitor.every}"
         yield f"the plan runs a command of its own, {frequency}: {monitor.command}"
     if watched and monitor.webhook:
         yield f"the plan accepts alerts from other machines at {monitor.webhook}"
-    if cluster.names_compose_file:
-        yield f"the plan runs the containers of {cluster.system}"
-    elif cluster.names_file:
-        yield f"the plan runs the code in the system file {cluster.system}"
-    if cluster.system == ROCKETMQ and names_folder(cluster.version):
-        yield f"the plan runs the brokers and name servers in the folder {cluster.version}"
+    yield from (f"the plan runs {program}" for program in product_of(plan).foreign_programs(plan))
     if watched and load.client == "java" and names_folder(load.client_version):
         yield f"the plan runs the client in the folder {load.client_version}"

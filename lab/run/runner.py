@@ -47,6 +47,7 @@ from lab.run.store_evidence import STORE_FAULTS, store_evidence
 from lab.run.system_copy import with_copied_system_file
 from lab.run.testcluster import TestCluster
 from lab.show import Live, Plain, Show, Silent
+from lab.systems import product_of
 from lab.systems.contract import Views
 from lab.workers.levers import NodesAndWorkers
 from lab.workers.messages import Begin, Guarantees, JournalSize, Ready, ReportJournalSize
@@ -343,7 +344,7 @@ class Run:
         is_whole = await self._load_clock.until(self.plan.time_limit.ns)
         if not is_whole or not self.plan.is_open_ended:
             self._load_clock.stopped.set()
-            if not is_whole or not self.plan.cluster.has_system_file:
+            if not is_whole or not product_of(self.plan).overtime_ns:
                 await faults
                 return
             self._load_clock = LoadClock(self._load_clock.begin, self._clock)
@@ -504,6 +505,7 @@ class Run:
             enter=lambda: hosts.enter(host),
             clients=clients,
             clock=self._clock,
+            overtime_ns=product_of(self.plan).overtime_ns,
         )
 
     def _since(self) -> float:

@@ -114,12 +114,11 @@ def _settings_with_defaults(tables: Mapping[str, Any]) -> Settings:
 @cache
 def _reference_tables(name: str, system: str, mode: str) -> dict[str, Any]:
     """Return the tables of the shipped plan of this name, or of an empty plan of this mode, with all defaults."""
-    shipped = _shipped_tables().get((name, system))
-    has_system_file = Cluster(system=system).has_system_file
-    plan, _ = plan_from_tables(shipped or {"cluster": {"system": system} if has_system_file else {"mode": mode}})
-    tables = plan_tables(plan)
-    if shipped is None:
-        tables["cluster"] |= {"system": Cluster().system} if has_system_file else {"mode": Cluster().mode}
+    if shipped := _shipped_tables().get((name, system)):
+        return plan_tables(plan_from_tables(shipped)[0])
+    tables = plan_tables(plan_from_tables({"cluster": {"system": system, "mode": mode}})[0])
+    default_mode = plan_from_tables({"cluster": {"system": system}})[0].cluster.mode
+    tables["cluster"] |= {"system": Cluster().system, "mode": default_mode}  # so that both count as changes
     return tables
 
 

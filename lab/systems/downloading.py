@@ -4,6 +4,7 @@ system is made of these."""
 import contextlib
 import fcntl
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -13,11 +14,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Final, Protocol
 
 from lab.cluster.permissions import OTHERS_WRITE, make_folders
 from lab.errors import SetupError
 
+VERSION: Final = re.compile(r"\d+(\.\d+)+")
 DOWNLOAD_S: Final = 1200.0
 SCRATCH_PREFIX: Final = ".download-"
 _progress: Final[ContextVar[Callable[[str], None] | None]] = ContextVar("progress", default=None)
@@ -31,6 +33,24 @@ class Server:
     download: Callable[[str, Path], None]  # makes the folder `server` in the given one
     module: str
     requirement: str  # as in the extra of pyproject.toml that has the system's name
+    origin: str  # as `Download.origin`
+
+
+class Download(Protocol):
+    """How `lab fetch` gets the servers of one product into its folder of the cache, which has one for each version."""
+
+    default_version: str
+    origin: str
+    """Where they come from and which tools that needs, for the help: "built from its Go module; needs Go"."""
+    parts: tuple[str, ...]
+    """What can be downloaded separately; empty if all comes together."""
+
+    def fetch(self, version: str, parts: Sequence[str]) -> Path:
+        """Download what is missing, and return the version's folder. An empty version or no parts mean the default
+        ones. Raises PlanError and SetupError."""
+
+    def cached_parts(self, folder: Path) -> list[str]:
+        """Return what this machine has of the version in this folder, such as its client and its server."""
 
 
 class ToolFailed(Exception):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 if TYPE_CHECKING:
@@ -13,7 +14,10 @@ if TYPE_CHECKING:
     from lab.plans.plan import Plan
     from lab.plans.topology import Topology
     from lab.recording.rundir import RunDir
+    from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
+    from lab.systems.downloading import Download
+    from lab.systems.files.system_file import SystemFile
     from nemesis.catalogue import FaultSpec
 
 NEEDS_OWN_NODES: Final = "'voter' needs the election log of brokerlab's own nodes"
@@ -55,6 +59,31 @@ class Product(Protocol):
     """
 
     can_be_simulated: bool = False
+    elects_quickly: bool = False
+    """Whether two seconds of load after the last fault are enough for a shrunk plan to prove a recovery."""
+    overtime_ns: int = 0
+    """How long the load may go on after the time limit, if no plan can know how long a node takes to start."""
+
+    def download(self) -> Download | None:
+        """Return how `lab fetch` gets the servers; None if the lab downloads none."""
+        return None
+
+    def driver(self) -> Driver | None:
+        """Return what recognizes and tests the product in a compose file; None if nothing does."""
+        return None
+
+    def title(self, plan: Plan) -> str:
+        """Return what results call the system, without its version."""
+        return Path(plan.cluster.system).name
+
+    # The making of a plan from options.
+
+    def default_tables(self, choices: Choices) -> dict[str, Any]:
+        """Return the tables of the plan for a run without a plan file. Chosen faults replace the default ones."""
+
+    def table_of_setting(self, key: str) -> str:
+        """Return the table of a plan in which a setting belongs that was given without one, as by --set."""
+        return "broker"
 
     # The checking of a plan, in the order in which `lab.plan_checks.checked_plan` asks.
 
@@ -100,6 +129,19 @@ class Product(Protocol):
         return plan
 
     # The run.
+
+    def foreign_programs(self, plan: Plan) -> list[str]:
+        """Return the code that the plan makes the lab run as this system, unless it is shipped or downloaded: one
+        phrase for each, such as "the containers of compose.yml". This executes nothing."""
+        return []
+
+    def system_file(self, plan: Plan) -> SystemFile | None:
+        """Return the methods of the system in the form of a system file; None if it implements the contract itself."""
+        return None
+
+    def kept_file(self, plan: Plan) -> bytes | None:
+        """Return the content of the file that the plan names as its system, if the run's folder shall have a copy."""
+        return None
 
     def claims(self, plan: Plan) -> Promised:
         """Return what the system promises with the settings of a checked plan."""

@@ -29,7 +29,7 @@ ENTRIES: Final[Mapping[str, Entry]] = {
     "nats": Entry("nats.product"),
     "valkey": Entry("valkey.product"),
     "kafka": Entry("kafka.product"),
-    "rocketmq": Entry("rocketmq.apache.product", has_system_file=False, remark="Apache's"),
+    "rocketmq": Entry("rocketmq.apache.product", has_system_file=False, remark="a release of Apache RocketMQ"),
     "rabbitmq": Entry("rabbitmq.product"),
 }
 """The systems by the name that plans give them. A port of a compose file is offered to their drivers in this order."""

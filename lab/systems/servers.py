@@ -4,7 +4,6 @@
 """
 
 import importlib.util
-import re
 import shutil
 import sys
 from argparse import ArgumentParser
@@ -14,13 +13,26 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import LabError, PlanError, SetupError
-from lab.plans.plan import SHIPPED_SYSTEMS
-from lab.systems.downloading import Server, cache_root, fill_cache, run_tool, scratch_folder
+from lab.systems.downloading import VERSION, Download, Server, cache_root, fill_cache, run_tool, scratch_folder
+from lab.systems.registry import SHIPPED_SYSTEMS
 
-VERSION: Final = re.compile(r"\d+(\.\d+)+")
 SERVERS: Final[Mapping[str, Server]] = {
     name: importlib.import_module(f"lab.systems.{name}.download").SERVER for name in SHIPPED_SYSTEMS
 }
+
+
+class ShippedDownload(Download):
+    """The server of a shipped system file, and its client library, which goes into the lab's environment."""
+
+    def __init__(self, system: str) -> None:
+        self._system = system
+        self.default_version, self.origin, self.parts = SERVERS[system].default_version, SERVERS[system].origin, ()
+
+    def fetch(self, version: str, parts: Sequence[str]) -> Path:
+        return download(self._system, version)
+
+    def cached_parts(self, folder: Path) -> list[str]:
+        return ["client", "server"] if has_client_library(self._system) else ["server"]
 
 
 def server_folder(system: str, version: str) -> Path:

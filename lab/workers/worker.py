@@ -83,6 +83,7 @@ class WorkerSpec:
     clock: Clock = MACHINE_CLOCK
     client_clock: Any = None  # the wall clock of a simulated host; None: that of the machine
     restart: Restart | None = None
+    overtime_ns: int = 0  # how long the schedules go on after the time limit
 
 
 def worker_main(spec: WorkerSpec, pipe: Connection, lab_pid: int) -> None:
@@ -131,7 +132,9 @@ class Worker:
         if spec.restart is not None:
             context.first_process, context.tally = spec.restart.first_process, spec.restart.tally
         self._threads = spec.threads.on(spec.host)
-        host = Host(context, self._threads, spec.folder.client(spec.host), self._spawn, self._report_crash)
+        host = Host(
+            context, self._threads, spec.folder.client(spec.host), self._spawn, self._report_crash, spec.overtime_ns
+        )
         self._clients = spec.clients.make(host)
         self._context = self._clients.context
         self._load: list[asyncio.Task[None]] = []

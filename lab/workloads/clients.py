@@ -42,6 +42,7 @@ class Host:
     folder: Path  # for the logs of client libraries; it may not exist yet
     spawn: Callable[[Work], None]  # runs work in the background until the worker ends
     report_crash: Callable[[str], None]  # ends the run with this reason
+    overtime_ns: int = 0  # how long the schedules go on after the time limit, unless the run stops them
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +60,7 @@ class Clients(ABC):
     def __init__(self, host: Host) -> None:
         self.context = host.context
         self.threads = host.threads
+        self._overtime_ns = host.overtime_ns
 
     async def start(self) -> None:  # noqa: B027 - most libraries need no start
         """Prepare the library before the load begins. Raises SetupError."""
@@ -76,10 +78,10 @@ class Clients(ABC):
         work: list[Work] = []
         for thread in self.threads:
             if thread.kind is Kind.SEND:
-                schedule = send_schedule(plan, seed, thread)
+                schedule = send_schedule(plan, seed, thread, self._overtime_ns)
                 work.append(send_loop(self.process(thread), clocks.load, schedule, clocks.zero_ns))
             elif thread.kind is Kind.LOG:
-                schedule = log_schedule(plan, seed, thread)
+                schedule = log_schedule(plan, seed, thread, self._overtime_ns)
                 work.append(log_loop(self.process(thread), clocks.load, schedule, clocks.zero_ns))
             elif thread.kind is Kind.READ:
                 work.append(read_loop(self.process(thread), clocks.load, thread.queues[0]))

@@ -19,9 +19,9 @@ from lab.batch.real_search.result_text import render_span
 from lab.batch.real_search.search_runs import SearchRun, SearchRuns
 from lab.batch.result_file import ResultFile
 from lab.batch.shrinking import Shrinking, TimeIsUpError
+from lab.batch.smaller_plans import around, smaller
 from lab.errors import UnprovenError
 from lab.generator.envelope import Envelope
-from lab.generator.smaller_plans import around, smaller
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan
 from lab.show import Show

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from lab.plans.plan import BROKER
 from lab.plans.topology import property_text
-from lab.systems.compose import drivers
+from lab.systems.compose.drivers import shipped_drivers
 from lab.systems.compose.drivers.interface import Driver, Member, NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.project import Project
 from lab.systems.compose.services import RunningService, Service
@@ -28,8 +28,8 @@ def drivers_of(project: Project) -> list[Driver]:
     """Return the drivers that may recognize the services of a project. Raises PlanError."""
     if project.system_file is not None:
         return [OwnDriver(project.system_file)]
-    names = [project.options["system"]] if "system" in project.options else drivers.NAMES
-    return [drivers.driver_named(name) for name in names]
+    drivers = shipped_drivers()
+    return [drivers[project.options["system"]]] if "system" in project.options else [*drivers.values()]
 
 
 class System:

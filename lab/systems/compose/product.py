@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from lab.plans.plan import DIGEST_KEY
+from lab.plans.plan import DIGEST_KEY, PLAN_NAME
 from lab.systems.compose.plan_checks import IMAGE_KEY, service_mistakes, with_services
 from lab.systems.files.product import FileProduct
+from lab.systems.product import RELEASE_TIME_LIMIT, Choices
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -21,9 +23,33 @@ if TYPE_CHECKING:
     from lab.systems.contract import System
     from lab.systems.product import Survey
 
+COMPOSE_FAULTS: Final = (
+    {"kind": "kill:leader", "at": "5s", "for": "8s"},
+    {"kind": "partition:isolate-leader,clients=split", "after": "f1", "at": "12s", "for": "20s"},
+    {"kind": "power:all", "after": "f2", "at": "20s", "for": "3s"},
+)
+COMPOSE_LOAD: Final = {
+    "rate": 50,  # so that a cluster that syncs every message keeps up on a slow disk
+    "operation_timeout": "3s",  # a JVM that has just started needs more than a second for its first answers
+}
+
 
 class ComposeProduct(FileProduct):
-    """A user's compose file, whose survey gives it the form of a system file."""
+    """A user's compose file, whose survey gives it the form of a system file. A run keeps no copy of it, because it and
+    the files that it mounts may hold passwords."""
+
+    def default_tables(self, choices: Choices) -> dict[str, Any]:
+        """The plan is named after the file, or after its folder if the file has Compose's usual name. The power cut
+        comes last and after a calm time, so that it finds fresh messages."""
+        from lab.systems.compose.system import can_cut_power
+
+        path = Path(choices.system).absolute()
+        name = path.parent.name if path.stem in ("compose", "docker-compose") else path.stem
+        tables: dict[str, Any] = {"name": name if PLAN_NAME.fullmatch(name) else "compose", "load": {**COMPOSE_LOAD}}
+        if choices.faults:
+            return tables | {"time_limit": RELEASE_TIME_LIMIT}
+        faults = list(COMPOSE_FAULTS if can_cut_power() else COMPOSE_FAULTS[:-1])
+        return tables | {"time_limit": "80s" if len(faults) == len(COMPOSE_FAULTS) else "60s", "fault": faults}
 
     def with_roles(self, plan: Plan, source: Source) -> Plan:
         return plan  # the survey finds them
@@ -42,6 +68,9 @@ class ComposeProduct(FileProduct):
     def with_versions(self, plan: Plan) -> Plan:
         surveyed = {key: text for key, text in plan.versions.items() if key == DIGEST_KEY or key.startswith(IMAGE_KEY)}
         return replace(plan, versions=surveyed)
+
+    def foreign_programs(self, plan: Plan) -> list[str]:
+        return [f"the containers of {plan.cluster.system}"]
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         from lab.systems.compose.system import SystemOfServices

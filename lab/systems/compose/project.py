@@ -18,7 +18,7 @@ from lab.container_spec import Container, Endpoint, Image, MountKind
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import HELPER
 from lab.plans.synonyms import nearest
-from lab.systems.compose import drivers
+from lab.systems.compose.drivers import shipped_drivers
 from lab.systems.compose.passwords import masked, passwords_of, spellings
 from lab.systems.compose.resolving import EXTENSION, UNSET, overrides_of, resolved
 from lab.systems.compose.service_tables import (
@@ -114,7 +114,7 @@ def read_project(path: Path) -> Project:
     services = _services(path, kept, images, {key: options | own[key] for key in images})
     files = {name: _mounted_files(service) for name, service in services.items()}
     passwords = {password for name, one in services.items() for password in passwords_of(one, files[name])}
-    for driver in map(drivers.driver_named, drivers.NAMES):
+    for driver in shipped_drivers().values():
         passwords.update(*map(driver.passwords, services.values()))
     secrets = spellings(passwords)
     digest = hashlib.sha256()
@@ -159,8 +159,8 @@ def _options(table: Table, known: tuple[str, ...], place: str) -> dict[str, Any]
         raise PlanError(f"{place}.role must be one word in lower case, such as broker, controller or {HELPER}")
     if not ((port := options.get("port", "1")).isdecimal() and len(port) < 6 and 0 < int(port) < 65536):
         raise PlanError(f"{place}.port must be a number from 1 to 65535")
-    if "system" in options and not options["system"].endswith(".py") and options["system"] not in drivers.NAMES:
-        known_systems = f"{', '.join(drivers.NAMES)}, or a system file NAME.py"
+    if "system" in options and not options["system"].endswith(".py") and options["system"] not in shipped_drivers():
+        known_systems = f"{', '.join(shipped_drivers())}, or a system file NAME.py"
         raise PlanError(f"{place}.system: {options['system']!r} is unknown; known: {known_systems}")
     return options
 

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from importlib import import_module
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
+from lab.plans.duration import NS_PER_S
 from lab.plans.plan import DIGEST_KEY
-from lab.systems.product import Product, Review
+from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Product, Review
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -18,11 +21,20 @@ if TYPE_CHECKING:
     from lab.plans.plan import Plan
     from lab.plans.topology import Topology
     from lab.recording.rundir import RunDir
+    from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
+    from lab.systems.downloading import Download
+    from lab.systems.files.system_file import SystemFile
 
 
 class FileProduct(Product):
-    """A user's system file, which is executed to answer."""
+    """A system in the form of a system file, which is executed to answer."""
+
+    overtime_ns = 120 * NS_PER_S
+
+    def default_tables(self, choices: Choices) -> dict[str, Any]:
+        faults = {} if choices.faults else {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}
+        return {"time_limit": RELEASE_TIME_LIMIT, "nemesis": faults}
 
     def with_roles(self, plan: Plan, source: Source) -> Plan:
         from lab.systems.files.plan_checks import with_declared_roles
@@ -52,6 +64,11 @@ class FileProduct(Product):
 
         return with_possible_readers(plan)
 
+    def system_file(self, plan: Plan) -> SystemFile:
+        from lab.systems.files.system_file import system_file_of
+
+        return system_file_of(plan)
+
     def claims(self, plan: Plan) -> Promised:
         from lab.systems.files.description import promised
 
@@ -63,4 +80,31 @@ class FileProduct(Product):
         return SystemOfFile(plan, topology, folder, hosts)
 
 
-PRODUCT: Final = FileProduct()
+class ShippedProduct(FileProduct):
+    """A system whose folder lab/systems/NAME has its file ``system.py``, a module ``download`` with an instance SERVER,
+    and perhaps a package ``compose`` with an instance DRIVER."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def download(self) -> Download:
+        from lab.systems.servers import ShippedDownload
+
+        return ShippedDownload(self._name)
+
+    def driver(self) -> Driver | None:
+        package = f"lab.systems.{self._name}.compose"
+        return import_module(package).DRIVER if find_spec(package) else None
+
+
+class UsersFile(FileProduct):
+    """A system file that a plan names by its path."""
+
+    def foreign_programs(self, plan: Plan) -> list[str]:
+        return [f"the code in the system file {plan.cluster.system}"]
+
+    def kept_file(self, plan: Plan) -> bytes:
+        return self.system_file(plan).source
+
+
+PRODUCT: Final = UsersFile()

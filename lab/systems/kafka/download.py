@@ -25,4 +25,5 @@ def _fetch(version: str, scratch: Path) -> None:
     run_tool(["mvn", "-B", COPY_GOAL, *options], "Maven and Java 17", scratch)
 
 
-SERVER: Final = Server("4.1.0", _fetch, "confluent_kafka", "confluent-kafka>=2.6,<3")
+ORIGIN: Final = "from Maven Central; needs Java 17 and Maven"
+SERVER: Final = Server("4.1.0", _fetch, "confluent_kafka", "confluent-kafka>=2.6,<3", ORIGIN)

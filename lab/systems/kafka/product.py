@@ -1,7 +1,7 @@
-"""The product kafka."""
+"""Apache Kafka as a product."""
 
 from typing import Final
 
-from lab.systems.files.product import FileProduct
+from lab.systems.files.product import ShippedProduct
 
-PRODUCT: Final = FileProduct()
+PRODUCT: Final = ShippedProduct("kafka")

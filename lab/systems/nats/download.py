@@ -11,4 +11,5 @@ def _build(version: str, scratch: Path) -> None:
     run_tool(["go", "install", "-v", module], "Go (https://go.dev/dl)", scratch, {"GOBIN": str(scratch / "server")})
 
 
-SERVER: Final = Server("2.12.1", _build, "nats", "nats-py>=2.9,<3")
+ORIGIN: Final = "built from its Go module; needs Go"
+SERVER: Final = Server("2.12.1", _build, "nats", "nats-py>=2.9,<3", ORIGIN)

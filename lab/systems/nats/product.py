@@ -1,7 +1,7 @@
-"""The product nats."""
+"""NATS JetStream as a product."""
 
 from typing import Final
 
-from lab.systems.files.product import FileProduct
+from lab.systems.files.product import ShippedProduct
 
-PRODUCT: Final = FileProduct()
+PRODUCT: Final = ShippedProduct("nats")

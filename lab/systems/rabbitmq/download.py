@@ -45,4 +45,5 @@ def _unpack_from_apt(version: str, scratch: Path) -> None:
     launcher.write_text(launcher.read_text().replace("ROOTDIR=/usr/lib/erlang", 'ROOTDIR="$ERL_ROOTDIR"'))
 
 
-SERVER: Final = Server("3.10.8", _fetch, "aio_pika", "aio-pika>=9.5,<11")
+ORIGIN: Final = "from apt if that has the version, else from conda-forge"
+SERVER: Final = Server("3.10.8", _fetch, "aio_pika", "aio-pika>=9.5,<11", ORIGIN)

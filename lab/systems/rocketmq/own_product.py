@@ -13,6 +13,10 @@ class OwnNodes(RocketMQProduct):
     """They are part of the lab, so they need no download, and their own loader checks their settings."""
 
     can_be_simulated = True
+    elects_quickly = True
+
+    def title(self, plan: Plan) -> str:
+        return "brokerlab's own nodes"
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         if plan.cluster.version:

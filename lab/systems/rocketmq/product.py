@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from lab.plans.plan import GRPC, JAVA_CLIENT
-from lab.systems.product import Product
+from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE
+from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -21,9 +21,32 @@ if TYPE_CHECKING:
     from lab.systems.contract import System
     from nemesis.catalogue import FaultSpec
 
+MASTER_SLAVE_KEYS: Final = ("brokerRole", "inSyncReplicas")
+"""RocketMQ properties that only mode master-slave has. One of them in `--set` selects that mode."""
+
 
 class RocketMQProduct(Product):
     """Name servers and brokers that speak RocketMQ's protocol and take its properties."""
+
+    default_mode = DLEDGER
+
+    def default_tables(self, choices: Choices) -> dict[str, Any]:
+        """A property of masters and slaves, or a promotion, selects their mode. A leader that is elected or appointed
+        by controllers is first cut off and later killed."""
+        is_promoted = any(spec.startswith("promote") for spec in choices.faults)
+        has_masters = is_promoted or any(key in MASTER_SLAVE_KEYS for key in choices.settings)
+        mode = choices.mode or (MASTER_SLAVE if has_masters else self.default_mode)
+        if mode not in (DLEDGER, CONTROLLER):
+            return {"cluster": {"mode": mode}}
+        tables: dict[str, Any] = {"cluster": {"mode": mode, "namesrvs": 3}}
+        if not choices.faults:
+            tables["nemesis"] = {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}
+        return tables
+
+    def table_of_setting(self, key: str) -> str:
+        from lab.plans.plan_keys import property_table
+
+        return property_table(key) or "broker"
 
     def with_needs(self, plan: Plan) -> Plan:
         from lab.systems.rocketmq.plan_checks.grpc_load import with_grpc_needs

@@ -1,7 +1,7 @@
-"""The product valkey."""
+"""Valkey with Sentinel as a product."""
 
 from typing import Final
 
-from lab.systems.files.product import FileProduct
+from lab.systems.files.product import ShippedProduct
 
-PRODUCT: Final = FileProduct()
+PRODUCT: Final = ShippedProduct("valkey")

@@ -14,9 +14,9 @@ from lab.batch import attempts
 from lab.batch.attempts import Attempts, Ending
 from lab.batch.repeatable_plans import with_hit_nodes
 from lab.batch.shrinking import OUTCOMES_FILE, Shrinking, shrink
+from lab.batch.smaller_plans import closer, fewer_faults, smaller, trimmed, written_out
 from lab.errors import PlanError, SetupError, UnprovenError
 from lab.generator.faults import fault_schedule
-from lab.generator.smaller_plans import closer, fewer_faults, smaller, trimmed, written_out
 from lab.plan_checks.checks import mistakes_of
 from lab.plans.duration import Duration
 from lab.plans.planfile import build_plan, write_plan

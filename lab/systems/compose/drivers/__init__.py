@@ -1,15 +1,10 @@
 """The drivers, by which the lab recognizes and tests the brokers of a compose file."""
 
-from importlib import import_module
-from typing import Final
-
 from lab.systems.compose.drivers.interface import Driver
-
-NAMES: Final[tuple[str, ...]] = ("nats", "valkey", "kafka", "rocketmq", "rabbitmq")
-"""Each has a package lab.systems.NAME.compose with an instance DRIVER. A port is offered to them in this order."""
+from lab.systems.registry import ENTRIES, product_named
 
 
-def driver_named(name: str) -> Driver:
-    """Return one of `NAMES`. Only its `survey` and its `system` need a client library."""
-    driver: Driver = import_module(f"lab.systems.{name}.compose").DRIVER
-    return driver
+def shipped_drivers() -> dict[str, Driver]:
+    """Return the driver of each product that has one, in the order in which a port is offered to them. Only their
+    `survey` and their `system` need a client library."""
+    return {name: driver for name in ENTRIES if (driver := product_named(name).driver())}

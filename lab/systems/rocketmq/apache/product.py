@@ -1,20 +1,39 @@
 """The releases of Apache RocketMQ as a product."""
 
+from __future__ import annotations
+
 from collections.abc import Iterator
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import ROCKETMQ, Plan
-from lab.systems.product import Review
+from lab.plans.plan import MASTER_SLAVE, ROCKETMQ, Plan, names_folder
+from lab.systems.product import RELEASE_TIME_LIMIT, Choices, Review
+from lab.systems.rocketmq.apache.download import ReleaseDownload
 from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.product import RocketMQProduct
+
+if TYPE_CHECKING:
+    from lab.systems.compose.drivers.interface import Driver
 
 
 class ApacheRocketMQ(RocketMQProduct):
     """A downloaded or unpacked release, whose classes tell which settings it has."""
+
+    default_mode = MASTER_SLAVE  # as most users run releases
+
+    def download(self) -> ReleaseDownload:
+        return ReleaseDownload()
+
+    def driver(self) -> Driver:
+        from lab.systems.rocketmq.compose import DRIVER
+
+        return DRIVER
+
+    def default_tables(self, choices: Choices) -> dict[str, Any]:
+        return {"time_limit": RELEASE_TIME_LIMIT} | super().default_tables(choices)
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         return super().mistakes(self._with_release(plan))
@@ -23,6 +42,10 @@ class ApacheRocketMQ(RocketMQProduct):
         from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
 
         return Review(*setting_mistakes(self._with_release(plan)))
+
+    def foreign_programs(self, plan: Plan) -> list[str]:
+        folder = plan.cluster.version
+        return [f"the brokers and name servers in the folder {folder}"] if names_folder(folder) else []
 
     def _release_versions(self, plan: Plan) -> dict[str, str]:
         return {ROCKETMQ: release_of(plan).version}

@@ -9,12 +9,14 @@ from msgspec.structs import replace
 from checkers.explanation.formatting import many
 from lab.generator.faults import FaultPlan, fault_schedule, written_fault
 from lab.plans.duration import NS_PER_S, Duration
-from lab.plans.plan import MIN_TIME_LIMIT, Cluster, FaultStep, Nemesis, Plan
+from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
+from lab.plans.topology import topology_of
+from lab.systems.registry import product_of
 
 QUIET: Final = Duration.seconds(2)
 """The time without faults that stays before the first fault, between two faults, and after the last one."""
 ELECTION: Final = Duration.seconds(15)
-"""The time that stays after the last fault in a system other than our own nodes, whose elections take so long."""
+"""The time that stays after the last fault unless the system elects quickly."""
 MUCH_SHORTER: Final = 0.75
 """A plan that takes at most this share of the time is tried before those with fewer faults."""
 NEIGHBOURS: Final = (2, 5)
@@ -130,7 +132,7 @@ def _begins(plan: Plan) -> list[int]:
 def _needed_limit(plan: Plan) -> Duration:
     """Return the shortest time limit that leaves the cluster time to serve again after the last fault."""
     end_ns = max(begin + _lasting_ns(step) for step, begin in zip(plan.fault, _begins(plan), strict=True))
-    is_quick = plan.cluster.system == Cluster().system or plan.is_open_ended  # the latter's load waits by itself
+    is_quick = product_of(plan).elects_quickly or plan.is_open_ended  # the latter's load waits by itself
     whole_s = -(-(end_ns + (QUIET if is_quick else ELECTION).ns) // NS_PER_S)
     return max(MIN_TIME_LIMIT, Duration.seconds(whole_s))
 
@@ -251,10 +253,10 @@ def render_size(plan: Plan) -> str:
         many(count, word)
         for count, word in (
             (sum(cluster.nodes), "broker"),
-            (cluster.namesrvs, "name server"),
+            (len(topology_of(plan).namesrvs), "name server"),
             (load.clients, "producer"),
             (load.consumers, "consumer"),
             (load.hosts, "client host"),
         )
-        if word != "name server" or not cluster.has_system_file
+        if count or word != "name server"
     )

@@ -1,0 +1,29 @@
+"""Fetches a release of Apache RocketMQ with Maven."""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.errors import PlanError, SetupError
+from lab.systems.downloading import VERSION, Download
+from lab.systems.rocketmq.apache import release
+
+
+class ReleaseDownload(Download):
+    """The jars of a release, in a folder for each part."""
+
+    default_version = "5.3.3"
+    origin = "from Maven Central; needs Java and Maven"
+    parts = tuple(release.PARTS)
+
+    def fetch(self, version: str, parts: Sequence[str]) -> Path:
+        version = version or self.default_version
+        if not (VERSION.fullmatch(version) or Path(version, "lib").is_dir()):
+            raise PlanError(f"{version!r} is not a version of rocketmq: write one such as {self.default_version}")
+        try:
+            releases = [release.resolve(version, part) for part in parts or release.USUAL_PARTS]
+        except release.ReleaseMissing as missing:
+            raise SetupError(str(missing).removeprefix(f"{missing.ability}: ")) from None
+        return releases[0].lib.parent
+
+    def cached_parts(self, folder: Path) -> list[str]:
+        return [part for part in self.parts if (folder / part).is_dir()]
