@@ -6,7 +6,7 @@ A run has one to three families, since a defect that needs many faults of one ki
 
 import math
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -19,18 +19,20 @@ from lab.plans.duration import Duration
 from lab.plans.plan import NOISE, Drain, Load, Nemesis, Plan
 from lab.plans.topology import topology_of
 from lab.recording.randomness import random_stream
-from nemesis.catalogue import kind_of
+from nemesis.catalogue import effects_of, kind_of
+from nemesis.effects import Effect
+from nemesis.vocabulary import DRAWN, kinds_with
 
 Table = TypeVar("Table", bound=msgspec.Struct)
 
 FAMILY_COUNTS: Final = (1, 2, 2, 3)
-WEIGHTS: Final[Mapping[str, int]] = {"kill": 6, "power": 4, "partition": 3, "pause": 2}
-"""How likely a family is to join the first one of a run; 1 for the others."""
-RESTARTING: Final = ("kill", "power")
-NEED_RESTARTS: Final = ("corrupt", "line", "transfer")
-"""These show little unless nodes also restart, and then read their files again or catch up."""
-DAMAGING: Final = ("corrupt", "disk", "destroy")
+DAMAGING: Final = kinds_with(Effect.CORRUPTS_STORE, Effect.FAILS_DISK, Effect.LOSES_STORE)
 """A run has one of these at most."""
+RESTARTING: Final = tuple(
+    kind for kind in kinds_with(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) if kind not in DAMAGING
+)
+NEED_RESTARTS: Final = tuple(kind for kind, drawn in DRAWN.items() if drawn.with_restarts)
+"""These show little unless nodes also restart, and then read their files again or catch up."""
 PACE_S: Final = (0.5, 2.5)
 """The limits of a run's pace: the time that its faults typically last."""
 MESSAGE_BYTES: Final = (100, 100, 4_000, 30_000, 100_000)
@@ -51,7 +53,8 @@ def search_plan(base: Plan, envelope: Envelope, seed: int) -> Plan:
     pace = Duration.seconds(round(log_uniform(rng, *PACE_S), 1))
     faults = drawn_families(envelope, seed, named)
     nemesis = Nemesis(faults=faults, lasting=base.nemesis.lasting or pace, adaptive=True, skip_missed=True)
-    sizes = MESSAGE_BYTES[-2:] if "corrupt" in map(kind_of, faults) else MESSAGE_BYTES  # files must fill and grow old
+    corrupts = any(effects_of(fault).has(Effect.CORRUPTS_STORE) for fault in faults)
+    sizes = MESSAGE_BYTES[-2:] if corrupts else MESSAGE_BYTES  # files must fill and grow old
     load = _with_unset(base.load, Load(), message_bytes=rng.choice(sizes))
     load = _with_unset(
         load,
@@ -96,15 +99,16 @@ def drawn_families(envelope: Envelope, seed: int, named: Sequence[str] = ()) -> 
     chosen, count = [kinds[seed % len(kinds)]], rng.choice(FAMILY_COUNTS)
     if chosen[0] in NEED_RESTARTS and (restarting := [kind for kind in kinds if kind in RESTARTING]):
         chosen.append(rng.choice(restarting))
-    if chosen[0] == "corrupt" and "transfer" in kinds:
-        chosen.append("transfer")  # clients notice what a node has lost only if it leads
+    if effects_of(chosen[0]).has(Effect.CORRUPTS_STORE):  # clients notice what a node has lost only if it leads
+        chosen += [kind for kind in kinds if effects_of(kind).has(Effect.TRANSFERS_LEADERSHIP)][:1]
     while len(chosen) < count and (others := [kind for kind in kinds if _may_join(kind, chosen)]):
-        chosen += rng.choices(others, [WEIGHTS.get(kind, 1) for kind in others])
+        chosen += rng.choices(others, [DRAWN[kind].weight if kind in DRAWN else 1 for kind in others])
     if named:
         return tuple(dict.fromkeys(word for word in named if kind_of(word) in chosen))
-    if "power" in chosen and len(chosen) < max(FAMILY_COUNTS) and SLOW_DISK in envelope.reach and rng.random() < 0.5:
+    cuts_power = any(effects_of(kind).has(Effect.LOSES_UNSYNCED) for kind in chosen)
+    if cuts_power and len(chosen) < max(FAMILY_COUNTS) and SLOW_DISK in envelope.reach and rng.random() < 0.5:
         chosen.append(SLOW_DISK)  # so that power cuts come between the syncs of one change
-    return tuple("destroy,rejoin=yes" if kind == "destroy" else kind for kind in chosen)
+    return tuple(f"{kind},{DRAWN[kind].options}" if kind in DRAWN and DRAWN[kind].options else kind for kind in chosen)
 
 
 def _may_join(kind: str, chosen: Sequence[str]) -> bool:

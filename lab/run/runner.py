@@ -28,7 +28,7 @@ from lab.infrastructure import Infrastructure, NodeExit
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
-from lab.plans.topology import NAMESRV_PORT, has_fault
+from lab.plans.topology import NAMESRV_PORT, has_effect
 from lab.recording.journal import Journal
 from lab.recording.merge import merge_journals, remove_journals
 from lab.recording.rundir import RunDir
@@ -43,7 +43,7 @@ from lab.run.monitoring_process import MonitoringProcess
 from lab.run.overtime import Overtime
 from lab.run.progress_line import ProgressLine, leaders_of
 from lab.run.status_polling import StatusPoller
-from lab.run.store_evidence import STORE_FAULTS, store_evidence
+from lab.run.store_evidence import STORE_EFFECTS, store_evidence
 from lab.run.system_copy import with_copied_system_file
 from lab.run.testcluster import TestCluster
 from lab.show import Live, Plain, Show, Silent
@@ -56,6 +56,7 @@ from lab.workers.worker import WorkerSpec
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import Guarantee
+from nemesis.effects import Effect
 from nemesis.fault import Record, Verified
 from nemesis.flaws import LeverFlaw, with_flawed_levers
 from nemesis.targets import names_clients
@@ -190,7 +191,7 @@ class Run:
         self._journal = Journal(folder.journal("lab"), self._start_ns, clock)
         self.record = LabJournal(self._journal, awaits_meta=True)
         self.threads: Threads = threads_of(plan, topology)
-        self._client_faults = {fault.kind for fault in fault_schedule(plan, self.seed) if names_clients(fault.spec)}
+        self._client_faults = [fault for fault in fault_schedule(plan, self.seed) if names_clients(fault.spec)]
         self.pool = pool or WorkerPool(clock)
         self.cluster.client_pids = self.pool.pids
         self.cluster.roles.client_state = self.pool.state
@@ -217,7 +218,7 @@ class Run:
             self.show.line(remark)
         _log_workers(self.folder.log, forked=not self.plan.simulated)
         self._clients = self.cluster.system.clients(self.show.line)
-        may_restart = "kill" in self._client_faults
+        may_restart = any(fault.effects.has(Effect.ENDS_PROCESS) for fault in self._client_faults)
         self.pool.fork([self._worker(host, self._clients) for host in self.topology.clients], may_restart=may_restart)
         self.cluster.infrastructure.run(self._run_in_loop())
 
@@ -317,7 +318,7 @@ class Run:
             self.record.note("group-final", state)
         self.record.patterns(self.folder, cluster.supervisor.nodes(), declaration.log_patterns, declaration.log_files)
         self._elections()
-        if declaration.is_claimed and has_fault(self.plan, *STORE_FAULTS):
+        if declaration.is_claimed and has_effect(self.plan, *STORE_EFFECTS):
             cluster.stop_supervising()
             cluster.on_exit = None  # the nodes may be started with empty stores, which is no part of the run
             self.record.note("stores", await store_evidence(cluster, self.run_id))

@@ -19,7 +19,7 @@ from lab.errors import SetupError, storage_refusal
 from lab.generator.threads import Kind, Threads
 from lab.infrastructure import MACHINE_CLOCK, Clock
 from lab.plans.plan import Plan
-from lab.plans.topology import has_fault
+from lab.plans.topology import has_effect
 from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
 from lab.workers.messages import (
@@ -50,6 +50,7 @@ from lab.workloads.client_process import ClientProcess, Tally, WorkerContext
 from lab.workloads.clients import ClientsFactory, Clocks, GroupConsumer, Host
 from lab.workloads.draining import drain_queue, place_sentinel
 from lab.workloads.load_clock import LoadClock
+from nemesis.effects import Effect
 
 PR_SET_PDEATHSIG: Final = 1
 PROGRESS_S: Final = 0.25
@@ -240,7 +241,7 @@ class Worker:
 
     def _begin(self, begin_ns: int) -> None:
         self._load_clock = LoadClock(begin_ns, self._spec.clock)
-        if has_fault(self._spec.plan, "pause"):
+        if has_effect(self._spec.plan, Effect.FREEZES_PROCESS):
             self._load_clock.when_late = self.receive
         if self._spec.restart is not None:
             self._load_clock.joined_ns = self._load_clock.now()
