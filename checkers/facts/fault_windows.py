@@ -304,22 +304,9 @@ def windows(history: History, span: Phases) -> tuple[Window, ...]:
                 del window_by_id[begun]
             continue
         first_event = start_event or event
-        end_time = min(int(value.get("t_done", event.time)), event.time) if _is_end(event) else span.load_end
-        proof = _proof(value.get("verified")) if _is_end(event) else Proof.MISSING
         if action == "heal":
-            window_id = latest.get(name)
-            if window_id is None:
-                continue
-            window = window_by_id[window_id]
-            window_by_id[window_id] = replace(
-                window,
-                heal_begin=min(window.heal_begin, first_event.time) if window.heal_seen else first_event.time,
-                heal_end=max(end_time, first_event.time),
-                healed=proof,
-                heal_seen=True,
-                ops=tuple(sorted({*window.ops, first_event.index, event.index})),
-                evidence={**window.evidence, "heal": value.get("evidence")},
-            )
+            if (window_id := latest.get(name)) is not None:
+                window_by_id[window_id] = _with_healing(window_by_id[window_id], first_event, event, span)
             continue
         if start_event is not None and latest.get(name) is not None:
             window_id = latest[name]
@@ -327,30 +314,8 @@ def windows(history: History, span: Phases) -> tuple[Window, ...]:
             window_id = name if name not in window_by_id else f"{name}#{len(order)}"
             latest[name] = window_id
             order.append(window_id)
-        kind, asked = str(value.get("kind", event.f)), str(value.get("asked", ""))
-        recorded_effects = _recorded_effects(value)
-        effects = effects_by_name(kind, asked) if recorded_effects is None else recorded_effects
-        permanent = bool(value.get("permanent", family(kind) in PERMANENT_KINDS)) and effects.isdisjoint(NEEDS_HEALING)
-        window_by_id[window_id] = Window(
-            id=window_id,
-            kind=kind,
-            asked=asked,
-            targets=_flat_names(value.get("targets", ())),
-            done=str(value.get("done", "")),
-            inject_begin=_effect_begin(value, first_event.time, end_time),
-            inject_end=max(end_time, first_event.time),
-            heal_begin=max(span.load_end, first_event.time),
-            heal_end=max(span.load_end, first_event.time),
-            injected=proof,
-            healed=Proof.NOT_NEEDED if permanent else Proof.MISSING,
-            heal_seen=False,
-            permanent=permanent,
-            ops=tuple(sorted({first_event.index, event.index})),
-            evidence={"inject": value.get("evidence")},
-            cut=_cut(effects, value),
-            recorded_effects=recorded_effects,
-        )
-        if "cut" not in value and Effect.CUTS_NETWORK in effects:
+        window_by_id[window_id] = _injected_window(window_id, first_event, event, span)
+        if "cut" not in value and window_by_id[window_id].has(Effect.CUTS_NETWORK):
             ambiguous_cuts.add(window_id)
         else:  # the event of the request did not have the pairs yet
             ambiguous_cuts.discard(window_id)
@@ -360,6 +325,59 @@ def windows(history: History, span: Phases) -> tuple[Window, ...]:
     ]
     result = [_correct_proofs(window, result, max(map(history.time_of, window.ops))) for window in result]
     return tuple(sorted(result, key=lambda window: (window.inject_begin, window.ops)))
+
+
+def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
+    """Return when an injection or a healing ended and what proves it, by its latest event. If that is only the
+    request, it may have gone on until the load ended."""
+    if not _is_end(event):
+        return span.load_end, Proof.MISSING
+    value = _value(event)
+    return min(int(value.get("t_done", event.time)), event.time), _proof(value.get("verified"))
+
+
+def _injected_window(window_id: str, first_event: Event, event: Event, span: Phases) -> Window:
+    """Return the window of a fault that is not healed yet, from the first and the latest event of its injection."""
+    value = _value(event)
+    end_time, proof = _end_and_proof(event, span)
+    kind, asked = str(value.get("kind", event.f)), str(value.get("asked", ""))
+    recorded_effects = _recorded_effects(value)
+    effects = effects_by_name(kind, asked) if recorded_effects is None else recorded_effects
+    permanent = bool(value.get("permanent", family(kind) in PERMANENT_KINDS)) and effects.isdisjoint(NEEDS_HEALING)
+    return Window(
+        id=window_id,
+        kind=kind,
+        asked=asked,
+        targets=_flat_names(value.get("targets", ())),
+        done=str(value.get("done", "")),
+        inject_begin=_effect_begin(value, first_event.time, end_time),
+        inject_end=max(end_time, first_event.time),
+        heal_begin=max(span.load_end, first_event.time),
+        heal_end=max(span.load_end, first_event.time),
+        injected=proof,
+        healed=Proof.NOT_NEEDED if permanent else Proof.MISSING,
+        heal_seen=False,
+        permanent=permanent,
+        ops=tuple(sorted({first_event.index, event.index})),
+        evidence={"inject": value.get("evidence")},
+        cut=_cut(effects, value),
+        recorded_effects=recorded_effects,
+    )
+
+
+def _with_healing(window: Window, first_event: Event, event: Event, span: Phases) -> Window:
+    """Return a window with the healing of which these are the first and the latest event."""
+    value = _value(event)
+    end_time, proof = _end_and_proof(event, span)
+    return replace(
+        window,
+        heal_begin=min(window.heal_begin, first_event.time) if window.heal_seen else first_event.time,
+        heal_end=max(end_time, first_event.time),
+        healed=proof,
+        heal_seen=True,
+        ops=tuple(sorted({*window.ops, first_event.index, event.index})),
+        evidence={**window.evidence, "heal": value.get("evidence")},
+    )
 
 
 def _drop_ambiguous_cut(window: Window, windows: Iterable[Window]) -> Window:

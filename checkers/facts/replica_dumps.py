@@ -191,21 +191,26 @@ class _Records:
         return {name: rows[:, number].copy() for number, name in enumerate(_COLUMNS)}
 
 
-def _read_dump(event: Event, folder: Path | None, records: _Records) -> Dump:
-    value: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
-    problem: str | None = None
+def _read_records(value: dict[str, Any], folder: Path | None, records: _Records) -> str | None:
+    """Read the file that the event of a dump names into `records`. Return why that failed, or None if it did not."""
     name = str(value.get("file") or "")
-    path = folder / name if folder is not None else None
-    if path is not None and not path.is_file() and (folder / Path(name).name).is_file():  # type: ignore[operator]
-        path = folder / Path(name).name  # type: ignore[operator]
-    if folder is None or path is None or not name:
-        problem = "no folder with dump files was given"
-    else:
-        try:
-            _verify_digest(path, folder, value.get("digest"))
-            records.read(path, folder)
-        except (HistoryError, OSError, ValueError, OverflowError) as error:
-            problem = str(error)
+    if folder is None or not name:
+        return "no folder with dump files was given"
+    path = folder / name
+    if not path.is_file() and (folder / Path(name).name).is_file():
+        path = folder / Path(name).name
+    try:
+        _verify_digest(path, folder, value.get("digest"))
+        records.read(path, folder)
+    except (HistoryError, OSError, ValueError, OverflowError) as error:
+        return str(error)
+    return None
+
+
+def _read_dump(event: Event, folder: Path | None, records: _Records) -> Dump:
+    """Return the dump that an event reports. One that cannot be read has a `problem`."""
+    value: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
+    problem = _read_records(value, folder, records)
     arrays = records.columns()
     complete = value.get("complete") is True
     begin, end, commit = as_integer(value.get("begin")), as_integer(value.get("end")), as_integer(value.get("commit"))
