@@ -9,7 +9,7 @@ import click
 
 from lab.commands.console import RUNS, end, enter_namespace, out_option
 from lab.errors import ExitCode
-from lab.systems.registry import names_text
+from lab.plans.system_names import names_text
 
 
 @click.command()

@@ -11,9 +11,10 @@ import click
 from lab.batch.termination import sigterm_as_interrupt
 from lab.commands.console import end
 from lab.errors import PlanError
+from lab.plans.system_names import ENTRIES
 from lab.show import show_for
 from lab.systems.downloading import VERSION, cache_root, remove_abandoned_downloads, reporting_to
-from lab.systems.registry import ENTRIES, product_named
+from lab.systems.registry import product_named
 
 DOWNLOADS: Final = {name: download for name in sorted(ENTRIES) if (download := product_named(name).download())}
 SYSTEMS: Final = list(DOWNLOADS)

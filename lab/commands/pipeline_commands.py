@@ -7,7 +7,7 @@ import click
 
 from lab.commands.console import RUNS, RunPath, end, enter_namespace, out_option, yes_option
 from lab.errors import VERDICT_EXIT, ExitCode
-from lab.systems.registry import names_text
+from lab.plans.system_names import names_text
 
 simulated_option = click.option(
     "--simulated", is_flag=True, help="In one process and in virtual time: quick, repeatable, without namespaces."

@@ -9,7 +9,7 @@ import click
 
 from lab.commands.console import end
 from lab.errors import ExitCode, PlanError, SetupError
-from lab.systems.registry import SHIPPED_SYSTEMS
+from lab.plans.system_names import SHIPPED_SYSTEMS
 
 
 class PlanCommand(click.Command):

@@ -14,7 +14,7 @@ from lab.commands.console import BEGAN, RUNS, RunPath, end, enter_namespace, out
 from lab.commands.pipeline_commands import simulated_option, times_option
 from lab.commands.plan_commands import PlanCommand
 from lab.errors import ExitCode, PlanError
-from lab.systems.registry import names_text
+from lab.plans.system_names import names_text
 
 
 @click.command(cls=PlanCommand)

@@ -7,7 +7,7 @@ import click
 
 from lab.commands.console import end, enter_namespace, out_option
 from lab.errors import ExitCode
-from lab.systems.registry import SHIPPED_SYSTEMS, is_system
+from lab.plans.system_names import SHIPPED_SYSTEMS, is_system
 
 HELP = f"""\
 Try each method of a system file: start, create, send, read, consume, kill the leader, read again.

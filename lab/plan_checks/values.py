@@ -9,8 +9,9 @@ from lab.plans.mistakes import MODE, SYSTEM, Mistake
 from lab.plans.plan import NOISE, PLAN_NAME, Plan
 from lab.plans.plan_keys import plan_keys
 from lab.plans.synonyms import nearest
+from lab.plans.system_names import ENTRIES, is_system
 from lab.recording.rundir import LATEST
-from lab.systems.registry import ENTRIES, is_system, product_of
+from lab.systems.registry import product_of
 from lab.workloads.flaws import ClientFlaw
 from nemesis.flaws import LeverFlaw
 from nodes.flaws import Flaw

@@ -18,15 +18,14 @@ from lab.plans.fault_tables import FaultStep as FaultStep
 from lab.plans.fault_tables import Nemesis as Nemesis
 from lab.plans.key_doc import Setting as Setting
 from lab.plans.key_doc import key_doc
+from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
+from lab.plans.system_names import OWN_NODES, SYSTEM_FILE_SUFFIX, names_text
+from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
 
 PLAN_NAME = re.compile(r"[^\W_][\w.-]{0,99}")  # it becomes the name of a folder
 MIN_TIME_LIMIT = Duration.seconds(10)
 MAX_TIME_LIMIT = Duration.seconds(24 * 3600)
 ROCKETMQ = "rocketmq"
-SYSTEMS = ("python", ROCKETMQ)
-SHIPPED_SYSTEMS = ("nats", "valkey", "kafka", "rabbitmq")
-"""The systems whose system file comes with the lab, as lab/systems/NAME/system.py."""
-COMPOSE_SUFFIXES = (".yml", ".yaml")
 BROKER = "broker"
 HELPER = "helper"
 """The role of the services of a compose file that are no part of the cluster, such as jobs and dashboards."""
@@ -95,11 +94,10 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     system: Annotated[
         str,
         key_doc(
-            "the nodes under test: python (brokerlab's own), rocketmq (a release of Apache RocketMQ), nats, valkey, "
-            "kafka, rabbitmq, a system file NAME.py (docs/your-system.md), or a compose file (docs/compose.md)",
+            f"the nodes under test: {names_text()}; see docs/your-system.md and docs/compose.md",
             ROCKETMQ,
         ),
-    ] = "python"
+    ] = OWN_NODES
     version: Annotated[
         str,
         key_doc(
@@ -239,7 +237,7 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     @property
     def names_file(self) -> bool:
         """Whether ``system`` is the path of a user's own system file or compose file."""
-        return self.system.endswith(".py") or self.names_compose_file
+        return self.system.endswith(SYSTEM_FILE_SUFFIX) or self.names_compose_file
 
     @property
     def names_compose_file(self) -> bool:

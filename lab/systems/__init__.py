@@ -1,4 +1,4 @@
-"""The systems under test, each in a folder of its own. The `registry` names them; the lab uses all of them through
+"""The systems under test, each in a folder of its own. The `registry` finds them; the lab uses all of them through
 `product` before a cluster exists, and through `contract` while it runs."""
 
 from __future__ import annotations

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import LabError, PlanError, SetupError
+from lab.plans.system_names import SHIPPED_SYSTEMS
 from lab.systems.downloading import VERSION, Download, Server, cache_root, fill_cache, run_tool, scratch_folder
-from lab.systems.registry import SHIPPED_SYSTEMS
 
 SERVERS: Final[Mapping[str, Server]] = {
     name: importlib.import_module(f"lab.systems.{name}.download").SERVER for name in SHIPPED_SYSTEMS

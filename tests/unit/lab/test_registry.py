@@ -12,7 +12,8 @@ from lab.commands.cli import main
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.planfile import build_plan
-from lab.systems.registry import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS, product_named
+from lab.plans.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS
+from lab.systems.registry import product_named
 
 ROOT = Path(__file__).parents[3]
 MAY_ASK = ("lab/systems/", "lab/plans/")
@@ -97,7 +98,7 @@ def test_each_folder_with_a_download_is_in_the_registry():
 
 def test_a_new_entry_is_in_every_help_that_lists_systems():
     program = """
-from lab.systems import registry
+from lab.plans import system_names as registry
 registry.ENTRIES["novel"] = registry.ENTRIES["nats"]
 registry.SHIPPED_SYSTEMS += ("novel",)
 import sys, lab.systems.nats.download
@@ -118,7 +119,7 @@ for command in main.commands:
 def test_the_registry_imports_no_product():
     program = "import sys, lab.systems.registry; print(*(name for name in sys.modules if name.startswith('lab.')))"
     printed = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout
-    assert set(printed.split()) == {"lab.systems", "lab.systems.registry"}
+    assert set(printed.split()) == {"lab.plans", "lab.plans.system_names", "lab.systems", "lab.systems.registry"}
 
 
 @pytest.mark.parametrize("system", ["nats", "mine.py", "compose.yml"])

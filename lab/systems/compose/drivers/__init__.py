@@ -1,7 +1,8 @@
 """The drivers, by which the lab recognizes and tests the brokers of a compose file."""
 
+from lab.plans.system_names import ENTRIES
 from lab.systems.compose.drivers.interface import Driver
-from lab.systems.registry import ENTRIES, product_named
+from lab.systems.registry import product_named
 
 
 def shipped_drivers() -> dict[str, Driver]:

@@ -1,0 +1,42 @@
+"""The only list of the systems that come with the lab. `lab.systems.registry` finds their products.
+
+It lies here because reading a plan needs the names. Help texts show them too, so it imports nothing of the lab.
+"""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+
+class Entry(NamedTuple):
+    """What is known of a system before any of its code is imported."""
+
+    module: str  # below lab.systems; it has an instance PRODUCT
+    has_system_file: bool = True  # as lab/systems/NAME/system.py
+    remark: str = ""  # for help texts, if the name alone does not say what it is
+
+
+OWN_NODES: Final = "python"
+ENTRIES: Final[Mapping[str, Entry]] = {
+    OWN_NODES: Entry("rocketmq.own_product", has_system_file=False, remark="brokerlab's own nodes"),
+    "nats": Entry("nats.product"),
+    "valkey": Entry("valkey.product"),
+    "kafka": Entry("kafka.product"),
+    "rocketmq": Entry("rocketmq.apache.product", has_system_file=False, remark="a release of Apache RocketMQ"),
+    "rabbitmq": Entry("rabbitmq.product"),
+}
+"""The systems by the name that plans give them. A port of a compose file is offered to their drivers in this order."""
+SHIPPED_SYSTEMS: Final = tuple(name for name, entry in ENTRIES.items() if entry.has_system_file)
+"""The systems whose system file comes with the lab."""
+SYSTEM_FILE_SUFFIX: Final = ".py"
+COMPOSE_SUFFIXES: Final = (".yml", ".yaml")
+
+
+def is_system(word: str) -> bool:
+    """Return whether a word is the name of a system, or the path of a system file or a compose file."""
+    return word in ENTRIES or word.endswith((SYSTEM_FILE_SUFFIX, *COMPOSE_SUFFIXES))
+
+
+def names_text() -> str:
+    """Return all that a plan may name as its system, for help texts."""
+    names = (f"{name} ({entry.remark})" if entry.remark else name for name, entry in ENTRIES.items())
+    return f"{', '.join(names)}, a system file NAME{SYSTEM_FILE_SUFFIX} or a compose file"
