@@ -244,6 +244,7 @@ class StoredMessage:
     position: int
     body: bytes
     keys: tuple[str, ...] = ()
+    details: Mapping[str, Any] = field(default_factory=dict)  # further fields of `brokerlab.Message`, as JSON values
 
 
 class TopicUnreadError(Exception):
@@ -252,6 +253,40 @@ class TopicUnreadError(Exception):
 
 class TopicIncompleteError(TopicUnreadError):
     """The same, when waiting will not help."""
+
+
+class TopicUnknownError(TopicUnreadError):
+    """The same, when clients find no route to the topic."""
+
+
+class NotAcknowledgedError(Exception):
+    """A message was not acknowledged; the text says why. With ``is_certain`` it is not stored, and never will be."""
+
+    def __init__(self, text: str, *, is_certain: bool) -> None:
+        super().__init__(text)
+        self.is_certain = is_certain
+
+
+class Sending(Protocol):
+    """The ability to send a test's own messages from a client host."""
+
+    async def send(self, topic: str, body: bytes, keys: Sequence[str], first: int, timeout_s: float) -> StoredMessage:
+        """Send one message once, and return where it is stored; its position is -1 if the system tells none. The broker
+        with the number ``first`` is tried first. Raises NotAcknowledgedError, and PlanError if no attempt can work."""
+        ...
+
+
+class Emptying(Protocol):
+    """The ability to empty a running cluster for the next test. ``leaders`` has the leaders of all groups, or in a
+    system without leaders one of their brokers. Both methods raise LeverError."""
+
+    async def remember(self, leaders: Sequence[str]) -> None:
+        """Note which topics and consumer groups the newly started cluster has of itself."""
+        ...
+
+    async def delete_topics(self, leaders: Sequence[str], created: Collection[str]) -> None:
+        """Delete the topics that the lab has ``created``, and all topics and consumer groups of applications."""
+        ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -268,12 +303,17 @@ class Abilities:
     election_logs: ElectionLogs | None = None
     read_topic: Callable[[str], Awaitable[list[StoredMessage]]] | None = None
     """Returns all messages of a topic, read from a client host. Raises TopicUnreadError."""
+    list_topics: Callable[[], Awaitable[list[str]]] | None = None
+    """Returns the topics of applications. Raises TopicUnreadError."""
+    sending: Sending | None = None
+    emptying: Emptying | None = None
     odd_settings: Callable[[str], Awaitable[list[str]]] | None = None
     """Returns a sentence for each setting that a running broker reports differently than it was given."""
     held_back: Callable[[View], Awaitable[list[str]]] | None = None
     """Returns why messages of the load that a leader has stored may still appear in their topic."""
     not_yet_visible: Callable[[View], Awaitable[list[str]]] | None = None
-    """Returns the same for the messages of any client."""
+    """Returns the same for the messages of any client. Without such a reason the leader hides none, so a read of it is
+    complete although other nodes are away."""
     visit: Callable[[str], Awaitable[None]] | None = None
     """Connects to a node, sends one request and disconnects."""
     start: Callable[[NodeProcesses], Awaitable[None]] | None = None
