@@ -37,6 +37,7 @@ from checkers.checks.performance.nodes_stay_steady import check_nodes_steady
 from checkers.checks.replication.one_leader_per_term import check_leaders
 from checkers.checks.replication.positions_go_forward import check_positions
 from checkers.checks.replication.replicas_agree import check_replicas_agree
+from checkers.checks.replication.reported_terms import has_reported_terms
 from checkers.checks.service.monitoring_notices import check_monitoring, is_watched
 from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.service.recovery_time import check_recovery_time
@@ -76,7 +77,8 @@ def is_raft(facts: Facts) -> bool:
 
 def has_terms(facts: Facts) -> bool:
     """Tell whether the groups of a run elect their leaders themselves, one for each term."""
-    return facts.history.meta.abilities.one_leader_per_term
+    abilities = facts.history.meta.abilities
+    return abilities.one_leader_per_term and (abilities.durable_terms or has_reported_terms(facts))
 
 
 def owes_progress(facts: Facts) -> bool:
@@ -138,7 +140,7 @@ def required_checkers(history: History) -> tuple[str, ...]:
     abilities = history.meta.abilities
     fails_over = abilities.one_leader_per_term or abilities.owes_progress
     by_ability = {
-        "C8": abilities.one_leader_per_term,
+        "C8": abilities.durable_terms,
         "C9": abilities.commits_by_majority,
         "C10": fails_over,
         "C12": fails_over,

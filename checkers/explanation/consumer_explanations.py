@@ -12,7 +12,7 @@ from checkers.checks.consumers.unhandled_messages import KILLED, NEVER_HANDLED, 
 from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.responsible_settings import missing_settings
 from checkers.facts.facts import Facts
-from checkers.history.meta import Declared, Meta
+from checkers.history.meta import Meta
 from checkers.verdict import Record
 
 EXPLAINED_FINDINGS: Final = ("skipped", "unfinished")
@@ -32,9 +32,9 @@ class UnhandledExplanation:
 def explain_unhandled(facts: Facts, records: Sequence[Record]) -> UnhandledExplanation:
     """Explain the messages that the check "delivery" found to be never handled."""
     rows: list[dict[str, Any]] = [row for record in records for row in record.details.get(NEVER_HANDLED, ())]
-    declared = facts.history.meta.declared or Declared()
-    early, early_change = _responsible(facts.history.meta, declared.to_acknowledge_late)
-    passed, progress_change = _responsible(facts.history.meta, declared.to_keep_progress)
+    claims = facts.history.meta.claims
+    early, early_change = _responsible(facts.history.meta, claims.to_acknowledge_late)
+    passed, progress_change = _responsible(facts.history.meta, claims.to_keep_progress)
     sentences: list[str] = []
     changes: list[Mapping[str, str]] = []
     for cause in dict.fromkeys(row["cause"] for row in rows):

@@ -69,7 +69,7 @@ def explain(
     short = "" if _has_stalled_group(records) else shortfall_text(facts)
     loss_sentences = _loss_texts(facts.history.meta, explained)
     overload = f"Overloaded: {short}. Latencies and recovery times include that overload." if short else ""
-    caveats = () if facts.history.meta.declared is None else facts.history.meta.declared.caveats
+    caveats = facts.history.meta.claims.caveats
     if (overload or caveats) and loss_sentences and loss_sentences[0].startswith(THEY):  # far from its noun
         loss_sentences[0] = f"The lost messages were {loss_sentences[0].removeprefix(THEY)}"
     why = [
@@ -106,7 +106,7 @@ def explain(
 
 def about_system(meta: Meta) -> dict[str, Any]:
     """Return the members of a verdict that describe the system."""
-    claimed_by = "" if meta.declared is None else meta.declared.by
+    claimed_by = meta.claims.by
     about = {"simulated": meta.simulated, "system": meta.system, "words": meta.words}
     return about | {"claimed_by": claimed_by, "is_rocketmq": not claimed_by}
 
@@ -126,7 +126,7 @@ def _idle_power_cut_text(facts: Facts, valid: Validity) -> str:
     history = facts.history
     cuts = [window for window in facts.windows if window.has(Effect.LOSES_UNSYNCED)]
     is_synced = all(group.is_synced for group in history.meta.groups.values())
-    if valid is not Validity.VALID or history.meta.declared is None or is_synced or not cuts:
+    if valid is not Validity.VALID or is_synced or not cuts:
         return ""
     acknowledged = history.events.time[history.sends.returned[facts.promised]]
     if any(((cut.inject_begin - FRESH_NS < acknowledged) & (acknowledged < cut.inject_end)).any() for cut in cuts):
@@ -158,7 +158,7 @@ def _advice(
     if some loss has no known setting."""
     if not changes or not all(changes):
         return (), ()
-    edits = {} if meta.declared is None else meta.declared.edits
+    edits = meta.claims.edits
     change = {key: value for one in changes for key, value in one.items()}
     command = command_with(meta, {key: value for key, value in change.items() if key not in edits}, folder)
     return () if command is None else (command,), tuple(dict.fromkeys(edits[key] for key in change if key in edits))
@@ -200,8 +200,7 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         allowed = f"; the plan allows {bound:,}" if bound else ""
         return f"{unhandled:,} of {promised:,} acknowledged messages {never_handled} by a consumer{allowed}."
     if valid is Validity.VALID:
-        declared = facts.history.meta.declared
-        state = "were handled" if declared is not None and declared.consuming_removes else "are there"
+        state = "were handled" if facts.history.meta.claims.consuming_removes else "are there"
         return f"All {promised:,} acknowledged messages {state}."
     missing = f"{undecided:,} of {promised:,} acknowledged messages"
     failing = [record.checker for record in records if record.valid is Validity.INVALID]

@@ -74,7 +74,7 @@ def losses(facts: Facts) -> list[Loss]:
     lost_rows = np.concatenate([facts.lost.lost, facts.lost.vanished])
     sends, time = facts.history.sends, facts.history.events.time
     in_all_logs = {group: in_every_log(facts, group) for group in facts.replicas.final} if len(lost_rows) else {}
-    is_anonymous = facts.history.meta.declared is not None
+    is_anonymous = not facts.history.meta.abilities.acknowledgements_name_node
     leaders: dict[str, list[tuple[Leadership, Leadership | None]]] = {}
     rows_by_holder: dict[tuple[str, str, bool, Leadership | None], list[int]] = {}
     for row in np.sort(lost_rows).tolist():

@@ -39,8 +39,7 @@ from checkers.explanation.loss_evidence import (
     successor,
     truncated_messages_file,
 )
-from checkers.explanation.responsible_settings import responsible_settings
-from checkers.explanation.weaknesses import Weakness
+from checkers.explanation.responsible_settings import Weakness, responsible_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
@@ -233,7 +232,7 @@ def past_the_index(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
 def died_in_memory(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The broker was killed before it had written the messages to its file, and became leader again without them."""
     weakness = responsible_settings(facts.history.meta, group).to_write
-    if weakness is None:
+    if weakness is None or loss.is_anonymous:
         return None
     fault = fatal_fault(facts, loss)
     if fault is None or not fault.only_kills or fault.inject_end - loss.first_ack > BEHIND_NS:
@@ -421,10 +420,10 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
 
 
 def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """The only replica was killed, and its system file names settings that let it keep messages off the disk."""
+    """The only replica was killed, and the claims name settings for a loss by a kill."""
     meta = facts.history.meta
-    weakness = responsible_settings(meta, group).to_sync
-    if meta.declared is None or len(group.nodes) > 1 or weakness is None or not weakness.change:
+    weakness = responsible_settings(meta, group).to_write
+    if len(group.nodes) > 1 or weakness is None or not weakness.change:
         return None
     ends = proven_faults(facts, [Effect.ENDS_PROCESS], group.nodes, loss.first_ack - IN_FLIGHT_NS)
     kills = [fault for fault in ends if fault.only_kills]
@@ -435,7 +434,9 @@ def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     times = joined([at(kill.inject_end) for kill in kills])
     story = f"{sent_text(loss)}, and the only replica, {group.nodes[0]}, was killed at {times}."
     reason = f"{meta.words.acknowledged} without waiting for the disk{weakness.because}"
-    return LossExplanation("killed-unsynced", (story,), weakness.change, tuple(kills), reason)
+    broken = f"A kill should not lose them: {meta.claims.by or 'the system'} claims that they were written."
+    sentences = (story, broken) if meta.claims.written else (story,)
+    return LossExplanation("killed-unsynced", sentences, weakness.change, tuple(kills), reason)
 
 
 def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:

@@ -1,34 +1,66 @@
 """Says which settings let a system acknowledge a message before it was safe, and what to set instead.
 
-A system file declares that as `to_copy` and `to_sync`; for RocketMQ it follows from the settings that the run recorded.
+It follows from the remedies in the system's claims.
 """
 
 from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 
+from checkers.claims import Remedy
 from checkers.explanation.formatting import joined
-from checkers.explanation.rocketmq_settings import rocketmq_settings
-from checkers.explanation.weaknesses import Weakness, Weaknesses
 from checkers.history.meta import GroupMeta, Meta
+
+
+@dataclass(frozen=True, slots=True)
+class Weakness:
+    """Something that an acknowledgement does not wait for; `copies` replicas have a message by then.
+
+    `because` ends a sentence and names the responsible settings. `change` has the settings with which the
+    acknowledgement would wait. Both are empty if no setting is known.
+    """
+
+    copies: int
+    because: str
+    change: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Weaknesses:
+    """An acknowledgement may not wait for a copy on the next leader (`to_copy`), for the disk (`to_sync`), or even for
+    the write to a file (`to_write`). Each is None if it does wait."""
+
+    to_copy: Weakness | None = None
+    to_sync: Weakness | None = None
+    to_write: Weakness | None = None
 
 
 def responsible_settings(meta: Meta, group: GroupMeta, *, is_promoted: bool = False) -> Weaknesses:
     """Return what an acknowledgement of a group does not wait for. `is_promoted` asks about a leader that an operator
     promoted, which may have other settings than the first one."""
-    if meta.declared is None:
-        return rocketmq_settings(meta, group, is_promoted=is_promoted)
-    to_copy, to_sync = (_weakness(meta, group, advice) for advice in (meta.declared.to_copy, meta.declared.to_sync))
+    claims = meta.claims
+    to_copy = _weakness(meta, group, claims.to_copy_after_promotion if is_promoted else claims.to_copy)
+    return Weaknesses(
+        to_copy if to_copy is not None and _successor_may_lack(group, to_copy) else None,
+        None if group.is_synced else _weakness(meta, group, claims.to_sync),
+        None if claims.leader_synced else _weakness(meta, group, claims.to_write),
+    )
+
+
+def _successor_may_lack(group: GroupMeta, to_copy: Weakness) -> bool:
     if group.elects == "majority":
-        successor_may_lack = group.copies <= len(group.nodes) // 2
-    else:  # a replica that is in sync lacks a message only if some setting says so
-        successor_may_lack = group.copies < len(group.nodes) and (group.elects != "in-sync" or bool(to_copy.change))
-    return Weaknesses(to_copy if successor_may_lack else None, None if group.is_synced else to_sync)
+        return to_copy.copies <= len(group.nodes) // 2
+    # A replica that is in sync lacks a message only if some setting says so.
+    return to_copy.copies < len(group.nodes) and (group.elects != "in-sync" or bool(to_copy.change or to_copy.because))
 
 
-def _weakness(meta: Meta, group: GroupMeta, advice: Mapping[str, str]) -> Weakness:
-    return Weakness(group.copies, *missing_settings(meta, advice))
+def _weakness(meta: Meta, group: GroupMeta, remedy: Remedy | None) -> Weakness | None:
+    if remedy is None:
+        return None
+    because, change = (remedy.because, remedy.settings) if remedy.because else missing_settings(meta, remedy.settings)
+    return Weakness(remedy.copies or group.copies, because, change)
 
 
 def missing_settings(meta: Meta, advice: Mapping[str, str]) -> tuple[str, dict[str, str]]:

@@ -125,13 +125,13 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
         remedy = "More time would show whether it recovers: recover_within in the plan's [drain]."
         yield f"{group or 'The cluster'} {NOT_RECOVERED} ({why}). {remedy}"
     if trimmed:
-        setting = ": fileReservedTime" if meta.declared is None else ""
+        setting = f": {meta.claims.retention_setting}" if meta.claims.retention_setting else ""
         remedy_text = f"A run that keeps them decides{setting}."
         yield f"Retention may have deleted what is missing from {joined(trimmed, 3)}. {remedy_text}"
     if short:
         (name, last_read, acknowledged), position = short[0], meta.words.position
         yield f"Every final read of {name} ended at {position} {last_read:,}, but {acknowledged:,} was acknowledged."
-        suspects = "" if meta.declared is None else f", or ends() or read() in {meta.declared.by} is wrong"
+        suspects = f", or ends() or read() in {meta.claims.by} is wrong" if meta.claims.by else ""
         yield f"The system does not deliver the rest{suspects}."
         if len(short) > 1:
             yield f"The same holds for {joined([name for name, _, _ in short[1:]], 3)}."

@@ -52,7 +52,7 @@ def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]
             continue
         reported.add(name)
         if name == "deliveries" and not gate["actual"] and not (facts.history.reads.kind != DRAIN).any():
-            readers = "consumers" if facts.history.meta.declared is None else "readers"
+            readers = "consumers" if facts.history.meta.abilities.consumers_read_in_order else "readers"
             remedy = f"A load with {readers} decides: load.{readers}."
             yield f"The load had no {readers}, so no delivery was checked. {remedy}"
         elif name in _REQUIREMENTS:

@@ -127,12 +127,12 @@ def _handed_over(history: History, faults: Sequence[Window]) -> Mask:
     broken, they are also all that were sent until the last healing, since these may have been on the way to a consumer.
     The check "delivery" demands that each was handled.
     """
-    sends, entries, declared = history.sends, history.entries, history.meta.declared
-    if declared is None or not declared.consuming_removes:
+    sends, entries, claims = history.sends, history.entries, history.meta.claims
+    if not claims.consuming_removes:
         return np.zeros(len(sends), dtype=bool)
     handed: Mask = np.isin(sends.value, entries.value[history.reads.group[entries.read] >= 0])
     clients = set(history.meta.clients)
-    if declared.to_acknowledge_late and faults and all(set(w.targets or ["*"]) <= clients for w in faults):
+    if claims.to_acknowledge_late and faults and all(set(w.targets or ["*"]) <= clients for w in faults):
         handed |= (history.events.time[sends.invoked] <= max(w.heal_end for w in faults)) & (sends.sentinel == 0)
     return handed
 
@@ -181,7 +181,7 @@ def _send_terms(history: History, replicas: Replicas) -> Int:
     term = sends.epoch.astype(np.int64)
     rows = np.flatnonzero((sends.type == OK) & (term < 0) & (sends.queue >= 0) & (sends.offset >= 0))
     abilities = history.meta.abilities
-    if not abilities.one_leader_per_term or not len(rows):
+    if not abilities.durable_terms or not len(rows):
         return term
     lowest_term = 0 if abilities.commits_by_majority else 1  # 0 marks records before the table's first epoch
     disputed = np.zeros(len(sends), dtype=bool)

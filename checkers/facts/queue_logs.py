@@ -240,7 +240,7 @@ def queue_logs(history: History, windows: tuple[Window, ...], drain: Drain) -> Q
     known = value >= 0
     revocable = rewound[queue] & ~_sent_after_losses(history, windows, queue, np.where(known, sender[value], -1))
     holds_promise = known & promised[value]
-    if history.meta.client_resends:  # an earlier attempt of the same send was promised nothing
+    if history.meta.claims.resends:  # an earlier attempt of the same send was promised nothing
         was_answered = np.zeros(len(queue), dtype=bool)
         was_answered[inverse[len(of_entry) :]] = True
         holds_promise &= was_answered

@@ -236,7 +236,7 @@ def restarts(facts: Facts) -> list[tuple[str, int, int]]:
         was_killed = is_process_fault(window)
         # A node that had given up went on answering until the healing killed it.
         since = window.heal_begin if was_killed else window.heal_end
-        latest = window.heal_end + round(facts.history.meta.start_s * 1e9)
+        latest = _able_to_join(facts, window.heal_end) + round(facts.history.meta.start_s * 1e9)
         for node in window.targets if was_killed else _gave_up(window):
             own = polls.get(node, [])
             if (first := bisect_right(own, since, key=_ASKED)) < len(own):
@@ -248,6 +248,16 @@ def restarts(facts: Facts) -> list[tuple[str, int, int]]:
             if end > window.heal_end:
                 starting.append((node, window.heal_end, end))
     return starting
+
+
+def _able_to_join(facts: Facts, started: int) -> int:
+    """Return from when on a node that was started at an instant can get ready. One that needs a leader for that may
+    have to wait until no other node is down or cut off."""
+    if facts.history.meta.claims.restarted_need_leader:
+        for window in sorted(facts.cluster_windows, key=attrgetter("inject_begin")):
+            if window.inject_begin <= started and (is_process_fault(window) or window.loses_packets):
+                started = max(started, min(last_effect(window), facts.span.end))
+    return started
 
 
 def _gave_up(window: Window) -> list[str]:

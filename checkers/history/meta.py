@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from functools import cached_property
 from typing import Any, Final
 
 import msgspec
 
+from checkers.claims import Abilities, Claims
+from checkers.history.older_claims import Declared, Described, as_declared, translated
 from checkers.words import Words
 
 
 class GroupMeta(msgspec.Struct, frozen=True):
-    """One broker group. `copies` is the number of replicas, the primary included, that have a message before SEND_OK.
+    """The claims as they apply to one broker group. `copies` is the number of replicas, the primary included, that have
+    a message before SEND_OK.
 
     `role` is the brokerRole of its first masters, `promoted` the one that a slave gets when it is promoted: a role, or
     `same` for that of the masters. It is empty in older recordings.
@@ -126,9 +128,6 @@ class Gates(msgspec.Struct, frozen=True):
 APPLICATION: Final = "application"
 """The workload of a run in which a user's own program sent the messages. Its output says which were acknowledged."""
 
-MODES: Final = ("master-slave", "dledger", "controller")
-"""RocketMQ's modes of replication, from which its `Abilities` follow."""
-
 GATE_NAMES: Final = Gates.__struct_fields__
 """The names of the gates that a plan may set."""
 
@@ -154,93 +153,7 @@ class Bounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     delivery_ms: dict[str, float] = msgspec.field(default_factory=dict)
 
 
-class Described(msgspec.Struct, frozen=True):
-    """The part of `Declared` that older recordings have.
-
-    `to_sync` and `to_copy` are the settings with which an acknowledgement would wait for the disk, and for more copies.
-    `resends` says that the client library may send a message again within one send, which the history does not show.
-    """
-
-    to_sync: dict[str, str] = msgspec.field(default_factory=dict)
-    to_copy: dict[str, str] = msgspec.field(default_factory=dict)
-    resends: bool = False
-
-
-class Declared(Described, frozen=True):
-    """What the system file `by` claims about its system; the lab has verified none of it.
-
-    `reads_committed` says that a message that was read is never taken back, even if it was not acknowledged.
-    `storing_roles` are the roles whose nodes keep data on their disks. `redelivery_s` is the longest time until another
-    consumer gets what a dead one held. With the settings `to_acknowledge_late` a message is acknowledged only after its
-    handling, and with `to_keep_progress` a group goes past no message that it has not received.
-    """
-
-    by: str = "the system file"
-    reads_committed: bool = False
-    has_positions: bool = True
-    storing_roles: list[str] = msgspec.field(default_factory=list)
-    redelivery_s: float | None = None
-    to_acknowledge_late: dict[str, str] = msgspec.field(default_factory=dict)
-    to_keep_progress: dict[str, str] = msgspec.field(default_factory=dict)
-    consuming_removes: bool = False
-    """The consumer group takes messages out of the queue, so the final read finds only those that are left."""
-    edits: dict[str, str] = msgspec.field(default_factory=dict)
-    """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
-    caveats: list[str] = msgspec.field(default_factory=list)
-    """Sentences about the cluster or the run that every reader of the verdict must know."""
-
-
-class Abilities(msgspec.Struct, frozen=True):
-    """What a system reports and guarantees. Checks ask for these, and never for a product or a mode."""
-
-    reports_terms: bool = False
-    """A status names the node's role as leader or follower, and its term. Otherwise it is that of an appointed node."""
-    one_leader_per_term: bool = False
-    """Groups choose their leaders themselves, one for each term, and the records of a log carry their terms."""
-    commits_by_majority: bool = False
-    """Groups are Raft groups: every acknowledgement promises a majority, and all replicas report commit positions."""
-    reads_committed: bool = False
-    """A change of the leader never takes back a message that was read, even if it was not acknowledged."""
-    keeps_consumer_offsets: bool = False
-    """Committed consumer offsets survive faults, unless the run says otherwise."""
-    owes_progress: bool = False
-    """The run says which nodes a send needs, so progress can be demanded while these work."""
-    acknowledgements_name_node: bool = False
-    """An acknowledgement names the node that gave it, unless it passed a proxy."""
-    acknowledgements_name_term: bool = False
-    """An acknowledgement names the term in which it was given, where the release can tell."""
-    dense_positions: bool = False
-    """The messages of a queue have consecutive positions."""
-    dumps_logs: bool = False
-    """The dump of a replica is its log, with commit position, terms and index. Otherwise it is a list of messages."""
-    ready_when_answering: bool = False
-    """A node that answers has finished its start. Otherwise it may replay its log behind an open port."""
-    writes_before_acknowledging: bool = False
-    """A copy that is not synced is in the page cache, and survives a kill. Otherwise it may be in a process only."""
-    stores_need_evidence: bool = False
-    """The nodes may keep data where no fault of a disk reaches it, so the run has to show where the messages lay."""
-    steady_without_faults: bool = False
-    """The nodes are the lab's own, whose memory, descriptors and response times must not grow in a calm run."""
-
-
-_ROCKETMQ: Final = Abilities(
-    acknowledgements_name_node=True,
-    dense_positions=True,
-    dumps_logs=True,
-    ready_when_answering=True,
-    writes_before_acknowledging=True,
-)
-_ABILITIES_BY_MODE: Final = {
-    "controller": msgspec.structs.replace(_ROCKETMQ, one_leader_per_term=True),
-    "dledger": msgspec.structs.replace(
-        _ROCKETMQ, reports_terms=True, one_leader_per_term=True, commits_by_majority=True, reads_committed=True,
-        keeps_consumer_offsets=True, owes_progress=True, acknowledgements_name_term=True,
-    ),
-    "master-slave": msgspec.structs.replace(_ROCKETMQ, acknowledgements_name_term=True),
-}  # fmt: skip
-
-
-class Meta(msgspec.Struct, frozen=True, dict=True):
+class Meta(msgspec.Struct, frozen=True):
     """The value of the `meta` event.
 
     `settings` has the properties of the masters that decide what SEND_OK promises, as far as they were set. It is None
@@ -282,8 +195,10 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     routing: Routing = msgspec.field(default_factory=Routing)
     offsets: Offsets = msgspec.field(default_factory=Offsets)
     started: Started = msgspec.field(default_factory=Started)
-    declared: Declared | None = None
-    """The claims of the system file, if one describes the system. `parse_meta` fills them in for older recordings."""
+    claims: Claims = msgspec.field(default_factory=Claims)
+    """What the system claims. `parse_meta` translates older recordings."""
+    why_claims_are_guessed: str = ""
+    """Set if that translation does not know the system."""
     words: Words = msgspec.field(default_factory=Words)
     """`parse_meta` fills them in for older recordings."""
     roles: dict[str, list[str]] = msgspec.field(default_factory=dict)
@@ -303,45 +218,36 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     unheld: list[str] = msgspec.field(default_factory=list)
     """Demands of the meta event that no check enforces any more."""
     # Members that only the checks of earlier releases used; users' own checks may read them.
+    declared: Declared | None = None
     described: Described | None = None
     c5_mode: str = "append-only"
     exactly_once: bool = False
     orderly: bool = False
     set_linearizable: bool = False
 
-    @cached_property
+    @property
     def abilities(self) -> Abilities:
-        """Return what the system reports and guarantees: by its file's claims, or by RocketMQ's mode."""
-        if self.declared is not None:
-            return Abilities(
-                reports_terms=True,
-                owes_progress=True,
-                reads_committed=self.declared.reads_committed,
-                stores_need_evidence=bool(self.roles),  # older recordings have neither roles nor that evidence
-            )
-        by_mode = _ABILITIES_BY_MODE.get(self.mode, _ABILITIES_BY_MODE["master-slave"])
-        return msgspec.structs.replace(by_mode, steady_without_faults=self.system in ("", "python"))
+        """Return what the system reports and guarantees."""
+        return self.claims.abilities
 
     def unknown_abilities_text(self) -> str:
-        """Return why `abilities` is only a guess; empty if it is not."""
-        if self.declared is not None or self.mode in MODES:
-            return ""
-        return f"there is no mode {self.mode}, so nobody knows which checks it needs; there are {', '.join(MODES)}"
+        """Return why the claims are only a guess; empty if they are not."""
+        return self.why_claims_are_guessed
 
     @property
     def client_resends(self) -> bool:
         """Whether any send may have had several attempts, although it names one."""
-        return self.declared is not None and self.declared.resends
+        return self.claims.resends
 
     @property
     def allows_copies(self) -> bool:
         """Whether a message may be stored any number of times: the client library resends by itself, or brokers store
         it at least once, when its transaction is committed or its time has come."""
-        return self.client_resends or self.workload in ("transactions", "timers")
+        return self.claims.resends or self.workload in ("transactions", "timers")
 
     def entry_nodes(self) -> list[str]:
         """Return the nodes from which clients learn who leads: the name servers, or all nodes of a system without."""
-        if self.declared is None:
+        if self.abilities.has_name_servers:
             return self.name_servers
         return list(dict.fromkeys(node for group in self.groups.values() for node in group.nodes))
 
@@ -361,13 +267,13 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
         return next((name for name, group in self.groups.items() if node in (*group.nodes, *group.learners)), None)
 
     def stores_data(self, node: str) -> bool:
-        """Tell whether a node keeps data on its disk; every node does unless a system file says otherwise."""
-        return self.declared is None or self.role_of(node) in self.declared.storing_roles
+        """Tell whether a node keeps data on its disk; every node does unless the claims say otherwise."""
+        return self.claims.storing_roles is None or self.role_of(node) in self.claims.storing_roles
 
     @property
     def recovery_ns(self) -> int:
-        """Return for how long after a fault or a restart the system's file excuses operations without an answer."""
-        return 0 if self.declared is None else round(self.progress.grace_s * 1e9)
+        """Return for how long after a fault or a restart operations may stay without an answer."""
+        return round(self.claims.recovery_s * 1e9)
 
     def role_of(self, node: str) -> str:
         """Return the role of a node; empty if the run does not say."""
@@ -379,7 +285,7 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
         group_meta = self.groups.get(group)
         if group_meta is not None and group_meta.elects is not None:
             return group_meta.elects
-        return {"dledger": "majority", "controller": "in-sync"}.get(self.mode, "by-hand")
+        return self.claims.successor
 
     def gate_values(self) -> Gates:
         """Return the gates of this run: the defaults, overridden by what the run set; unknown names are left out."""
@@ -409,17 +315,16 @@ def parse_meta(value: Any) -> Meta:
         # Some recordings have counts that are written as 0.0.
         integers = {key: int(bound) for key, bound in bounds.items() if isinstance(bound, float) and bound.is_integer()}
         value = {**value, "bounds": {**bounds, **integers}}
+    is_older = isinstance(value, dict) and "claims" not in value
     if isinstance(value, dict):
         value = {**value, "unheld": [name for name, demand in UNHELD.items() if value.get(name) == demand]}
-        if (claims := value.get("declared", value.get("described"))) is not None:
-            value = {"mode": "", **value, "declared": claims, "described": claims}
-        elif "words" not in value:  # an older recording of RocketMQ
-            parts = {} if value.get("mode") == "dledger" else {"leader": "master", "follower": "slave", "term": "epoch"}
-            value["words"] = {"position": "offset", "acknowledgement": "SEND_OK", **parts}
     try:
-        meta = msgspec.convert(value, Meta)
+        meta = msgspec.convert(translated(value) if is_older else value, Meta)
     except msgspec.ValidationError as error:
         raise MetaError(f"the meta event is not of format 1: {error}") from error
     if meta.format != 1:
         raise MetaError(f"the history is of format {meta.format}; this program reads format 1")
-    return meta
+    if is_older:
+        return meta
+    declared = as_declared(meta.claims)
+    return msgspec.structs.replace(meta, declared=declared, described=declared)

@@ -131,7 +131,7 @@ def _run_properties(
         ("seed", str(verdict.seed)),
         ("system", "brokerlab's own nodes" if meta.system == "python" else meta.system),
         ("clients", meta.client),
-        ("mode", "" if verdict.claimed_by else meta.mode),
+        ("mode", meta.mode),
         ("workload", meta.workload),
         ("name servers", ", ".join(meta.name_servers)),
         *((f"role {role}", ", ".join(nodes)) for role, nodes in meta.roles.items() if nodes != meta.name_servers),

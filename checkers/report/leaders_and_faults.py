@@ -38,7 +38,7 @@ def leaders(facts: Facts) -> list[dict[str, Any]]:
     """Return for each group that has leaders their sequence, each with the time span in which it was observed. `term`
     is empty in a system without terms."""
     meta = facts.history.meta
-    if meta.abilities.acknowledgements_name_term or meta.abilities.one_leader_per_term:
+    if meta.abilities.acknowledgements_name_term or meta.abilities.durable_terms:
         by_group = {
             group: _by_terms(terms) for group, terms in timeline(claims(facts, acknowledgements(facts))).items()
         }

@@ -55,7 +55,7 @@ class System:
         if settings.partitions != node_count:
             raise ValueError("each nsqd is one partition, so load.queues must equal cluster.replicas")
         # Even with sync-every=1, nsqd answers OK before it syncs.
-        return Promise(copies=1, synced=False, to_sync={"mem-queue-size": "0", "sync-every": "1"})
+        return Promise(replicas=1, copies=1, synced=False, to_sync={"mem-queue-size": "0", "sync-every": "1"})
 
     def program(self, node: Node) -> Program:
         binary = shutil.which("nsqd" if node.role == "nsqd" else "nsqlookupd")

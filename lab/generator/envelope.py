@@ -5,46 +5,16 @@ names the assumptions from which it follows.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
+from checkers.claims import Claims
 from checkers.explanation.formatting import many
-from nemesis.catalogue import kind_of
+from nemesis.effects import Effect, Effects
+from nemesis.vocabulary import BY_WORD, DRAWN, effects_of, kind_of
 
-NO_FAILOVER: Final = "none"
-LEADERLESS: Final = "leaderless"
 SLOW_DISK: Final = "disk,how=slow"
-INTERRUPTING: Final = ("pause", "partition", "line", SLOW_DISK, "blackhole", "starve", "clock", "unplug")
-"""Kinds of faults that leave the memory and the disk of a node as they are."""
-FAMILIES: Final = ("kill", "power", "partition", "corrupt", "pause", "disk", "destroy", "line", "transfer")
-"""The kinds of faults that are drawn unless a plan names some."""
-_NOUNS: Final = {
-    "kill": "kills",
-    "power": "power cuts",
-    "partition": "partitions",
-    "corrupt": "flipped bits",
-    "pause": "pauses",
-    "disk": "failing disks",
-    "destroy": "wiped disks",
-    "line": "slow links",
-    "transfer": "transfers of the leadership",
-}
-
-
-@dataclass(frozen=True, slots=True)
-class Promised:
-    """What a system promises with the settings of a plan; known before its cluster starts."""
-
-    replicas: int  # of a group, at most
-    copies: int  # how many of them have a message when it is acknowledged
-    written: bool  # these copies outlive their processes
-    synced: bool  # they outlive a power cut
-    successor: str
-    """Who becomes the next leader: a replica that has all that a "majority" has, one that is "in-sync", or "any".
-    `NO_FAILOVER` if no node takes over by itself, and `LEADERLESS` if none needs to."""
-    election_s: float  # how long a failover may take
-    refused: Mapping[str, str] = field(default_factory=dict)  # kinds of faults that cannot work, each with the reason
 
 
 class Reach(Enum):
@@ -66,11 +36,12 @@ class Envelope:
     premises: tuple[str, ...]  # the promise, in sentences
     election_s: float
     fails_over: bool  # another node takes over from a leader that is hit
+    has_name_servers: bool
 
     @property
     def kinds(self) -> tuple[str, ...]:
         """The kinds that are drawn unless a plan names some."""
-        return tuple(kind for kind in FAMILIES if kind in self.reach)
+        return tuple(kind for kind in DRAWN if kind in self.reach)
 
     @property
     def assumptions(self) -> tuple[str, ...]:
@@ -78,64 +49,105 @@ class Envelope:
         rules: dict[str, list[str]] = {}
         for kind in self.kinds:
             level = ", and only while all replicas are level and no other node is hit" if kind in self.alone else ""
-            rules.setdefault(f"may hit {self.reach[kind].value}{level}", []).append(_NOUNS[kind])
-        for kind in (kind for kind in FAMILIES if kind in self.left_out):
-            rules.setdefault(f"are not tried: {self.left_out[kind]}", []).append(_NOUNS[kind])
+            rules.setdefault(f"may hit {self.reach[kind].value}{level}", []).append(DRAWN[kind].plural)
+        for kind in (kind for kind in DRAWN if kind in self.left_out):
+            rules.setdefault(f"are not tried: {self.left_out[kind]}", []).append(DRAWN[kind].plural)
         return (*self.premises, *(f"{_listed(nouns).capitalize()} {rule}." for rule, nouns in rules.items()))
 
 
 def family_of(fault: str) -> str:
     """Return the key under which an envelope has a fault: its kind, but a disk that is only slow loses nothing."""
-    return SLOW_DISK if kind_of(fault) == "disk" and "how=slow" in fault else kind_of(fault)
+    return SLOW_DISK if effects_of(fault).has(Effect.SLOWS_DISK) else kind_of(fault)
 
 
-def envelope_for(promised: Promised) -> Envelope:
-    """Return the envelope that follows from a promise."""
-    is_copied = promised.copies > 1
-    fails_over = promised.replicas > 1 and promised.successor not in (NO_FAILOVER, LEADERLESS)
-    keeps_all = fails_over and is_copied and promised.successor != "any"
-    is_leaderless = promised.successor == LEADERLESS
-    spare = Reach.FOLLOWER if promised.replicas > 1 and not is_leaderless else None
-    interrupting = spare if fails_over and not keeps_all else Reach.ANY
-    damaging = Reach.ONE if keeps_all or (is_leaderless and is_copied) else spare
-    reach = dict.fromkeys(INTERRUPTING, interrupting) | {
-        "kill": interrupting if promised.written else damaging,
-        "power": interrupting if promised.synced else damaging,
-        "corrupt": damaging,
-        "disk": interrupting if damaging is None and promised.synced else damaging,
-        "destroy": damaging,
-        "transfer": Reach.ANY if keeps_all else None,
-    }
-    left_out = {kind: "the only copy of a message may be lost" for kind, nodes in reach.items() if nodes is None}
-    if not keeps_all:
-        left_out["transfer"] = "the next leader may lack messages" if fails_over else "the system elects no leader"
-    refused = {family: promised.refused[kind_of(family)] for family in reach if kind_of(family) in promised.refused}
-    left_out = refused | left_out
-    allowed = {kind: nodes for kind, nodes in reach.items() if nodes is not None and kind not in left_out}
-    lasting_damage = {"corrupt", "disk"} if promised.synced else {"corrupt"}
+def envelope_for(claims: Claims) -> Envelope:
+    """Return the envelope that follows from a system's claims and from the declared effects of the faults."""
+    allowed: dict[str, Reach] = {}
+    left_out: dict[str, str] = {}
+    alone: set[str] = set()
+    for family in (*BY_WORD, SLOW_DISK):
+        effects = effects_of(family)
+        if effects.has(Effect.PROMOTES, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER):
+            continue  # the members and their roles are left to the system
+        if (reach := _reach(claims, effects)) is None:
+            left_out[family] = _why_left_out(claims, effects)
+        elif (reason := claims.untried_faults.get(kind_of(family))) is not None:
+            left_out[family] = reason
+        else:
+            allowed[family] = reach
+            if reach is not Reach.ANY and not _may_meet_other_faults(claims, effects):
+                alone.add(family)
     return Envelope(
         reach=allowed,
-        alone=frozenset(
-            kind
-            for kind, nodes in allowed.items()
-            if nodes is not Reach.ANY and (kind not in lasting_damage or interrupting is not Reach.ANY)
-        ),
+        alone=frozenset(alone),
         left_out=left_out,
-        premises=_premises(promised, fails_over=fails_over, keeps_all=keeps_all),
-        election_s=promised.election_s,
-        fails_over=fails_over,
+        premises=_premises(claims),
+        election_s=claims.election_s,
+        fails_over=claims.fails_over,
+        has_name_servers=claims.abilities.has_name_servers,
     )
 
 
-def _premises(promised: Promised, *, fails_over: bool, keeps_all: bool) -> tuple[str, ...]:
-    place = "written and not synced to disk" if promised.written else "perhaps only in the memory of a process"
-    held = f"An acknowledged message is on at least {many(promised.copies, 'node')}"
-    premises = [f"{held}, {'synced to disk' if promised.synced else place}."]
-    if keeps_all:
+def _reach(claims: Claims, effects: Effects) -> Reach | None:
+    """Return which nodes a fault with these effects may hit without a loss; None if it may hit none."""
+    if effects.has(Effect.TRANSFERS_LEADERSHIP):
+        return Reach.ANY if claims.successor_has_all else None
+    if effects.has(Effect.FAILS_DISK) and claims.synced and _reach_of_damage(claims) is None:
+        return _reach_of_interruption(claims)  # what the disk refuses is not acknowledged
+    return _reach_of_damage(claims) if _may_destroy_a_copy(claims, effects) else _reach_of_interruption(claims)
+
+
+def _may_destroy_a_copy(claims: Claims, effects: Effects) -> bool:
+    keeps_synced = claims.synced or (claims.leader_synced and not claims.fails_over)
+    return (
+        effects.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE, Effect.FAILS_DISK)
+        or (effects.has(Effect.LOSES_UNSYNCED) and not keeps_synced)
+        or (effects.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) and not claims.written)
+    )
+
+
+def _reach_of_interruption(claims: Claims) -> Reach:
+    """A leader that is interrupted is replaced, perhaps by a replica that lacks messages."""
+    return Reach.FOLLOWER if claims.fails_over and not claims.successor_has_all else Reach.ANY
+
+
+def _reach_of_damage(claims: Claims) -> Reach | None:
+    if claims.successor == "leaderless":
+        return Reach.ONE if claims.copies > 1 else None
+    if claims.successor_has_all:
+        return Reach.ONE
+    return Reach.FOLLOWER if claims.replicas > 1 else None
+
+
+def _may_meet_other_faults(claims: Claims, effects: Effects) -> bool:
+    """Return whether other nodes may be interrupted while this damage lasts.
+
+    They may not if the damaged node can be left as the only replica in sync, since it then has to lead.
+    """
+    if _reach_of_interruption(claims) is not Reach.ANY or (claims.fails_over and claims.successor == "in-sync"):
+        return effects.has(Effect.FAILS_DISK) and claims.synced and claims.successor_has_all and claims.copies > 1
+    return effects.has(Effect.CORRUPTS_STORE) or (effects.has(Effect.FAILS_DISK) and claims.synced)
+
+
+def _why_left_out(claims: Claims, effects: Effects) -> str:
+    if not effects.has(Effect.TRANSFERS_LEADERSHIP):
+        return "the only copy of a message may be lost"
+    return "the next leader may lack messages" if claims.fails_over else "the system elects no leader"
+
+
+def _premises(claims: Claims) -> tuple[str, ...]:
+    place = "written and not synced to disk" if claims.written else "perhaps only in the memory of a process"
+    if claims.leader_synced:
+        place = "synced to disk" if claims.synced else "synced to disk by the leader alone"
+    holders = f"at least {many(claims.copies, 'node')}"
+    if claims.all_in_sync and claims.copies < claims.replicas:
+        holders = f"every replica in sync, which is {holders}"
+    premises = [f"An acknowledged message is on {holders}, {place}."]
+    if claims.successor_has_all:
         premises.append("A new leader has every acknowledged message.")
-    elif fails_over:
+    elif claims.fails_over:
         premises.append("The system does not promise that a new leader has every acknowledged message.")
-    elif promised.successor != LEADERLESS:
+    elif claims.successor != "leaderless":
         premises.append("No other node takes over from a leader that fails.")
     return tuple(premises)
 

@@ -47,7 +47,7 @@ class Episodes:
         self._envelope = envelope
         self._pace_s = log_uniform(rng, *PACE_S) if plan.nemesis.lasting is None else plan.nemesis.lasting.s
         self._words = [FaultWord.parse(text) for text in plan.nemesis.faults]
-        self._has_helpers = bool(not plan.cluster.has_system_file or any(plan.cluster.roles.values()))
+        self._has_helpers = envelope.has_name_servers or any(plan.cluster.roles.values())
         self._is_damaged = False
         self._damage_s = rng.uniform(*DAMAGE_SHARES) * plan.time_limit.s
         absence_s = LONG_ABSENCE_BYTES / (plan.load.rate * plan.load.message_bytes)

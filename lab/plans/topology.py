@@ -9,7 +9,7 @@ import msgspec
 from checkers.explanation.formatting import many, plural
 from lab.plans.fault_tables import spec_of
 from lab.plans.plan import BROKER, HELPER, Plan, Setting
-from nemesis.catalogue import effects_of, kind_of
+from nemesis.catalogue import effects_of
 from nemesis.effects import Effect, Need
 
 NAMESRV_PORT = 9876
@@ -191,11 +191,6 @@ def disks_fail(plan: Plan) -> bool:
 def has_effect(plan: Plan, *members: Effect | Need) -> bool:
     """Return whether the plan has a fault with one of these effects or needs, or may draw one."""
     return any(_faults(plan, *members))
-
-
-def has_fault(plan: Plan, *kinds: str) -> bool:
-    """Whether the plan has a fault of one of these kinds, or may draw one."""
-    return any(kind_of(text) in kinds for text in (*(step.kind for step in plan.fault), *plan.nemesis.faults))
 
 
 def needs_slow_links(plan: Plan) -> bool:

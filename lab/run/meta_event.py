@@ -3,6 +3,8 @@
 import dataclasses
 from typing import Any
 
+import msgspec
+
 from lab.generator.faults import fault_schedule
 from lab.plan_checks.demands import waived_by_load
 from lab.plan_checks.simulation import NOT_JUDGED
@@ -15,7 +17,8 @@ from lab.run.testcluster import TestCluster
 def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[str, Any]:
     """Return the value of the meta event for a cluster that has started. The plan's gates overrule the system's."""
     plan, topology, declaration = cluster.plan, cluster.topology, cluster.system.declaration
-    fields = cluster.system.description({group.name: cluster.roles.replicas(group) for group in topology.groups})
+    replicas = {group.name: cluster.roles.replicas(group) for group in topology.groups}
+    fields = cluster.system.description(replicas)
     gates = {key: (int(value) if value >= 1 or value == 0 else value) for key, value in plan.judge.gates.items()}
     others = {role: nodes for role, nodes in topology.roles.items() if role not in (topology.broker_role, NAMESRV)}
     others |= topology.others
@@ -25,6 +28,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         "run": run,
         "workload": plan.load.workload,
         "system": declaration.name,
+        "claims": msgspec.to_builtins(cluster.system.claims(replicas)),
         "words": dataclasses.asdict(declaration.words),
         "seed": seed,
         "roles": {role: list(nodes) for role, nodes in topology.roles.items()},

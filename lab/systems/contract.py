@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
+from checkers.claims import Claims
 from lab.infrastructure import Clock, NodeProcesses, NodeSpec
 from lab.plans.topology import Group, Queue
 from lab.systems.words import Words
@@ -360,9 +361,14 @@ class System(Protocol):
         ``copies_at_most`` has the groups that have lost members."""
         ...
 
+    def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
+        """Return what `Product.claims` does, completed by what the started cluster has shown. ``replicas`` has the
+        nodes that hold each group."""
+        ...
+
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
-        """Return the fields of the history's meta event that follow from the system: its groups with what they promise,
-        and its words. ``replicas`` has the nodes that hold each group."""
+        """Return the other fields of the history's meta event that follow from the system: its groups, its settings and
+        its timers."""
         ...
 
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:

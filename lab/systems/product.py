@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from lab.generator.envelope import Promised
+    from checkers.claims import Claims
     from lab.infrastructure import Hosts
     from lab.plans.mistakes import Mistake, Source
     from lab.plans.plan import Plan
@@ -143,7 +143,7 @@ class Product(Protocol):
         """Return the content of the file that the plan names as its system, if the run's folder shall have a copy."""
         return None
 
-    def claims(self, plan: Plan) -> Promised:
+    def claims(self, plan: Plan) -> Claims:
         """Return what the system promises with the settings of a checked plan."""
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:

@@ -32,7 +32,6 @@ MAY_NAME_FAULTS = {
     "checkers/facts/earlier_faults.py": "translates recordings without effects",
     "checkers/report/history_page/faults.py": "reads the words of other tools' nemeses",
     "lab/systems/rocketmq/variations.py": "lists whole faults, with their targets, for a simulated search",
-    "lab/generator/envelope.py": "derives the faults of a search",
 }
 
 

@@ -71,19 +71,17 @@ def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
 
 
 def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
-    """Tell whether a message would have come again by `until_ns`, according to the system's file."""
-    declared = facts.history.meta.declared
-    if declared is None:
-        return True
-    if declared.consuming_removes and not facts.logs.drained[facts.history.sends.value[message.row]]:
+    """Tell whether a message would have come again by `until_ns`, according to the system's claims."""
+    claims = facts.history.meta.claims
+    if claims.consuming_removes and not facts.logs.drained[facts.history.sends.value[message.row]]:
         return bool(facts.drain.decided[facts.send_queue[message.row]])  # what has left the queue cannot come again
-    if not declared.redelivery_s:
+    if not claims.redelivery_s:
         return True
     troubles = [w.inject_end if w.only_kills or w.permanent else w.heal_end for w in facts.windows]
     last_seen = message.last_seen if message.last_seen >= 0 else int(facts.history.sends.invoked[message.row])
     is_sentinel = facts.history.sends.sentinel[message.row] != 0
     since_ns = max([0 if is_sentinel else facts.history.time_of(last_seen), *troubles])
-    return until_ns - since_ns >= declared.redelivery_s * 1e9
+    return until_ns - since_ns >= claims.redelivery_s * 1e9
 
 
 def report_unhandled(

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.claims import Claims, Remedy
 from checkers.explanation.loss_faults import blames, causing_faults
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, TAKES_STORE, Effect
@@ -29,6 +30,8 @@ NAME: Final = "C10"
 TITLE: Final = "each level of acknowledgement holds"
 
 KILLS: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)
+
+_WRITTEN: Final = Claims(written=True)
 
 REPLICATED: Final = "replicated"
 LOCAL: Final = "local"
@@ -49,18 +52,20 @@ class Level:
         return self.kind + (", synced" if self.flushed and self.kind != WEAK else "")
 
 
-def level_promise_text(level: Level, meta: GroupMeta, elects: str, in_page_cache: bool = True) -> str:
-    """Return a text that says what a level promises in a group of this configuration. `in_page_cache` says that a copy
-    that is not synced has at least been written."""
+def level_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claims = _WRITTEN) -> str:
+    """Return a text that says what a level promises in a group of this configuration."""
+    in_page_cache = claims.written
     if level.kind == WEAK:
         return "nothing"
     outlives = "kills, pauses, partitions" if level.flushed or in_page_cache else "pauses and partitions"
     outlives += " and power loss" if level.flushed else ""
-    unsynced = " (ASYNC_FLUSH)" if in_page_cache else ", and a kill may do the same harm"
+    unsynced = (claims.to_sync or Remedy()).because if in_page_cache else ", and a kill may do the same harm"
     if level.kind == LOCAL:
         if meta.unclean:
             return "nothing: unclean elections are allowed"
         held = f"survives {outlives}, if its node returns with its disk and nobody else takes over"
+        if claims.successor_has_all:
+            held = f"on every replica in sync, which may be one: survives {outlives}, if these keep their disks"
         weaker = f"; weaker, not power loss{unsynced}" if in_page_cache else "; a power loss or a kill may lose it"
         return held + ("" if level.flushed else weaker)
     held = f"on {meta.copies} nodes: survives {outlives}"
@@ -205,8 +210,8 @@ class _Judge:
         destroyed: dict[str, Window] = {}
         for window in self.facts.windows:
             destroys = window.has(*TAKES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not flushed)
-            if not self.facts.history.meta.abilities.writes_before_acknowledging:
-                destroys |= window.has(Effect.CORRUPTS_STORE) or (window.has(*KILLS) and not flushed)
+            destroys |= window.has(Effect.CORRUPTS_STORE)
+            destroys |= window.has(*KILLS) and not flushed and not self.facts.history.meta.claims.written
             if destroys and may_destroy_after(window, acked):
                 targets = window.targets or tuple(meta.nodes)
                 destroyed.update({node: window for node in targets if node in meta.nodes or node in meta.electors})
@@ -250,6 +255,8 @@ class _Judge:
         if meta.unclean:
             return False, "one copy promises nothing where unclean elections are allowed"
         damage = self._damage(meta, acked, level.flushed)
+        if self.facts.history.meta.claims.successor_has_all and not damage and not self._promoted(meta, acked):
+            return True, "it was on every replica in sync, only those may take over, and no disk of the group was lost"
         if node is None:
             cause = self._promoted(meta, acked) or self._successor(name, acked) or next(iter(sorted(damage)), "")
             if cause:
@@ -309,7 +316,7 @@ def _table(facts: Facts, judge: _Judge, gone: Int, open_rows: Int) -> list[dict[
     history, sends = facts.history, facts.history.sends
     marks = {name: np.zeros(len(sends), dtype=bool) for name in ("lost", "undecided")}
     marks["lost"][gone], marks["undecided"][open_rows] = True, True
-    meta, in_page_cache = history.meta, history.meta.abilities.writes_before_acknowledging
+    meta = history.meta
     kinds = {window.id: window.kind for window in facts.windows}
     rows: list[dict[str, Any]] = []
     acked = (sends.type == OK) & (judge.group >= 0)
@@ -335,7 +342,7 @@ def _table(facts: Facts, judge: _Judge, gone: Int, open_rows: Int) -> list[dict[
             {
                 "group": name,
                 "level": level.text,
-                "promise": level_promise_text(level, meta.groups[name], meta.elects(name), in_page_cache),
+                "promise": level_promise_text(level, meta.groups[name], meta.elects(name), meta.claims),
                 "acknowledged": int(mask.sum()),
                 "survived": int((mask & ~marks["lost"] & ~marks["undecided"]).sum()),
                 "lost": len(missing),

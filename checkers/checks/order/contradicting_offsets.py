@@ -218,15 +218,15 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
     count: below, a consumer may simply have begun later. Offsets that retention may have deleted do not count either,
     and neither does a queue from which consumers remove messages.
     """
-    logs, history, declared = facts.logs, facts.history, facts.history.meta.declared
+    logs, history, claims = facts.logs, facts.history, facts.history.meta.claims
     entries, reads, sends = history.entries, history.reads, history.sends
-    if not len(entries) or (declared is not None and declared.consuming_removes):
+    if not len(entries) or claims.consuming_removes:
         return
     count = len(history.queues)
     low = np.full(count, np.iinfo(np.int64).max, dtype=np.int64)
     high = np.full(count, -1, dtype=np.int64)
     usable = (logs.entry_row >= 0) & (reads.type[entries.read] == OK) & (reads.kind[entries.read] != HANDLE)
-    if declared is not None:  # members share a queue: what one has gone past may have been on the way to another
+    if not claims.abilities.consumers_read_in_order:  # what one member has gone past may be on the way to another
         usable &= reads.group[entries.read] < 0
     usable[usable] = logs.settled[logs.entry_row[usable]]
     queue = reads.queue[entries.read[usable]]

@@ -91,7 +91,7 @@ def _appends(facts: Facts) -> Ranged:
     answered = (
         (sends.type[send] == OK) & (sends.queue[send] == logs.queue[rows]) & (sends.offset[send] == logs.offset[rows])
     )
-    if not facts.history.meta.client_resends:
+    if not facts.history.meta.claims.resends:
         answered |= (sends.type[send] == OK) & (sends.offset[send] < 0) & (sends.attempts[send] == 1)
     # A copy at an offset that the client was not told may have been written at any later time.
     state = 2 * logs.offset[rows] + 1

@@ -34,7 +34,7 @@ def _entry_text(facts: Facts, entry: int) -> str:
 
 def report_inside_polls(facts: Facts, findings: Findings) -> None:
     """Report neighbours in one batch that skip messages, go backwards, or leave offsets between them that hold no
-    message. The consumers of a system file are exempt: they may share a queue, and get old messages among new ones."""
+    message. Consumers that may share a queue are exempt, since they may get old messages among new ones."""
     reads, entries = facts.history.reads, facts.history.entries
     if len(entries) < 2:
         return
@@ -42,7 +42,7 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
     together = (entries.read[1:] == entries.read[:-1]) & (
         (reads.gaps_allowed[entries.read] == 0) & (_kind(facts) != HANDLE)
     )[1:]
-    if facts.history.meta.declared is not None:
+    if not facts.history.meta.abilities.consumers_read_in_order:
         together &= reads.group[entries.read[1:]] < 0
     delta = np.where((rank[1:] >= 0) & (rank[:-1] >= 0), rank[1:] - rank[:-1], 1)
     placed = (rank[1:] >= 0) & (rank[:-1] >= 0)

@@ -15,17 +15,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
+from math import inf
 from typing import Any, Final
 
 import numpy as np
 
+from checkers.checks.replication.reported_terms import confirmed_leaders, without_forgotten_terms
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_STORE
 from checkers.facts.observations import Status, status_gap_texts
 from checkers.facts.serving_conditions import has_unknown_cut, surely_down, surely_unreachable
 from checkers.facts.term_leaders import Acks, Claim, Term, acknowledgements, claims, prefix_maximum, timeline
 from checkers.facts.text import seconds_text, send_text
-from checkers.history.columns import NEVER, Int, Mask
+from checkers.history.columns import Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 NAME: Final = "C8"
@@ -35,6 +37,9 @@ TITLE: Final = "one leader a term, and deposed ones are silent"
 def check_leaders(facts: Facts) -> Record:
     """Run C8."""
     findings = Findings(NAME, TITLE)
+    abilities = facts.history.meta.abilities
+    if abilities.one_leader_per_term and not abilities.durable_terms:
+        return _judge_reported_terms(facts, findings)
     acks = acknowledgements(facts)
     evidence = claims(facts, acks)
     terms = timeline(evidence)
@@ -52,6 +57,19 @@ def check_leaders(facts: Facts) -> Record:
     findings.counts["election log lines"] = len(facts.observed.ballots)
     findings.counts["votes granted"] = sum(ballot.event == "granted" for ballot in facts.observed.ballots)
     _doubts(facts, acks, terms, findings)
+    return findings.record()
+
+
+def _judge_reported_terms(facts: Facts, findings: Findings) -> Record:
+    """Ask only whether two nodes reported to lead one term, since the system shows neither votes nor who answered."""
+    evidence = confirmed_leaders(facts)
+    judged = without_forgotten_terms(facts, evidence)
+    _two_leaders(judged, findings)
+    terms = timeline(evidence)
+    findings.details["terms"] = [_row(term) for group in sorted(terms) for term in terms[group]]
+    findings.counts["terms"] = sum(len(of_group) for of_group in terms.values())
+    if not judged:
+        findings.judged_nothing = "no leader reported a term twice before a fault that may lose terms"
     return findings.record()
 
 
@@ -335,42 +353,53 @@ def _inside(spans: Sequence[tuple[int, int]], begin: Int, end: Int) -> Mask:
 
 def _overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:
     """Measure for how long a deposed leader still called itself leader: from what is proven to what is possible."""
-    rows: list[dict[str, Any]] = []
-    worst = (0.0, 0.0)
-    by_node: dict[str, list[Status]] = {}
+    answers: dict[str, list[Status]] = {}
     for status in facts.observed.statuses or facts.observed.appointed:
         if status.answered and status.term is not None:
-            by_node.setdefault(status.node, []).append(status)
+            answers.setdefault(status.node, []).append(status)
+    rows: list[dict[str, Any]] = []
+    worst = (0.0, 0.0)
     for group in sorted(terms):
         timed = [t for t in terms[group] if t.first is not None and t.last is not None and len(t.leaders) == 1]
         for old, new in pairwise(timed):
-            if old.leaders == new.leaders or old.last is None or new.first is None or new.begun is None:
+            if (overlap := _overlap_s(facts, answers, old, new)) is None:
                 continue
-            lower = max(0, old.last - new.first)
-            ended = [
-                s.time for s in by_node.get(old.leaders[0], [])
-                if s.asked >= old.last and (s.role != "leader" or (s.term or 0) > old.number)
-            ]  # fmt: skip
-            ended += [w.inject_end for w in facts.windows if w.only_kills and old.leaders[0] in w.targets
-                      and w.inject_end >= old.last]  # fmt: skip
-            begun = [
-                s.asked for s in by_node.get(new.leaders[0], [])
-                if s.time <= new.first and ((s.term or 0) < new.number or s.role != "leader")
-            ]  # fmt: skip
-            upper = max(lower, min(ended, default=int(NEVER)) - max(begun, default=0))
-            top = float("inf") if not ended else upper / 1e9
-            worst = (max(worst[0], lower / 1e9), max(worst[1], top))
+            proven, possible = overlap
+            worst = (max(worst[0], proven), max(worst[1], possible))
             rows.append(
                 {
                     "group": group,
                     "terms": [old.number, new.number],
                     "leaders": [old.leaders[0], new.leaders[0]],
-                    "overlap": [round(lower / 1e9, 3), None if top == float("inf") else round(top, 3)],
+                    "overlap": [proven, None if possible == inf else possible],
                 }
             )
     findings.details["overlaps"] = rows
     if rows:
-        findings.metrics["overlap s"] = (
-            round(worst[0], 3),
-            worst[1] if worst[1] == float("inf") else round(worst[1], 3),
-        )
+        findings.metrics["overlap s"] = worst
+
+
+def _overlap_s(facts: Facts, answers: Mapping[str, list[Status]], old: Term, new: Term) -> tuple[float, float] | None:
+    """Return for how many seconds the leaders of two terms both called themselves leader, at least and at most. None
+    if the same node led both, or if their times are not known."""
+    if old.leaders == new.leaders or old.last is None or new.first is None or new.begun is None:
+        return None
+    proven = max(0, old.last - new.first)
+    ended = _surely_deposed_at(facts, answers.get(old.leaders[0], []), old, old.last)
+    begun = _surely_not_leading_at(answers.get(new.leaders[0], []), new, new.first)
+    return round(proven / 1e9, 3), inf if ended is None else round(max(proven, ended - begun) / 1e9, 3)
+
+
+def _surely_deposed_at(facts: Facts, answers: Sequence[Status], term: Term, after: int) -> int | None:
+    """Return the first time from `after` on at which the leader of a term had given it up or was killed; None if
+    nothing shows that. `answers` are those of this leader."""
+    gave_up = [s.time for s in answers if s.asked >= after and (s.role != "leader" or (s.term or 0) > term.number)]
+    kills = [w.inject_end for w in facts.windows if w.only_kills and term.leaders[0] in w.targets]
+    return min((*gave_up, *(killed for killed in kills if killed >= after)), default=None)
+
+
+def _surely_not_leading_at(answers: Sequence[Status], term: Term, before: int) -> int:
+    """Return the last time until `before` at which the leader of a term did not lead it yet; 0 if no answer shows
+    that. `answers` are those of this leader."""
+    earlier = (s.asked for s in answers if s.time <= before and ((s.term or 0) < term.number or s.role != "leader"))
+    return max(earlier, default=0)

@@ -73,7 +73,7 @@ def _compare_unordered(facts: Facts, left: Dump, right: Dump, findings: Findings
 
 
 def _has_positions(facts: Facts) -> bool:
-    return facts.history.meta.declared is None or facts.history.meta.declared.has_positions
+    return facts.history.meta.abilities.has_positions
 
 
 def report_misplaced(facts: Facts, findings: Findings) -> None:

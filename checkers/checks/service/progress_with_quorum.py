@@ -208,8 +208,7 @@ def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list
     if not absences:
         return _obligations_to(facts, group, clients, every_client=every_client)
     if every_client:
-        declared = history.meta.declared
-        wait_ns = round(((declared and declared.redelivery_s) or 0) * 1e9)
+        wait_ns = round((history.meta.claims.redelivery_s or 0) * 1e9)
         waits = merge_spans((window.inject_begin, window.heal_end + wait_ns) for window in absences)
         owed = _obligations_to(facts, group, clients, every_client=True)
         spans = [span for obligation in owed for span in subtract_spans(waits, obligation.begin, obligation.end)]

@@ -81,7 +81,8 @@ def readers_of(facts: Facts, of_group: Mask) -> Readers:
     # A reader that reads by offset may well read again what others have read.
     by_offset = ordinary & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
     rows = np.flatnonzero(facts.promised & of_group[facts.send_queue] & (sends.sentinel == 0))
-    took = (time[reads.returned] - time[reads.invoked])[by_offset & (history.meta.declared is not None)]
+    timed = by_offset & (not history.meta.abilities.reads_wait_for_messages)
+    took = (time[reads.returned] - time[reads.invoked])[timed]
     return Readers(
         # A consumer group that has not been given anything since the beginning is waiting as well.
         there=bool(ordinary.any()) or bool(history.meta.consumer_groups),

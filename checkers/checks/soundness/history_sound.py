@@ -141,8 +141,8 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     begin, end = time[invoked] - history.meta.recovery_ns, np.where(partner >= 0, time[partner], NEVER)
     outside = ~inside_windows(facts, begin, end)
     outside &= ~disturbed(history, facts.windows, history.events.process[invoked], begin, end)
-    reads, declared = history.reads, history.meta.declared
-    if declared is not None and not declared.has_positions:
+    reads = history.reads
+    if not history.meta.abilities.has_positions:
         outside &= ~np.isin(invoked, _repeated_drains(reads))
     # A drain that returned messages and not its sentinel has an unknown outcome, but it was answered.
     was_answered = np.isin(invoked, reads.invoked[(reads.kind == DRAIN) & (reads.stop > reads.start)])

@@ -9,12 +9,15 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
+from checkers.claims import Claims
 from lab.cluster.abilities import missing
 from lab.container_spec import MountKind
 from lab.errors import SetupError
 from lab.infrastructure import HasEndpoints, Hosts, NodeNotReadyError, NodeProcesses, NodeSpec
 from lab.plans.plan import Plan
-from lab.plans.topology import Topology, has_fault
+from lab.plans.topology import Topology, has_effect
 from lab.recording.rundir import RunDir
 from lab.systems.compose.compose_file import ComposeFile
 from lab.systems.compose.drivers.interface import NotReadyError, Survey, UnsupportedError
@@ -26,6 +29,7 @@ from lab.systems.compose.survey import LIMIT_S, POLL_S
 from lab.systems.contract import Startup
 from lab.systems.files.adapter import STATUS_S, SystemOfFile
 from lab.systems.files.system_file import ALL_FILES, system_file_of
+from nemesis.effects import Effect
 from nemesis.world import PortState
 
 POWER_NEEDS: Final = ("private-mounts", "loop-ext4")
@@ -77,17 +81,21 @@ class SystemOfServices(SystemOfFile):
         self._refuse_failures()
         return super().obstacles()
 
-    def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
+    def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
         """See `System`."""
-        fields, promise, file = super().description(replicas), self.promise, self._compose
-        for key in filter(is_password_name, file.settings(self._plan).given):
-            fields["promise"] = fields["promise"].replace(f"{key}={fields['settings'][key]}", f"{key}={MASK}")
-            fields["settings"][key] = MASK
-        caveats = file.caveats(self._plan)
-        if not has_fault(self._plan, "power") and not can_cut_power():
+        claims, promise, file = super().claims(replicas), self.promise, self._compose
+        caveats = [*claims.caveats, *file.caveats(self._plan)]
+        if not has_effect(self._plan, Effect.LOSES_UNSYNCED) and not can_cut_power():
             caveats.append("Power was not tested, since that needs root: what is not synced to disk may still be lost.")
         advice = (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress)
-        fields["declared"] |= {"edits": file.edits(advice), "caveats": caveats}
+        return msgspec.structs.replace(claims, edits=file.edits(advice), caveats=caveats)
+
+    def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
+        """See `System`."""
+        fields = super().description(replicas)
+        for key in filter(is_password_name, self._compose.settings(self._plan).given):
+            fields["promise"] = fields["promise"].replace(f"{key}={fields['settings'][key]}", f"{key}={MASK}")
+            fields["settings"][key] = MASK
         return fields | {"system": self._title()}
 
     async def close(self) -> None:

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.claims import Claims
 from checkers.explanation.formatting import plural
 from lab.cluster.port_probe import probe_port
 from lab.errors import PlanError, SetupError
@@ -32,10 +33,11 @@ from lab.systems.contract import (
 )
 from lab.systems.dump_files import write_messages
 from lab.systems.files.api import Node, NoSuchTopic, Status, Stored
+from lab.systems.files.claims import claims_of, stall_s
 from lab.systems.files.clients import ANY_NODE, MEMBERS, FileClients
 from lab.systems.files.connection import Connection, Entry, checked_entries
 from lab.systems.files.consumers import Member
-from lab.systems.files.description import description, stall_s
+from lab.systems.files.description import description
 from lab.systems.files.group_progress import GroupProgress
 from lab.systems.files.node_calls import NodeCalls
 from lab.systems.files.programs import node_spec, program_of, refused_faults
@@ -162,9 +164,14 @@ class SystemOfFile:
         """See `System`. The clients do not tell which node answered."""
         return {ANY_NODE: Guarantee(min([self.promise.copies, *copies_at_most.values()]), self.promise.synced)}
 
+    def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
+        """See `System`."""
+        largest, refused = max(map(len, replicas.values())), self.declaration.refused_faults
+        return claims_of(self.file, self._plan, refused, replicas=largest, has_leaders=self.has_leaders)
+
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`."""
-        fields = description(self.file, self._plan, self._topology, replicas, has_leaders=self.has_leaders)
+        fields = description(self.file, self._plan, self._topology, replicas, self.claims(replicas))
         return fields | {"system": f"{self._title()} {self._version}".strip()}
 
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:

@@ -95,7 +95,7 @@ class Promise:
     stall_s: float | None = None  # the longest time without service that the system's timers explain; else election_s
     successor: str = ""
     """Who may become the next leader: a replica that has all that a "majority" has, one that is "in-sync", or "any".
-    By default that is "majority" if `copies` is one, and else "any"."""
+    By default that is "majority" if `copies` is a majority of the replicas, and else "any"."""
     reads_committed: bool = False  # a message that was read is never taken back, even if it was not acknowledged
     redelivery_s: float | None = None
     """The longest time until another member gets what a dead consumer held. A system with ``consumer`` must say it."""
@@ -113,6 +113,16 @@ class Promise:
     """Why ``replica`` cannot work with these settings. It is not called then, and the result gives this reason."""
     written: bool = True
     """False if the copies that are not synced may be in the memory of a process only, so that a kill loses them."""
+    replicas: int | None = None
+    """How many nodes hold one partition, if not all brokers do. A search chooses its faults for this number."""
+    all_in_sync: bool = False
+    """With the successor "in-sync": an acknowledgement waits for every replica in sync, although these may become as
+    few as `copies`. It is implied if `copies` is more than one."""
+    restarted_need_leader: bool = False
+    """True if a replica that was killed does not count for `needs` until it has caught up with a leader."""
+    untried_faults: Mapping[str, str] = field(default_factory=dict)
+    """Kinds of faults that the vendor does not support as the lab makes them, each with the reason. A search leaves
+    them out."""
 
 
 @dataclass(frozen=True, slots=True)

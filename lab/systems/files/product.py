@@ -15,7 +15,7 @@ from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Pro
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from lab.generator.envelope import Promised
+    from checkers.claims import Claims
     from lab.infrastructure import Hosts
     from lab.plans.mistakes import Mistake, Source
     from lab.plans.plan import Plan
@@ -69,10 +69,13 @@ class FileProduct(Product):
 
         return system_file_of(plan)
 
-    def claims(self, plan: Plan) -> Promised:
-        from lab.systems.files.description import promised
+    def claims(self, plan: Plan) -> Claims:
+        from lab.systems.files.claims import claims_of
+        from lab.systems.files.programs import refused_faults
+        from lab.systems.files.system_file import system_file_of
 
-        return promised(plan)
+        file = system_file_of(plan)
+        return claims_of(file, plan, refused_faults(file, plan))
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         from lab.systems.files.adapter import SystemOfFile

@@ -233,7 +233,13 @@ class SystemFile:
             raise PlanError(f"{place} returned {short(promise)}; a Promise is expected")
         if type(promise.copies) is not int or not 1 <= promise.copies <= nodes:
             raise PlanError(f"{place} says copies={short(promise.copies)}; the cluster has {nodes} node(s)")
-        for name in ("synced", "reads_committed", "consuming_removes"):
+        if promise.replicas is not None and (
+            type(promise.replicas) is not int or not promise.copies <= promise.replicas <= nodes
+        ):
+            raise PlanError(f"{place} says replicas={short(promise.replicas)}; {promise.copies} to {nodes} is expected")
+        if not isinstance(promise.untried_faults, Mapping):
+            raise PlanError(f"{place} says untried_faults={short(promise.untried_faults)}; a table is expected")
+        for name in ("synced", "reads_committed", "consuming_removes", "all_in_sync", "restarted_need_leader"):
             if type(getattr(promise, name)) is not bool:
                 raise PlanError(f"{place} says {name}={short(getattr(promise, name))}; True or False is expected")
         for advice in (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress):

@@ -104,7 +104,7 @@ class System:
         if replicas == 1 < node_count:
             safe["default.replication.factor"] = str(min(node_count, 3))
         # A clean election needs a replica from the in-sync set, which may have shrunk to the leader alone. From 4.1 on,
-        # min.insync.replicas of them stay eligible (KIP-966).
+        # min.insync.replicas of them stay eligible (KIP-966), but one that was killed loses that when it returns.
         has_eligible = tuple(map(int, re.findall(r"\d+", settings.version or "4.1"))) >= (4, 1)
         candidates = replicas if is_unclean else in_sync if has_eligible else 1
         voter_role = "controller" if settings.roles["controller"] else "broker"
@@ -122,6 +122,9 @@ class System:
             needs={"replica": max(in_sync, replicas - candidates + 1), voter_role: settings.roles[voter_role] // 2 + 1},
             stall_s=longest_stall_s(settings, is_unclean),
             successor="any" if is_unclean else "in-sync",
+            replicas=replicas,
+            all_in_sync=waits,
+            restarted_need_leader=not is_unclean and candidates > 1,
             reads_committed=not is_unclean,
             redelivery_s=longest_takeover_s(settings),
             to_acknowledge_late={client_name(settings, "enable.auto.offset.store"): "false"} if stores_early else {},

@@ -88,6 +88,7 @@ class System:
         ):
             raise ValueError("a work queue needs client.ack_policy=explicit and client.deliver_policy=all")
         return Promise(
+            replicas=replicas,
             copies=replicas // 2 + 1,
             synced=can_sync and interval == "always" and not to_disk,
             written=not to_disk,

@@ -90,6 +90,8 @@ maps:from_list([{iolist_to_binary([Prefix, atom_to_list(Key)]), Value}
   || {Prefix, Application} <- [{"", rabbit}, {"raft.", ra}, {"", kernel}],
      {Key, Value} <- application:get_all_env(Application), is_atom(Value) orelse is_integer(Value)])"""
 
+RESET_NODE = "RabbitMQ demands forget_cluster_node before a node without data joins again"
+
 
 class System:
     name = "RabbitMQ"
@@ -116,14 +118,16 @@ class System:
         safe = {"client.confirms": "true"}
         if not is_quorum:
             safe |= {"client.mandatory": "true", "client.delivery_mode": "2"}
-            if self.release(settings) >= (3, 13) or queue.get("x-queue-version", "1") != "1":
-                safe["topic.x-queue-type"] = "quorum"  # these classic queues confirm what they have not synced
-        to_sync = {key: value for key, value in safe.items() if settings[key] != value}
+        to_write = {key: value for key, value in safe.items() if settings[key] != value}
+        release, to_sync = self.release(settings), dict(to_write)
+        version = queue.get("x-queue-version", settings.get("classic_queue.default_version", "1"))
+        if not is_quorum and (release >= (3, 13) or version != "1"):
+            to_sync["topic.x-queue-type"] = "quorum"  # these classic queues confirm what they have written, unsynced
         to_copy = {"client.confirms": "true", "topic.x-queue-type": "quorum"} if node_count > 1 else {}
         if group_size(settings, node_count) < min(3, node_count):
             to_copy["topic.x-quorum-initial-group-size"] = str(node_count)
         needs = {"replica": replicas // 2 + 1}
-        if settings["cluster_partition_handling"] == "pause_minority":
+        if release >= (4, 2) or settings["cluster_partition_handling"] == "pause_minority":  # 4.2 has Khepri
             needs["broker"] = node_count // 2 + 1
         # A silent node is given up after up to 1.25 times net_ticktime; until then, changes of metadata wait for it.
         stall_s = 1.25 * int(settings["net_ticktime"]) + ELECTION_S
@@ -134,7 +138,8 @@ class System:
             to_copy={key: value for key, value in to_copy.items() if settings.get(key) != value},
             stall_s=stall_s, successor="majority", redelivery_s=max(silence_s, stall_s if node_count > 1 else 0),
             to_acknowledge_late={"client.auto_ack": "false"} if client.get("auto_ack") == "true" else {},
-            consuming_removes=True, written=not to_sync, why_no_replica=why_unreadable(settings),
+            consuming_removes=True, written=not to_write, why_no_replica=why_unreadable(settings), replicas=replicas,
+            untried_faults={"destroy": RESET_NODE} if node_count > 1 else {},
         )  # fmt: skip
 
     def program(self, node: Node) -> Program:

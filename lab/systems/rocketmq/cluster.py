@@ -5,12 +5,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.claims import Claims
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import BROKER, CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.plans.topology import BROKER_PORT, NAMESRV, PROXY, PROXY_PORT, Group, Topology, majority
 from lab.recording.rundir import RunDir
 from lab.systems.contract import Abilities, Declaration, NodeRole, Startup, View, Views
 from lab.systems.rocketmq.calls import ReadsStores
+from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.consumer_group_state import ConsumerGroupState
 from lab.systems.rocketmq.description import description
 from lab.systems.rocketmq.dump import ReplicaLogs
@@ -116,6 +118,10 @@ class RocketMQ:
             for group in self._topology.groups
             for node in (*group.nodes, *group.spares)
         }
+
+    def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
+        """See `System`."""
+        return claims_of(self._plan)
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`. Every node of a group is a replica."""

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
-from lab.generator.envelope import NO_FAILOVER, Promised
 from lab.plans.plan import CONTROLLER, DLEDGER, REGISTER_MS, ROCKETMQ, Plan
 from lab.plans.topology import Group, Topology, majority, property_text
 from lab.systems.rocketmq.calls import SystemUnderTest
@@ -78,27 +77,9 @@ def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[
     return with_grpc_load(fields, plan) if load.pops else fields
 
 
-def promised(plan: Plan) -> Promised:
-    """Return what RocketMQ promises in the plan's mode and with its settings."""
-    settings, mode = settings_of(plan, master=True), plan.cluster.mode
-    replicas = max(plan.cluster.nodes)
-    copies, flush = send_ok_guarantee(plan, settings)
-    synced, successor = flush != ASYNC_FLUSH, NO_FAILOVER
-    if mode == DLEDGER and plan.load.wait_store_msg_ok:
-        copies, successor = majority(replicas), "majority"
-    elif mode == DLEDGER:
-        successor = "any"
-    elif mode == CONTROLLER:  # only the master syncs before it answers, and a slave may follow it
-        synced = synced and replicas == 1
-        successor = "any" if in_sync_guarantee(plan, settings).weakened() else "in-sync"
-    return Promised(
-        replicas=replicas,
-        copies=min(copies, *plan.cluster.nodes),
-        written=synced or (plan.load.wait_store_msg_ok and settings.get("transientStorePoolEnable") != "true"),
-        synced=synced,
-        successor=successor,
-        election_s=RELEASE_FAILOVER_S if _is_release(plan) else GRACE_S + _election_timeout(settings),
-    )
+def failover_s(plan: Plan, settings: Mapping[str, str]) -> float:
+    """Return how long it may take until a new leader accepts messages."""
+    return RELEASE_FAILOVER_S if _is_release(plan) else GRACE_S + _election_timeout(settings)
 
 
 def render_client(plan: Plan) -> str:

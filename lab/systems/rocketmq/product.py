@@ -12,7 +12,7 @@ from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from lab.generator.envelope import Promised
+    from checkers.claims import Claims
     from lab.infrastructure import Hosts
     from lab.plans.mistakes import Mistake
     from lab.plans.plan import Plan
@@ -86,10 +86,10 @@ class RocketMQProduct(Product):
         """Return the version of the servers, unless they are part of the lab."""
         return {}
 
-    def claims(self, plan: Plan) -> Promised:
-        from lab.systems.rocketmq.description import promised
+    def claims(self, plan: Plan) -> Claims:
+        from lab.systems.rocketmq.claims import claims_of
 
-        return promised(plan)
+        return claims_of(plan)
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         from lab.systems.rocketmq.cluster import RocketMQ

@@ -81,7 +81,8 @@ class System:
         return Promise(
             copies=1 + replicas,
             synced=not to_sync and not replicas,  # WAIT does not wait for a replica's disk
-            written="appendonly" not in to_sync,
+            # With everysec, Valkey postpones writes for up to 2 s while a sync is under way.
+            written="appendonly" not in to_sync and server.get("appendfsync", "everysec").lower() != "everysec",
             to_sync=to_sync or {"appendfsync": "always"},
             to_copy={"client.wait" if "client.wait" in settings else "wait": str(node_count - 1)},
             needs=needs | {voter_role: max(voters, needs.get(voter_role, 0))},
@@ -132,7 +133,8 @@ class System:
         epoch = 0  # only Sentinels know it
         if not node.roles["sentinel"]:
             master = master_at(node.address)
-            leader, epoch = leader if leader == master["ip"] else None, int(master["config-epoch"])
+            is_replaced = leader == node.address and is_failing_over(master)
+            leader, epoch = leader if leader == master["ip"] and not is_replaced else None, int(master["config-epoch"])
         return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1)
 
     def replica(self, node: Node, topic: str) -> list[tuple[int, bytes]]:
@@ -327,6 +329,11 @@ def master_at(address: str, timeout_s: float = 2) -> Any:
     timeouts = {"socket_timeout": timeout_s, "socket_connect_timeout": min(timeout_s, 1)}
     with connect(address, SENTINEL_PORT, **timeouts) as sentinel:
         return sentinel.sentinel_master("lab")
+
+
+def is_failing_over(master: Mapping[str, Any]) -> bool:
+    """Return whether a Sentinel carries out a failover. It then reports the new epoch with the old master's address."""
+    return "failover_in_progress" in master.get("flags", "")
 
 
 def server_of(node: Node, **arguments: Any) -> Any:

@@ -10,7 +10,7 @@ from checkers.checks.messages.acknowledgement_levels_hold import (
     Level,
     level_promise_text,
 )
-from checkers.history.meta import GroupMeta, Meta
+from checkers.history.meta import GroupMeta, parse_meta
 from checkers.judgement import required_checkers
 from tests.unit.checkers.raft import THREE, A, RaftStory
 from tests.unit.checkers.story import GROUP
@@ -46,7 +46,7 @@ def test_such_runs_require_who_led_and_what_was_promised() -> None:
 
 
 def test_a_controller_elects_among_those_in_sync_without_a_word() -> None:
-    assert Meta(mode="controller", groups={"a": GroupMeta()}).elects("a") == "in-sync"
+    assert parse_meta({"mode": "controller", "groups": {"a": {}}}).elects("a") == "in-sync"
 
 
 def test_words_of_the_promise() -> None:

@@ -19,7 +19,7 @@ SENDS = "0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1"
 def test_an_older_recording_has_the_abilities_of_its_file_and_not_of_the_mode_that_it_names():
     older, newer = parse_meta({"mode": "dledger", "described": {"resends": True}}), parse_meta({"declared": {}})
     assert older.abilities == newer.abilities != parse_meta({"mode": "dledger"}).abilities
-    assert older.client_resends
+    assert older.claims.resends
     assert newer.described is not None
     assert older.words.acknowledged == "acknowledged"
 

@@ -2,8 +2,9 @@
 
 import pytest
 
+from checkers.claims import Claims
 from lab.errors import PlanError
-from lab.generator.envelope import LEADERLESS, NO_FAILOVER, Promised, Reach, envelope_for
+from lab.generator.envelope import Reach, envelope_for
 from lab.generator.log_lines import line_pattern
 from lab.generator.search_plans import search_plan
 from lab.plan_checks.checked_plan import check_plan
@@ -17,6 +18,14 @@ LETTERS = {Reach.ANY: "A", Reach.ONE: "1", Reach.FOLLOWER: "F", None: "-"}
 DLEDGER = {"cluster": {"mode": "dledger"}}
 
 
+def claims(replicas, copies, written, synced, successor):
+    """The successor "all-in-sync" is one that is in sync, where an acknowledgement waits for all of these."""
+    return Claims(
+        replicas=replicas, copies=copies, written=written, synced=synced, leader_synced=synced,
+        successor=successor.removeprefix("all-"), all_in_sync=successor == "all-in-sync",
+    )  # fmt: skip
+
+
 def letters(envelope) -> str:
     """Return the reach of pause, kill, power, destroy and transfer."""
     return "".join(LETTERS[envelope.reach.get(kind)] for kind in ("pause", "kill", "power", "destroy", "transfer"))
@@ -26,19 +35,21 @@ def letters(envelope) -> str:
     ("replicas", "copies", "written", "synced", "successor", "expected"),
     [
         (3, 2, True, True, "majority", "AAA1A"),
-        (3, 2, True, False, "in-sync", "AA11A"),
+        (3, 2, True, False, "all-in-sync", "AA11A"),
+        (3, 1, True, False, "all-in-sync", "AA11A"),
+        (3, 2, True, False, "in-sync", "FFFF-"),
         (3, 2, False, False, "majority", "A111A"),
         (3, 1, True, True, "in-sync", "FFFF-"),
         (3, 3, True, True, "any", "FFFF-"),
-        (2, 1, True, False, NO_FAILOVER, "AAFF-"),
+        (2, 1, True, False, "never", "AAFF-"),
         (1, 1, True, True, "majority", "AAA--"),
-        (1, 1, False, False, NO_FAILOVER, "A----"),
-        (3, 1, True, False, LEADERLESS, "AA---"),
-        (3, 2, True, False, LEADERLESS, "AA11-"),
+        (1, 1, False, False, "never", "A----"),
+        (3, 1, True, False, "leaderless", "AA---"),
+        (3, 2, True, False, "leaderless", "AA11-"),
     ],
 )
 def test_the_envelope_follows_from_the_promise(replicas, copies, written, synced, successor, expected):
-    envelope = envelope_for(Promised(replicas, copies, written, synced, successor, 5.0))
+    envelope = envelope_for(claims(replicas, copies, written, synced, successor))
     assert letters(envelope) == expected
     assert {kind for kind in ("kill", "power", "destroy") if envelope.reach.get(kind, Reach.ANY) is not Reach.ANY} <= (
         envelope.alone
@@ -46,7 +57,7 @@ def test_the_envelope_follows_from_the_promise(replicas, copies, written, synced
 
 
 def test_the_assumptions_say_what_is_not_promised():
-    assert envelope_for(Promised(1, 1, True, False, NO_FAILOVER, 0.0)).assumptions == (
+    assert envelope_for(claims(1, 1, True, False, "never")).assumptions == (
         "An acknowledged message is on at least 1 node, written and not synced to disk.",
         "No other node takes over from a leader that fails.",
         "Kills, partitions, pauses and slow links may hit any number of nodes at once.",

@@ -78,7 +78,8 @@ class Answering(rabbitmq.System):
         ({"topic": CLASSIC, "client": {"delivery_mode": 1}}, 1, 1, {"client.delivery_mode": "2"}),
         ({"topic": CLASSIC, "client": {"mandatory": False}}, 1, 1, {"client.mandatory": "true"}),
         ({"topic": CLASSIC | {"x-queue-version": 2}}, 1, 1, TO_QUORUM),
-        ({"topic": CLASSIC, "cluster": {"version": "4.2.5"}}, 1, 1, TO_QUORUM),
+        ({"topic": CLASSIC, "cluster": {"version": "4.1.5"}}, 1, 1, TO_QUORUM),
+        ({"topic": CLASSIC, "broker": {"classic_queue.default_version": 2}}, 1, 1, TO_QUORUM),
     ],
 )
 def test_the_promise_follows_from_queue_client_and_version(tables, copies, needed, to_sync):
@@ -96,6 +97,7 @@ def test_stalls_and_needed_nodes_follow_from_the_settings_of_the_server():
     assert promise().stall_s - promise(broker={"net_ticktime": 20}).stall_s == 50
     paused = promise(topic=CLASSIC, broker={"cluster_partition_handling": "pause_minority"})
     assert paused.needs == {"replica": 1, "broker": 2}
+    assert promise(topic=CLASSIC, cluster={"version": "4.2.5"}).needs == {"replica": 1, "broker": 2}  # for Khepri
 
 
 @pytest.mark.parametrize(

@@ -25,8 +25,6 @@ NOT_CLEANED_YET = {
     "lab/background/server.py",
     "lab/background/startup.py",
     "lab/background/trial.py",
-    "lab/generator/episodes.py",
-    "lab/run/system_copy.py",
 }
 QUESTIONS = {"has_system_file", "names_compose_file", "names_file", "COMPOSE_SUFFIXES", "SYSTEM_FILE_SUFFIX"}
 LISTS = {"ENTRIES", "SHIPPED_SYSTEMS", "SERVERS", "ROCKETMQ", "OWN_NODES"}

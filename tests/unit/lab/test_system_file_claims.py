@@ -1,16 +1,19 @@
 """What the first event of a history claims for a system file. The checks excuse losses and stalls by it."""
 
+import msgspec
 import pytest
 
+from checkers.history.meta import parse_meta
 from lab.errors import PlanError
 from lab.plans.topology import topology_of
+from lab.systems.files.claims import claims_of
 from lab.systems.files.description import description
 from lab.systems.files.system_file import SystemFile
 from tests.unit.lab.test_system_files import IN_MEMORY
 from tests.unit.lab.worker_contexts import worker_context
 
 PROMISE = 'Promise(2, settings["sync"] == "true", to_sync={"sync": "true"})'
-ALWAYS_EXCUSED = {"one-leader-per-term", "positions-go-forward"}
+ALWAYS_EXCUSED = {"positions-go-forward"}
 REPLICA = "election_s = 5\n    def replica(self, node, topic): pass"
 
 
@@ -25,7 +28,8 @@ def claims(tmp_path):
         source = IN_MEMORY.replace(PROMISE, f"Promise({promise}, redelivery_s=1)").replace("election_s = 5", attributes)
         replicas = {group.name: list("abcde") for group in topology.groups}
         file = SystemFile(tmp_path / "mine.py", source.encode())
-        return description(file, plan, topology, replicas, has_leaders=has_leaders)
+        said = claims_of(file, plan, {}, replicas=5, has_leaders=has_leaders)
+        return description(file, plan, topology, replicas, said) | {"claims": said}
 
     return claims
 
@@ -47,6 +51,19 @@ def test_a_group_is_held_to_the_promise_and_to_no_more(promise, expected, claims
 @pytest.mark.parametrize("promise", ["6, True", "2, True, needs={'replica': 6}"])
 def test_a_promise_of_more_replicas_than_exist_is_refused(promise, claims):
     with pytest.raises(PlanError, match="more than the 5 replicas"):
+        claims(promise)
+
+
+@pytest.mark.parametrize(
+    ("promise", "written"), [("3, False", True), ("3, False, written=False", False), ("3, True, written=False", True)]
+)
+def test_the_history_says_whether_copies_are_written(promise, written, claims):
+    assert parse_meta(msgspec.to_builtins(claims(promise))).claims.written == written
+
+
+@pytest.mark.parametrize("promise", ["3, True, replicas=2", "3, True, replicas=8", "3, True, all_in_sync=1"])
+def test_an_impossible_promise_is_refused(promise, claims):
+    with pytest.raises(PlanError, match="is expected"):
         claims(promise)
 
 

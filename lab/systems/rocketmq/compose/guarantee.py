@@ -47,8 +47,10 @@ def promise_of(mode: str, settings: Mapping[str, str], replicas: int, needed_rol
         to_copy = {"allAckInSyncStateSet": "true", UNCLEAN_KEY: "false"}
         to_copy |= {"minInSyncReplicas": "2"} if int(settings.get("minInSyncReplicas", "1")) < 2 else {}
         to_copy = {key: value for key, value in to_copy.items() if settings.get(key, value) != value}
+    all_in_sync = mode == CONTROLLER and not to_copy.keys() & {"allAckInSyncStateSet", UNCLEAN_KEY}
     # Only a master syncs before SEND_OK. That is the whole promise where no slave can take its place.
-    is_synced = flush_of(settings, plan.cluster) == SYNC_FLUSH and not to_sync and (mode == MASTER_SLAVE or copies == 1)
+    is_only_copy = mode == MASTER_SLAVE or replicas == 1 or (copies == 1 and not all_in_sync)
+    is_synced = flush_of(settings, plan.cluster) == SYNC_FLUSH and not to_sync and is_only_copy
     # A name server that was started again has no routes until the brokers register, which they do every 10 to 60 s.
     register_s = min(max(int(settings[REGISTER_KEY]) / 1000, 10.0), 60.0)
     return Promise(
@@ -58,7 +60,9 @@ def promise_of(mode: str, settings: Mapping[str, str], replicas: int, needed_rol
         to_copy=to_copy,
         needs={REPLICA: copies, **needed_roles},
         stall_s=register_s + RELEASE_SLACK_S + (ELECTION_S[mode] or 0.0),
-        successor={DLEDGER: "majority", CONTROLLER: "any" if to_copy else "in-sync"}.get(mode, "any"),
+        successor={DLEDGER: "majority", CONTROLLER: "in-sync" if all_in_sync else "any"}.get(mode, "any"),
+        replicas=replicas,
+        all_in_sync=all_in_sync,
         resends=False,
         written=settings.get("transientStorePoolEnable") != "true",
     )

@@ -68,7 +68,8 @@ class ValkeyInContainers(shipped.System):
             leader = followed if replication["master_link_status"] == "up" else None
         if views := list(self._views(node)):
             newest = max(views, key=lambda view: int(view["config-epoch"]))
-            if (named := self._server_at(node, newest["ip"], newest["port"])) is not None:
+            named = self._server_at(node, newest["ip"], newest["port"])
+            if named is not None and not shipped.is_failing_over(newest):
                 self._epochs[named] = int(newest["config-epoch"])
             leader = leader if leader == named else None
         epoch = self._epochs.get(leader or "", 0)

@@ -1,0 +1,60 @@
+"""Who led which term, where the only evidence is what nodes report about themselves? A part of C8.
+
+Such a status may have read the role and the term with two requests, between which the node was deposed. It may also
+have the term of the last committed message, which a new leader has yet to replace. So a node has led a term only if two
+answers in a row say so, and its log has grown between them. Term 0 stands for a status without a term.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import pairwise
+
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.observations import Status
+from checkers.facts.term_leaders import STATUS, Claim
+
+
+def has_reported_terms(facts: Facts) -> bool:
+    """Tell whether any leader has reported a term."""
+    return any(status.leads and status.term for status in facts.observed.statuses)
+
+
+def confirmed_leaders(facts: Facts) -> list[Claim]:
+    """Return for each group, term and node the evidence that the node led, in the order in which it began."""
+    answers: dict[tuple[str, str], list[Status]] = {}
+    for status in facts.observed.statuses:
+        answers.setdefault((status.group, status.node), []).append(status)
+    evidence: dict[tuple[str, int, str], Claim] = {}
+    for (group, node), statuses in answers.items():
+        tells_ends = any(status.end for status in statuses)
+        for one, following in pairwise(statuses):
+            if not (one.leads and following.leads and one.term and one.term == following.term):
+                continue
+            if tells_ends and (following.end or 0) <= (one.end or 0):
+                continue
+            first, last = (one.asked, one.time), (following.asked, following.time)
+            claim = Claim(group, one.term, node, STATUS, first, last, 1, (one.index, following.index))
+            if (known := evidence.get((group, one.term, node))) is not None:
+                claim = replace(known, last=last, count=known.count + 1)
+            evidence[group, one.term, node] = claim
+    return sorted(evidence.values(), key=lambda claim: (claim.group, claim.term, claim.first))
+
+
+def without_forgotten_terms(facts: Facts, evidence: Sequence[Claim]) -> list[Claim]:
+    """Return the evidence from before the first fault that may have made nodes forget their terms and votes. After
+    that fault, the number of a term may be used again."""
+    forgotten_at = min((w.inject_begin for w in facts.windows if _may_lose_terms(facts, w)), default=None)
+    return [claim for claim in evidence if forgotten_at is None or (claim.first and claim.first[1] < forgotten_at)]
+
+
+def _may_lose_terms(facts: Facts, window: Window) -> bool:
+    claims = facts.history.meta.claims
+    return (
+        window.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE)
+        or (window.has(Effect.LOSES_UNSYNCED) and not claims.synced)
+        or (window.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) and not claims.written)
+    )

@@ -1,0 +1,148 @@
+"""What a system claims with the settings of one run: what an acknowledgement promises, and what the system reports.
+
+Every system writes one `Claims` into the history. The checks, the explanations and the faults of a search read it, and
+never ask which product or which mode was tested. A claim explains a loss, and never excuses it.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+import msgspec
+
+Successor = Literal["majority", "in-sync", "any", "by-hand", "never", "leaderless"]
+"""Who leads after a leader has failed: a replica that has all that a majority has, one that is in sync, or any replica;
+one that an operator promotes; or nobody. A leaderless group needs no leader."""
+ELECTED: Final = ("majority", "in-sync", "any")
+
+
+class Abilities(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a system reports and guarantees, apart from the copies of a message."""
+
+    reports_terms: bool = False
+    """A status names the node's role as leader or follower, and its term. Otherwise it is that of an appointed node."""
+    one_leader_per_term: bool = False
+    """No two nodes lead a group in one term."""
+    durable_terms: bool = False
+    """A node syncs its term and reports it together with its role, and the records of a log carry their terms.
+    Otherwise terms are only as durable as messages, and a status may have read role and term at different times."""
+    commits_by_majority: bool = False
+    """Groups are Raft groups: every acknowledgement promises a majority, and all replicas report commit positions."""
+    reads_committed: bool = False
+    """A change of the leader never takes back a message that was read, even if it was not acknowledged."""
+    keeps_consumer_offsets: bool = False
+    """Committed consumer offsets survive faults, unless the run says otherwise."""
+    owes_progress: bool = False
+    """The run says which nodes a send needs, so progress can be demanded while these work."""
+    acknowledgements_name_node: bool = False
+    """An acknowledgement names the node that gave it, unless it passed a proxy."""
+    acknowledgements_name_term: bool = False
+    """An acknowledgement names the term in which it was given, where the release can tell."""
+    has_positions: bool = True
+    """Each message has a position in its queue."""
+    dense_positions: bool = False
+    """The messages of a queue have consecutive positions."""
+    has_name_servers: bool = False
+    """Clients learn from name servers who leads. Otherwise they ask any broker."""
+    consumers_read_in_order: bool = False
+    """One member of a consumer group at a time reads a queue, from one position to the next. Otherwise members may
+    share a queue, and get old messages among new ones."""
+    reads_wait_for_messages: bool = False
+    """A read stays open until a message arrives, so its duration says nothing about the server's speed."""
+    dumps_logs: bool = False
+    """The dump of a replica is its log, with commit position, terms and index. Otherwise it is a list of messages."""
+    ready_when_answering: bool = False
+    """A node that answers has finished its start. Otherwise it may replay its log behind an open port."""
+    stores_need_evidence: bool = False
+    """The nodes may keep data where no fault of a disk reaches it, so the run has to show where the messages lay."""
+    steady_without_faults: bool = False
+    """The nodes are the lab's own, whose memory, descriptors and response times must not grow in a calm run."""
+
+
+class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The settings with which an acknowledgement would wait for something; they are empty if none is known.
+
+    `because` ends a sentence, and says why it does not wait now. Without it, the sentence names the run's values of
+    these settings. `copies` says how many replicas have a message by then, if these are fewer than its group's.
+    """
+
+    settings: dict[str, str] = msgspec.field(default_factory=dict)
+    because: str = ""
+    copies: int | None = None
+
+
+class Claims(msgspec.Struct, frozen=True, kw_only=True):
+    """What a system claims; all of it is known before its cluster starts. The defaults claim the least."""
+
+    by: str = ""
+    """The system file on whose word all this rests; empty if the lab itself knows the system."""
+    abilities: Abilities = msgspec.field(default_factory=Abilities)
+
+    # --- What an acknowledgement promises.
+    replicas: int = 1
+    """How many nodes hold one group; of groups with different sizes, the largest. The cluster may have more nodes."""
+    copies: int = 1
+    """How many replicas have a message at least, when it is acknowledged."""
+    all_in_sync: bool = False
+    """An acknowledgement waits for every replica that is in sync. These may become as few as `copies`."""
+    written: bool = False
+    """The copies survive a kill of their processes."""
+    synced: bool = False
+    """The copies survive a power cut."""
+    leader_synced: bool = False
+    """The leader's copy does, even if the others do not."""
+    successor: Successor = "never"
+    restarted_need_leader: bool = False
+    """A replica that was killed may not lead before it has caught up with a leader, which may still be away."""
+    resends: bool = False
+    """The client library may send a message again within one send, which the history does not show."""
+
+    # --- Times, in seconds.
+    election_s: float = 0.0
+    """How long a failover may take."""
+    recovery_s: float = 0.0
+    """For how long after a fault or a restart operations may stay without an answer."""
+    redelivery_s: float | None = None
+    """The longest time until another consumer gets what a dead one held."""
+
+    # --- Where messages are.
+    storing_roles: list[str] | None = None
+    """The roles whose nodes keep data on their disks; None if all do."""
+    consuming_removes: bool = False
+    """The consumer group takes messages out of the queue, so the final read finds only those that are left."""
+    retention_setting: str = ""
+    """The setting that says when old messages are deleted."""
+
+    # --- What to change after a loss. A remedy is None if the acknowledgement waits already.
+    to_copy: Remedy | None = None
+    """For a copy on the next leader."""
+    to_copy_after_promotion: Remedy | None = None
+    """The same for a leader that an operator has promoted, which may have other settings than the first one."""
+    to_sync: Remedy | None = None
+    """For the disk."""
+    to_write: Remedy | None = None
+    """For a loss by a kill."""
+    to_acknowledge_late: dict[str, str] = msgspec.field(default_factory=dict)
+    """The settings with which a message is acknowledged only after its handling."""
+    to_keep_progress: dict[str, str] = msgspec.field(default_factory=dict)
+    """The settings with which a consumer group goes past no message that it has not received."""
+    edits: dict[str, str] = msgspec.field(default_factory=dict)
+    """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
+
+    # --- Limits.
+    untried_faults: dict[str, str] = msgspec.field(default_factory=dict)
+    """Kinds of faults that a search leaves out whatever the copies allow, each with the reason."""
+    caveats: list[str] = msgspec.field(default_factory=list)
+    """Sentences about the cluster or the run that every reader of the verdict must know."""
+
+    @property
+    def fails_over(self) -> bool:
+        """Whether another replica takes over by itself from a leader that fails."""
+        return self.replicas > 1 and self.successor in ELECTED
+
+    @property
+    def successor_has_all(self) -> bool:
+        """Whether a new leader has every acknowledged message, as long as no copy is destroyed."""
+        if self.successor == "in-sync":
+            return self.fails_over and (self.all_in_sync or self.copies >= self.replicas)
+        return self.fails_over and self.successor == "majority" and self.copies > 1

@@ -1,0 +1,193 @@
+"""Translates the meta event of a recording without `claims`. Only this module knows how earlier releases described a
+system: RocketMQ by its mode and its settings, and any other by the key `declared`, or `described` before that.
+
+The rules are those of the releases that wrote such recordings, so they never change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from checkers.claims import Abilities, Claims, Remedy, Successor
+
+
+class Described(msgspec.Struct, frozen=True):
+    """The part of `Declared` that the oldest recordings of a system file have."""
+
+    to_sync: dict[str, str] = msgspec.field(default_factory=dict)
+    to_copy: dict[str, str] = msgspec.field(default_factory=dict)
+    resends: bool = False
+
+
+class Declared(Described, frozen=True):
+    """What earlier releases recorded of a system file; `Claims` explains the fields."""
+
+    by: str = "the system file"
+    reads_committed: bool = False
+    has_positions: bool = True
+    storing_roles: list[str] = msgspec.field(default_factory=list)
+    redelivery_s: float | None = None
+    to_acknowledge_late: dict[str, str] = msgspec.field(default_factory=dict)
+    to_keep_progress: dict[str, str] = msgspec.field(default_factory=dict)
+    consuming_removes: bool = False
+    edits: dict[str, str] = msgspec.field(default_factory=dict)
+    caveats: list[str] = msgspec.field(default_factory=list)
+
+
+class _OlderGroup(msgspec.Struct, frozen=True):
+    nodes: list[str] = msgspec.field(default_factory=list)
+    copies: int = 1
+    flush: str = "ASYNC_FLUSH"
+    role: str = "ASYNC_MASTER"
+    promoted: str = ""
+    elects: Successor | None = None
+    unclean: bool = False
+    partial: bool = False
+
+
+class _OlderProgress(msgspec.Struct, frozen=True):
+    grace_s: float = 5.0
+
+
+class _OlderMeta(msgspec.Struct, frozen=True):
+    """The keys from which the claims follow."""
+
+    mode: str = "master-slave"
+    system: str = ""
+    groups: dict[str, _OlderGroup] = msgspec.field(default_factory=dict)
+    roles: dict[str, list[str]] = msgspec.field(default_factory=dict)
+    settings: dict[str, str] | None = None
+    weakened: list[str] = msgspec.field(default_factory=list)
+    progress: _OlderProgress = msgspec.field(default_factory=_OlderProgress)
+    declared: Declared | None = None
+
+
+_ROCKETMQ: Final = Abilities(
+    acknowledgements_name_node=True, dense_positions=True, has_name_servers=True, consumers_read_in_order=True,
+    reads_wait_for_messages=True, dumps_logs=True, ready_when_answering=True,
+)  # fmt: skip
+_ABILITIES_BY_MODE: Final = {
+    "master-slave": replace(_ROCKETMQ, acknowledgements_name_term=True),
+    "dledger": replace(
+        _ROCKETMQ, reports_terms=True, one_leader_per_term=True, durable_terms=True, commits_by_majority=True,
+        reads_committed=True, keeps_consumer_offsets=True, owes_progress=True, acknowledgements_name_term=True,
+    ),
+    "controller": replace(_ROCKETMQ, one_leader_per_term=True, durable_terms=True),
+}  # fmt: skip
+_SUCCESSOR_BY_MODE: Final[Mapping[str, Successor]] = {"dledger": "majority", "controller": "in-sync"}
+
+
+def translated(value: dict[str, Any]) -> dict[str, Any]:
+    """Return the value of an older meta event with the claims and the words that follow from its other keys. Raises
+    msgspec.ValidationError."""
+    if (declared := value.get("declared", value.get("described"))) is not None:
+        value = {"mode": "", **value, "declared": declared, "described": declared}
+    else:
+        parts = {} if value.get("mode") == "dledger" else {"leader": "master", "follower": "slave", "term": "epoch"}
+        value = {"words": {"position": "offset", "acknowledgement": "SEND_OK", **parts}, **value}
+    meta = msgspec.convert(value, _OlderMeta)
+    group = max(meta.groups.values(), key=lambda group: len(group.nodes), default=_OlderGroup())
+    claims = _of_rocketmq(meta, group) if meta.declared is None else _of_system_file(meta, meta.declared, group)
+    synced = group.flush == "SYNC_FLUSH"
+    claims = replace(claims, replicas=len(group.nodes), copies=group.copies, synced=synced, leader_synced=synced)
+    if meta.declared is None and meta.mode not in _ABILITIES_BY_MODE:
+        modes = ", ".join(_ABILITIES_BY_MODE)
+        guess = f"there is no mode {meta.mode}, so nobody knows which checks it needs; there are {modes}"
+        value["why_claims_are_guessed"] = guess
+    return value | {"claims": msgspec.to_builtins(claims)}
+
+
+def as_declared(claims: Claims) -> Declared | None:
+    """Return the claims of a system file as checks that were written for earlier releases read them."""
+    if not claims.by:
+        return None
+    fields = {name: getattr(claims, name) for name in Declared.__struct_fields__ if hasattr(claims, name)}
+    fields |= {name: (getattr(claims, name) or Remedy()).settings for name in ("to_sync", "to_copy")}
+    fields |= {name: getattr(claims.abilities, name) for name in ("reads_committed", "has_positions")}
+    return Declared(**fields)
+
+
+def _of_system_file(meta: _OlderMeta, declared: Declared, group: _OlderGroup) -> Claims:
+    """These recordings do not say whether copies were written."""
+    return Claims(
+        by=declared.by,
+        abilities=Abilities(
+            reports_terms=True,
+            owes_progress=True,
+            reads_committed=declared.reads_committed,
+            has_positions=declared.has_positions,
+            stores_need_evidence=bool(meta.roles),  # the oldest have neither roles nor that evidence
+        ),
+        successor=group.elects or "by-hand",
+        resends=declared.resends,
+        recovery_s=meta.progress.grace_s,
+        redelivery_s=declared.redelivery_s,
+        storing_roles=declared.storing_roles,
+        consuming_removes=declared.consuming_removes,
+        to_copy=Remedy(declared.to_copy),
+        to_copy_after_promotion=Remedy(declared.to_copy),
+        to_sync=Remedy(declared.to_sync),
+        to_write=Remedy(declared.to_sync),
+        to_acknowledge_late=declared.to_acknowledge_late,
+        to_keep_progress=declared.to_keep_progress,
+        edits=declared.edits,
+        caveats=declared.caveats,
+    )
+
+
+def _of_rocketmq(meta: _OlderMeta, group: _OlderGroup) -> Claims:
+    abilities = _ABILITIES_BY_MODE.get(meta.mode, _ABILITIES_BY_MODE["master-slave"])
+    to_copy = after_promotion = _to_copy(meta, group)
+    if group.promoted != "same":
+        because = " because it was promoted with brokerRole=ASYNC_MASTER, which is the plan's promote_as"
+        after_promotion = Remedy({}, because, 1) if group.promoted == "ASYNC_MASTER" else None
+    to_sync = Remedy({"flushDiskType": "SYNC_FLUSH"}, " because flushDiskType=ASYNC_FLUSH")
+    if meta.mode == "dledger" and meta.system.startswith("rocketmq"):
+        to_sync = Remedy({}, ": a release's DLedger syncs in the background, whatever flushDiskType says")
+    to_write = Remedy({"transientStorePoolEnable": "false"}, " because transientStorePoolEnable=true")
+    is_transient = _is_weakened_by(meta, "transientStorePoolEnable")
+    return Claims(
+        abilities=replace(abilities, steady_without_faults=meta.system in ("", "python")),
+        written=not is_transient,
+        successor=_SUCCESSOR_BY_MODE.get(meta.mode, "by-hand"),
+        retention_setting="fileReservedTime",
+        to_copy=to_copy,
+        to_copy_after_promotion=after_promotion,
+        to_sync=to_sync,
+        to_write=to_write if is_transient else None,
+    )
+
+
+def _is_weakened_by(meta: _OlderMeta, setting: str) -> bool:
+    return any(reason.startswith(setting) for reason in meta.weakened)
+
+
+def _to_copy(meta: _OlderMeta, group: _OlderGroup) -> Remedy | None:
+    replicas = len(group.nodes)
+    if group.copies >= replicas:
+        return None
+    if _is_weakened_by(meta, "WAIT=false"):
+        return Remedy({}, " because every message was sent with WAIT=false, which is the client's to change", 1)
+    if group.role == "CONTROLLER" and group.partial and not group.unclean:
+        because = " because allAckInSyncStateSet=false, and a replica may be appointed that lacks the message"
+        return Remedy({"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"}, because)
+    if group.role == "CONTROLLER" or group.elects is not None or meta.mode != "master-slave":
+        return None
+    if group.role != "SYNC_MASTER":
+        change = _every_copy(meta, replicas, {"brokerRole": "SYNC_MASTER"})
+        return Remedy(change, f" because brokerRole={group.role}", 1)
+    if _is_weakened_by(meta, "enableAutoInSyncReplicas"):
+        because = " because enableAutoInSyncReplicas=true counts only the slaves that are there"
+        return Remedy(_every_copy(meta, replicas, {"enableAutoInSyncReplicas": "false"}), because)
+    return Remedy(_every_copy(meta, replicas, {}), f" because inSyncReplicas={group.copies}")
+
+
+def _every_copy(meta: _OlderMeta, replicas: int, change: dict[str, str]) -> dict[str, str]:
+    if meta.system.startswith("rocketmq 4."):
+        return change if replicas == 2 else {}
+    waits_for_one = meta.system == "python" and meta.settings is not None and "inSyncReplicas" not in meta.settings
+    return change if replicas == 2 and change and waits_for_one else {**change, "inSyncReplicas": str(replicas)}

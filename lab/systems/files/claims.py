@@ -1,0 +1,91 @@
+"""Makes the `Claims` of a system from what its system file says. The lab has verified none of it."""
+
+from collections.abc import Mapping
+from typing import Final, cast
+
+from checkers.claims import Abilities, Claims, Remedy, Successor
+from checkers.explanation.formatting import many
+from lab.plans.plan import Plan
+from lab.plans.topology import majority
+from lab.systems.files.api import Promise
+from lab.systems.files.system_file import SystemFile
+
+RECONNECT_S: Final = 3.0  # after an election, for clients to find the new leader
+
+
+def stall_s(file: SystemFile, promise: Promise) -> float | None:
+    """Return the longest time without service that the system's timers explain; None if the file does not say."""
+    return file.election_s if promise.stall_s is None else promise.stall_s
+
+
+def claims_of(
+    file: SystemFile,
+    plan: Plan,
+    refused: Mapping[str, str],
+    *,
+    replicas: int | None = None,
+    has_leaders: bool | None = None,
+) -> Claims:
+    """Return what the file claims with the plan's settings. Raises PlanError.
+
+    ``refused`` has the kinds of faults that cannot work on the system, each with the reason. Once the cluster runs,
+    ``replicas`` and ``has_leaders`` are what its nodes have shown.
+    """
+    promise = file.promise(plan)
+    announced = promise.replicas or plan.cluster.replicas
+    replicas = replicas or announced
+    has_leaders = file.has_leaders if has_leaders is None else has_leaders
+    successor = _successor(file, promise, replicas) if has_leaders else "leaderless"
+    to_copy, to_sync = Remedy(_texts(promise.to_copy)), Remedy(_texts(promise.to_sync))
+    consumes = plan.load.consumes
+    return Claims(
+        by=file.name,
+        abilities=Abilities(
+            reports_terms=True,
+            one_leader_per_term=has_leaders,
+            reads_committed=promise.reads_committed,
+            owes_progress=True,
+            has_positions=file.has_positions,
+            stores_need_evidence=True,
+        ),
+        replicas=replicas,
+        copies=promise.copies,
+        all_in_sync=successor == "in-sync" and (promise.all_in_sync or promise.copies > 1),
+        written=promise.written or promise.synced,
+        synced=promise.synced,
+        leader_synced=promise.synced,
+        successor=successor,
+        restarted_need_leader=promise.restarted_need_leader,
+        resends=file.resends if promise.resends is None else promise.resends,
+        election_s=file.election_s or 0.0,
+        recovery_s=(stall_s(file, promise) or 0.0) + RECONNECT_S + plan.load.operation_timeout.s,
+        redelivery_s=promise.redelivery_s if consumes else None,
+        storing_roles=[role.name for role in file.roles if role.stores],
+        consuming_removes=promise.consuming_removes and consumes,
+        to_copy=to_copy,
+        to_copy_after_promotion=to_copy,
+        to_sync=to_sync,
+        to_write=to_sync,
+        to_acknowledge_late=_texts(promise.to_acknowledge_late) if consumes else {},
+        to_keep_progress=_texts(promise.to_keep_progress) if consumes else {},
+        untried_faults={**_texts(promise.untried_faults), **refused},
+        caveats=_caveats(file, plan, announced, replicas),
+    )
+
+
+def _successor(file: SystemFile, promise: Promise, replicas: int) -> Successor:
+    if file.election_s is None:
+        return "by-hand" if file.has("promote") else "never"
+    return cast(Successor, promise.successor or ("majority" if promise.copies >= majority(replicas) else "any"))
+
+
+def _caveats(file: SystemFile, plan: Plan, announced: int, replicas: int) -> list[str]:
+    """Return a warning if the faults of a search were chosen for another number of replicas than there are."""
+    if not plan.nemesis.adaptive or announced == replicas:
+        return []
+    chosen = f"The faults were chosen for {many(announced, 'replica')}, but status() names {replicas}"
+    return [f"{chosen}. Let promise() in {file.name} say replicas={replicas}."]
+
+
+def _texts(table: Mapping[str, object]) -> dict[str, str]:
+    return {key: str(value) for key, value in table.items()}

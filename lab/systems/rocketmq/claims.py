@@ -1,0 +1,126 @@
+"""What RocketMQ claims in a plan's mode and with its settings. Pure.
+
+The rules are those of DefaultMessageStore.calcNeedAckNums and CommitLog in 5.x, and of GroupTransferService in 4.9.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from checkers.claims import Abilities, Claims, Remedy, Successor
+from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
+from lab.plans.topology import majority
+from lab.systems.rocketmq.description import failover_s
+from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
+from lab.systems.rocketmq.send_ok import send_ok_guarantee, settings_of
+
+SHRINKING_KEYS: Final = ("enableAutoInSyncReplicas", "enableSlaveActingMaster")
+
+
+def claims_of(plan: Plan) -> Claims:
+    """Return the claims of our own nodes or of Apache's release."""
+    settings, mode, waits = settings_of(plan, master=True), plan.cluster.mode, plan.load.wait_store_msg_ok
+    replicas = max(plan.cluster.nodes)
+    copies, flush = send_ok_guarantee(plan, settings)
+    copies = min(majority(replicas) if mode == DLEDGER and waits else copies, *plan.cluster.nodes)
+    leader_synced = flush == "SYNC_FLUSH"
+    all_in_sync = mode == CONTROLLER and in_sync_guarantee(plan, settings).every
+    is_transient = settings.get("transientStorePoolEnable") == "true"
+    to_write = Remedy({"transientStorePoolEnable": "false"}, " because transientStorePoolEnable=true")
+    to_copy = _to_copy(plan, settings, copies)
+    return Claims(
+        abilities=_abilities(plan),
+        replicas=replicas,
+        copies=copies,
+        all_in_sync=all_in_sync,
+        written=leader_synced or (waits and not is_transient),
+        synced=leader_synced and (mode == DLEDGER or (copies == 1 and not (all_in_sync and replicas > 1))),
+        leader_synced=leader_synced,
+        successor=_successor(plan, settings),
+        election_s=failover_s(plan, settings),
+        retention_setting="fileReservedTime",
+        to_copy=to_copy,
+        to_copy_after_promotion=_after_promotion(plan, to_copy),
+        to_sync=_to_sync(plan),
+        to_write=to_write if is_transient else None,
+    )
+
+
+def _abilities(plan: Plan) -> Abilities:
+    mode = plan.cluster.mode
+    is_raft, elects = mode == DLEDGER, mode != MASTER_SLAVE
+    return Abilities(
+        reports_terms=is_raft,
+        one_leader_per_term=elects,
+        durable_terms=elects,
+        commits_by_majority=is_raft,
+        reads_committed=is_raft,
+        keeps_consumer_offsets=is_raft,
+        owes_progress=is_raft,
+        acknowledgements_name_node=True,
+        acknowledgements_name_term=mode != CONTROLLER,
+        dense_positions=True,
+        has_name_servers=True,
+        consumers_read_in_order=True,
+        reads_wait_for_messages=True,
+        dumps_logs=True,
+        ready_when_answering=True,
+        steady_without_faults=plan.cluster.system != ROCKETMQ,
+    )
+
+
+def _successor(plan: Plan, settings: Mapping[str, str]) -> Successor:
+    if plan.cluster.mode == CONTROLLER:
+        return "any" if in_sync_guarantee(plan, settings).unclean else "in-sync"
+    return "majority" if plan.cluster.mode == DLEDGER else "by-hand"
+
+
+def _to_sync(plan: Plan) -> Remedy:
+    if plan.cluster.mode == DLEDGER and plan.cluster.system == ROCKETMQ:
+        return Remedy({}, ": a release's DLedger syncs in the background, whatever flushDiskType says")
+    return Remedy({"flushDiskType": "SYNC_FLUSH"}, " because flushDiskType=ASYNC_FLUSH")
+
+
+def _after_promotion(plan: Plan, to_copy: Remedy | None) -> Remedy | None:
+    if plan.cluster.mode != MASTER_SLAVE or plan.cluster.promote_as == "SYNC_MASTER":
+        return None
+    if plan.cluster.promote_as == SAME:
+        return to_copy
+    return Remedy({}, " because it was promoted with brokerRole=ASYNC_MASTER, which is the plan's promote_as", 1)
+
+
+def _to_copy(plan: Plan, settings: Mapping[str, str], copies: int) -> Remedy | None:
+    """Return what allows SEND_OK before the next master has the message; None if nothing does."""
+    mode, role = plan.cluster.mode, settings.get("brokerRole", "ASYNC_MASTER")
+    if copies >= max(plan.cluster.nodes):
+        return None
+    if not plan.load.wait_store_msg_ok:
+        return Remedy({}, " because every message was sent with WAIT=false, which is the client's to change", 1)
+    if mode != MASTER_SLAVE:
+        return _to_copy_with_controllers(plan, settings) if mode == CONTROLLER else None
+    if role != "SYNC_MASTER":
+        return Remedy(_every_copy(plan, settings, {"brokerRole": "SYNC_MASTER"}), f" because brokerRole={role}", 1)
+    if all(settings.get(key) == "true" for key in SHRINKING_KEYS):
+        because = " because enableAutoInSyncReplicas=true counts only the slaves that are there"
+        return Remedy(_every_copy(plan, settings, {"enableAutoInSyncReplicas": "false"}), because)
+    return Remedy(_every_copy(plan, settings, {}), f" because inSyncReplicas={send_ok_guarantee(plan, settings)[0]}")
+
+
+def _to_copy_with_controllers(plan: Plan, settings: Mapping[str, str]) -> Remedy | None:
+    guarantee = in_sync_guarantee(plan, settings)
+    if not guarantee.partial or guarantee.unclean:
+        return None
+    because = " because allAckInSyncStateSet=false, and a replica may be appointed that lacks the message"
+    return Remedy({"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"}, because)
+
+
+def _every_copy(plan: Plan, settings: Mapping[str, str], change: dict[str, str]) -> dict[str, str]:
+    """Return the properties with which every replica must confirm a message, so that any of them may be promoted.
+
+    RocketMQ 4.9 always waits for one slave. RocketMQ 5.x waits for as many replicas as inSyncReplicas says, by default
+    for no slave. Our own nodes wait for one slave by default.
+    """
+    replicas, is_release = max(plan.cluster.nodes), plan.cluster.system == ROCKETMQ
+    if is_release and plan.versions.get("rocketmq", plan.cluster.version).startswith("4."):
+        return change if replicas == 2 else {}
+    waits_for_one = not is_release and "inSyncReplicas" not in settings
+    return change if replicas == 2 and change and waits_for_one else {**change, "inSyncReplicas": str(replicas)}

@@ -1,0 +1,77 @@
+"""The checks judge a run by the claims in its history, whichever system wrote them."""
+
+import msgspec
+import pytest
+
+from checkers.claims import Abilities, Claims, Remedy
+from checkers.history.meta import parse_meta
+from checkers.judgement import judge
+from checkers.verdict import Validity
+from tests.unit.checkers.partitioned import BROKERS, PartitionedStory, failover
+
+ABILITIES = Abilities(reports_terms=True, one_leader_per_term=True, owes_progress=True)
+FIRST, SECOND, THIRD = BROKERS[:3]
+
+
+def claims(**fields):
+    usual = {"by": "mine.py", "abilities": ABILITIES, "replicas": 3, "written": True, "successor": "in-sync"}
+    return msgspec.to_builtins(Claims(**usual | fields))
+
+
+def findings(story, check):
+    return [anomaly.type for anomaly in judge(story.history(), only=[check]).record(check).anomalies]
+
+
+@pytest.mark.parametrize(("written", "finding"), [(True, "lost-promised"), (False, "lost-weak")])
+def test_a_kill_excuses_a_loss_only_if_copies_may_be_unwritten(written, finding):
+    said = claims(replicas=1, written=written, to_write=Remedy({"sync": "true"}))
+    story = PartitionedStory(nodes=1, group={"flush": "ASYNC_FLUSH"}, claims=said, settings={"sync": "false"})
+    story.load(1, 2).strike("kill", [FIRST], 3).forget(0, range(1, 2)).heal("kill", 4).load(5).end()
+    assert findings(story, "C10") == [finding]
+    verdict = judge(story.history())
+    assert ("a kill may lose it" in verdict.record("C10").details["durability"][0]["promise"]) != written
+    assert any("mine.py claims that they were written" in sentence for sentence in verdict.told) == written
+
+
+@pytest.mark.parametrize(("all_in_sync", "finding"), [(True, "lost-promised"), (False, "lost-weak")])
+def test_a_failover_excuses_no_loss_if_every_replica_in_sync_had_the_message(all_in_sync, finding):
+    story = failover(group={"elects": "in-sync"}, claims=claims(all_in_sync=all_in_sync)).end()
+    assert set(findings(story, "C10")) == {finding}
+
+
+def test_checks_of_earlier_releases_still_find_what_is_declared():
+    meta = parse_meta({"claims": claims(resends=True, to_sync=Remedy({"sync": "true"}))})
+    assert (meta.declared.by, meta.described.resends, meta.declared.to_sync) == ("mine.py", True, {"sync": "true"})
+    assert parse_meta({"claims": claims(by="")}).declared is None
+
+
+def led(story, node, term, ends):
+    for end in ends:
+        story.now += 200_000_000
+        status = {"node": node, "group": "partition-0", "t_asked": story.now, "role": "leader", "serving": True}
+        story.add("lab", "info", "status", status | {"term": term, "leader": node, "end": end})
+    return story
+
+
+@pytest.mark.parametrize(
+    ("second_term", "second_ends", "fault", "expected"),
+    [
+        (1, (3, 4), "", ["two-leaders-one-term"]),
+        (1, (3, 4), "kill", ["two-leaders-one-term"]),
+        (2, (3, 4), "", []),
+        (1, (3,), "", []),  # role and term may be of different moments
+        (1, (3, 3, 3), "", []),  # it may report the term of the last committed message
+        (1, (3, 4), "power", []),  # nothing was synced
+    ],
+)
+def test_a_system_that_reports_terms_has_one_leader_in_each(second_term, second_ends, fault, expected):
+    story = led(PartitionedStory(claims=claims()), FIRST, 1, (1, 2))
+    if fault:
+        story.strike(fault, BROKERS[:3], 2).heal(fault, 3)
+    assert findings(led(story, SECOND, second_term, second_ends).end(), "C8") == expected
+
+
+def test_a_system_without_terms_is_not_asked_for_them():
+    assert judge(failover(claims=claims()).history()).record("C8") is None
+    with_terms = led(PartitionedStory(claims=claims()), FIRST, 1, (1, 2)).end()
+    assert judge(with_terms.history()).record("C8").valid is Validity.VALID
