@@ -80,11 +80,24 @@ def explain_loss(facts: Facts, loss: Loss) -> LossExplanation:
         proven = (allowed_by_setting(facts, loss, first) for first in list(meta.groups.values())[:1])
     else:
         proven = (cause(facts, loss, group) for cause in CAUSES)
-    explanation = next(filter(None, proven), None) or LossExplanation("unknown", (_last_seen(facts, loss),))
+    explanation = next(filter(None, proven), None) or LossExplanation(
+        "unknown", (_last_seen(facts, loss), *_promised_to_programs(facts))
+    )
     if group is None or not is_topic_missing(facts, loss.group, group.nodes):
         return explanation
     missing = f"The {meta.words.topic} {TOPIC_GONE}"
     return replace(explanation, afterword=(*explanation.afterword, missing))
+
+
+def _promised_to_programs(facts: Facts) -> list[str]:
+    """Return what an acknowledgement meant, if a user's program reported it: few causes can be proven then, and the
+    program may have reported too much."""
+    meta = facts.history.meta
+    if meta.workload != APPLICATION or not meta.groups:
+        return []
+    group, answer = next(iter(meta.groups.values())), capitalized(meta.words.an_acknowledgement)
+    meaning = f"{answer} meant {group.copies} of {len(group.nodes)} copies"
+    return [f"{meaning}; check that the program reports a key only after it."]
 
 
 def sent_text(loss: Loss) -> str:

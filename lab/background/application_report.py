@@ -33,12 +33,8 @@ class ApplicationRecording:
         self._start_ns = int(answer["start_ns"])
         self._cluster_meta: Mapping[str, Any] = answer["meta"]
         self.readings: list[Reading] = []
-        declared = self._cluster_meta.get("declared") or {}
-        self.caveats: list[str] = declared.get("caveats", [])
-        """What a reader of any result must know about the cluster of a compose file."""
-        reported = self._cluster_meta.get("settings") or {}
-        self.server_settings = {key: reported[key] for key in declared.get("edits", ()) if key in reported}
-        """The settings of such a cluster that decide what an acknowledgement means."""
+        self.caveats: list[str] = self._cluster_meta["claims"].get("caveats", [])
+        """What a reader of any result must know about the cluster."""
 
     def write_report(
         self, folder: RunDir, acknowledgements: Sequence[Acknowledgement], programs: Sequence[str], topic: str

@@ -1,7 +1,8 @@
-"""A producer and a consumer for synchronous test code: each call returns when its work is done."""
+"""The producer and the consumer of a test on a cluster with name servers, whose client runs in the test's own process.
+Each call returns when its work is done."""
 
 import queue
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from lab.background.client_thread import ClientThread
@@ -13,13 +14,26 @@ from nodes.client.push_consumer import PushConsumer
 from nodes.client.results import SendResult
 
 RECEIVE_S: Final = 30.0
+Acknowledge = Callable[[Sequence[str]], None]
+"""Takes the texts by which a test may know a message that was acknowledged just now."""
+
+
+def keys_of(key: str, keys: str | Sequence[str]) -> list[str]:
+    """Return the keys of a message. Each argument may be one text with blanks between several keys."""
+    return [*key.split(), *(keys.split() if isinstance(keys, str) else keys)]
+
+
+def closed_error(topic: str) -> PlanError:
+    """Return the error of a consumer that is used after it was closed."""
+    return PlanError(f"this consumer of {topic} was closed, perhaps by reset(): get a new one with cluster.consumer(…)")
 
 
 class BlockingProducer:
     """Sends messages from a client host of the cluster, and waits for the answer to each."""
 
-    def __init__(self, wires: ClientThread, group: str) -> None:
+    def __init__(self, wires: ClientThread, group: str, acknowledge: Acknowledge = lambda texts: None) -> None:
         self._wires = wires
+        self._acknowledge = acknowledge
         self._producer = wires.call(self._make(group))
 
     async def _make(self, group: str) -> Producer:
@@ -34,8 +48,12 @@ class BlockingProducer:
         `Producer.send`. Only the status SEND_OK promises that the message is kept.
         """
         data = body.encode() if isinstance(body, str) else body
-        all_keys = [*key.split(), *(keys.split() if isinstance(keys, str) else keys)]
-        return self._wires.call(self._producer.send(topic, data, keys=all_keys, **options))
+        all_keys = keys_of(key, keys)
+        if (timeout := options.pop("timeout", None)) is not None:
+            options["timeout_s"] = timeout
+        result: SendResult = self._wires.call(self._producer.send(topic, data, keys=all_keys, **options))
+        self._acknowledge([*all_keys, data.decode(errors="replace").strip(), result.message_id])
+        return result
 
 
 class BlockingConsumer:
@@ -67,9 +85,7 @@ class BlockingConsumer:
         ``timeout`` is another name of ``timeout_s``."""
         timeout_s = timeout_s if timeout is None else timeout
         if self.closed:
-            raise PlanError(
-                f"this consumer of {self.topic} was closed, perhaps by reset(): get a new one with cluster.consumer(…)"
-            )
+            raise closed_error(self.topic)
         try:
             return self._arrived.get(timeout=timeout_s)
         except queue.Empty:

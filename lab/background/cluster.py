@@ -22,30 +22,22 @@ from lab.background.application_report import ApplicationRecording
 from lab.background.blocking_clients import BlockingConsumer, BlockingProducer
 from lab.background.client_thread import ClientThread
 from lab.background.cluster_arguments import tables_of_arguments
-from lab.background.cluster_reset import ClusterReset
 from lab.background.control_socket import ask, wait_for_end
 from lab.background.differences import LoggedDifferences, warn_of
-from lab.background.loss_explanation import (
-    EARLY_COMMIT,
-    FaultTimes,
-    SendGuarantee,
-    render_loss,
-    render_timeline,
-    render_unhandled,
-)
+from lab.background.loss_explanation import EARLY_COMMIT, FaultTimes, render_loss, render_timeline, render_unhandled
 from lab.background.message_keys import count_keys
 from lab.background.messages import Lost, Messages
 from lab.background.program import Program, command_of, name_of
 from lab.background.program_targets import PARTITION, checked_action, isolation_of, split_client_fault
 from lab.background.startup import reap, start_cluster, with_spare_hosts
-from lab.background.stored_topics import StoredMessages
+from lab.background.system_clients import SystemConsumer, SystemProducer
 from lab.cluster.manifest import Owner
 from lab.errors import LabError, PlanError, ProgramError, UnprovenError
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
-from lab.plans.plan import ROCKETMQ, Plan
+from lab.plans.plan import Plan
 from lab.recording.rundir import LATEST, RunDir
 from lab.show import Plain
-from nodes import proxy
+from lab.systems.registry import product_of
 from nodes.client.results import CommandFailed
 from nodes.terminal import visible
 
@@ -53,6 +45,7 @@ RUNS: Final = Path("runs")
 LAST_LINES: Final = 10
 HANDLED_S: Final = 60.0
 POLL_S: Final = 0.05
+THE_TEST: Final = "the test"  # stands for a program in the report
 
 
 def cluster(
@@ -119,7 +112,7 @@ class Cluster:
         self._out = out
         self._faults: list[FaultTimes] = []
         self._programs: list[Program] = []
-        self._consumers: dict[str, BlockingConsumer] = {}
+        self._consumers: dict[str, BlockingConsumer | SystemConsumer] = {}
         self._numbers = itertools.count(1)
         for sentence in self._checked.about_services:
             Plain().line(sentence)
@@ -137,22 +130,22 @@ class Cluster:
             self.clients: tuple[str, ...] = tuple(answer["clients"])
             self._pid = int(answer["pid"])
             self.environment: dict[str, str] = answer["environment"]
-            self._reader = StoredMessages if answer["reads_topics"] else Messages
-            self._has_routes: bool = answer["has_routes"]  # the lab's own clients find brokers through name servers
+            self._sends_for_tests: bool = answer["sends"]
+            self._can_empty: bool = answer["empties"]
             self._wires = ClientThread(self._folder, self.clients[0], answer["name_servers"])
             if more_topics := [topic for topic in self.topics if topic != self.plan.load.topic]:
                 ask(self._folder, {"do": "topics", "names": more_topics})
-            self._reset_state = ClusterReset(self._wires, self._ask) if self._has_routes else None
+            with contextlib.suppress(PlanError):  # reset() then starts new nodes
+                ask(self._folder, {"do": "remember"})
             self._begin_recording()
-            settings = self._recording.server_settings | self._settings()
-            self._promise = SendGuarantee(settings=settings, is_claimed=answer["claimed"], **answer["promise"])
 
     def _begin_recording(self) -> None:
         answer = ask(self._folder, {"do": "record"})
         self.began_ns = int(answer["start_ns"])  # times in `story` and on the report page are counted from here
         self._recording = ApplicationRecording(answer)
         self._loss_text = ""  # the explanation of lost messages
-        self._report_text = ""  # where the report page is, or why there is none; empty if it was not written yet
+        self._judgement: list[str] = []  # cause, advice and the place of the report; empty until that is written
+        self._sent: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
 
     # --- for tests
 
@@ -165,8 +158,7 @@ class Cluster:
     def endpoints(self) -> str:
         """The addresses of the proxies, as gRPC clients take them. Raises PlanError if the cluster has no proxy."""
         if not self._endpoints:
-            can_start = self.plan.cluster.system == ROCKETMQ or proxy.is_installed()
-            raise PlanError(f"the cluster has no proxy: {'set proxies=1' if can_start else proxy.INSTALL_ADVICE}")
+            raise PlanError(f"the cluster has no proxy: {product_of(self.plan).proxy_advice()}")
         return self._endpoints
 
     def spawn(
@@ -245,7 +237,7 @@ class Cluster:
 
     def messages(self, topic: str, *, key: str | None = None) -> Messages:
         """Return the messages of a topic. ``key`` is a regular expression that finds the key in a message's body."""
-        return self._reader(topic, key, self._wires, self._ask, self._explain, self._recording.readings.append)
+        return Messages(topic, key, None, self._ask, self._explain, self._recording.readings.append)
 
     def unhandled(
         self, keys: Iterable[object], *programs: Program, timeout_s: float = HANDLED_S, timeout: float | None = None
@@ -279,23 +271,32 @@ class Cluster:
                 return self._record_loss(missing, f"{text}\n{EARLY_COMMIT}" if is_killed else text)
             time.sleep(POLL_S)
 
-    def producer(self, group: str = "brokerlab-test") -> BlockingProducer:
+    def producer(self, group: str = "brokerlab-test") -> BlockingProducer | SystemProducer:
         """Return a producer for the test's own code."""
-        self._require_routes("producer")
-        return BlockingProducer(self._wires, group)
+        if self._sends_for_tests:
+            return SystemProducer(self._ask, self._note_sent)
+        return BlockingProducer(self._wires, group, self._note_sent)
 
-    def consumer(self, topic: str, group: str | None = None, expression: str = "*") -> BlockingConsumer:
+    def consumer(
+        self, topic: str, group: str | None = None, expression: str = "*"
+    ) -> BlockingConsumer | SystemConsumer:
         """Return a consumer for the test's own code, which begins with the first message. Further calls return the same
         consumer.
 
-        Each topic has its own consumer group unless ``group`` names one. Raises PlanError if that group already
-        consumes another topic or expression here.
+        Each topic has its own consumer group unless ``group`` names one. Only on RocketMQ do the brokers know that
+        group, and filter by ``expression``. Raises PlanError if the group already consumes another topic or expression
+        here.
         """
-        self._require_routes("consumer")
+        if self._sends_for_tests and expression != SystemConsumer.expression:
+            raise PlanError("consumer() takes no expression on this system: spawn() a program with its library")
         group = group or f"brokerlab-test-{topic}"
         consumer = self._consumers.get(group)
         if consumer is None or consumer.closed:
-            consumer = self._consumers[group] = BlockingConsumer(self._wires, topic, group, expression)
+            consumer = self._consumers[group] = (
+                SystemConsumer(self._ask, topic)
+                if self._sends_for_tests
+                else BlockingConsumer(self._wires, topic, group, expression)
+            )
         if (consumer.topic, consumer.expression) != (topic, expression):
             raise PlanError(
                 f"{group} consumes {consumer.topic} ({consumer.expression}): close that consumer, or use another group"
@@ -317,7 +318,7 @@ class Cluster:
             raise PlanError(f"the cluster has no role {role!r}; it has {', '.join(topology.roles)}")
         if partition is not None and partition not in range(len(topology.groups)):
             raise PlanError(f"the cluster has no partition {partition!r}; it has 0 to {len(topology.groups) - 1}")
-        titles, roles = status.get("titles", {}) if own_words else {}, {}
+        titles, roles = status["own_words"] if own_words else {}, {}
         for node in status["nodes"]:
             word = node["role"] if partition is None else node["groups"].get(topology.groups[partition].name)
             if word is not None and (node["kind"] == role if role else node["role"] != "proxy"):
@@ -343,10 +344,13 @@ class Cluster:
         """Restore the state that the cluster had after its start: end all programs, heal all faults, empty the topics
         and delete the offsets of consumer groups.
 
-        The nodes are restarted only if a fault cannot be healed, or if the running cluster could not be restored.
+        The nodes are restarted only if a fault cannot be healed, or if the running cluster cannot be emptied.
         They are also restarted after a warning about a difference from Apache's nodes, since they give each only once.
         """
         self.end_programs()
+        for consumer in self._consumers.values():  # an open consumer would take messages of the next test
+            with contextlib.suppress(LabError, CommandFailed, TimeoutError):
+                consumer.close()
         if any(fault.lasts for fault in self._faults) or self._differences.read() or not self._restore():
             self.close()
             self._open()
@@ -379,9 +383,9 @@ class Cluster:
         lines += self._recording.caveats
         if brief:
             return "\n".join(lines)
-        if not self._report_text:
-            self._write_report()
-            lines.insert(0, self._report_text)
+        if not self._judgement:
+            self._write_report(has_loss=False)
+            lines = [*self._judgement, *lines]
         for program in self._programs:
             last = program.output.splitlines()[-LAST_LINES:]
             lines += [f"last output of {program.name}:", *(f"  {line}" for line in last or ["nothing"])]
@@ -426,15 +430,14 @@ class Cluster:
     def _restore(self) -> bool:
         """Heal and empty the running cluster; return whether that succeeded. A message left over from this test could
         otherwise be taken for a message of the next test that has the same key."""
-        if self._reset_state is None:  # a system file cannot empty a topic
+        if not self._can_empty:
             return False
         topics = self.topics or (self.plan.load.topic,)
         try:
             self.heal()
-            for consumer in self._consumers.values():  # an open consumer would take messages of the next test
-                consumer.close()
-            return self._reset_state.reset(topics) and not any(self.messages(topic).read() for topic in topics)
-        except (LabError, CommandFailed, TimeoutError):
+            self._ask({"do": "empty", "names": list(dict.fromkeys([self.plan.load.topic, *topics]))})
+            return not any(self.messages(topic).read() for topic in topics)
+        except LabError:
             return False
 
     def _programs_on(self, hosts: Sequence[str], action: str) -> tuple[Program, ...]:
@@ -450,28 +453,21 @@ class Cluster:
         for program in self._programs:
             program.note_healing()
 
-    def _require_routes(self, method: str) -> None:
-        if not self._has_routes:
-            raise PlanError(f"{method}() is a client of RocketMQ: spawn() a program with your system's own library")
+    def _note_sent(self, texts: Sequence[str]) -> None:
+        for text in texts:
+            self._sent.setdefault(text, time.monotonic_ns())
 
     def _ask(self, command: Mapping[str, Any]) -> dict[str, Any]:
         if self._closed:
             raise PlanError("the cluster was closed")
         return ask(self._folder, command)
 
-    def _settings(self) -> dict[str, Any]:
-        tables = {"topic": self.plan.topic, "client": self.plan.client}
-        others = {f"{name}.{key}": value for name, table in tables.items() for key, value in table.items()}
-        return {**others, **self.plan.broker, **self.plan.master}
-
     def _explain(self, topic: str, lost: Sequence[str], checked: Sequence[str]) -> Lost:
-        self._write_report()
-        explanation = render_loss(
-            topic, lost, len(checked), self._times(), self._faults, self._promise, self.began_ns, self._report_text
-        )
-        return self._record_loss(lost, explanation)
+        self._write_report(has_loss=True)
+        text = render_loss(topic, lost, len(checked), self._times(), self._faults, self.began_ns, self._judgement)
+        return self._record_loss(lost, text)
 
-    def _write_report(self) -> None:
+    def _write_report(self, *, has_loss: bool) -> None:
         """Judge what the programs reported, and write the page about it into the cluster's folder."""
         acknowledgements = [
             Acknowledgement(key, program.name, t_ns)
@@ -481,16 +477,21 @@ class Cluster:
         if not acknowledgements and not self._recording.readings:
             return
         programs = [program.name for program in self._programs]
+        looked_for = {text for reading in self._recording.readings for text in reading.found}
+        if own := [Acknowledgement(text, THE_TEST, t_ns) for text, t_ns in self._sent.items() if text in looked_for]:
+            acknowledgements, programs = [*acknowledgements, *own], [*programs, THE_TEST]
         topic = next(iter(self.topics), self.plan.load.topic)
-        result = self._recording.write_report(self._folder, acknowledgements, programs or ["the test"], topic)
+        result = self._recording.write_report(self._folder, acknowledgements, programs or [THE_TEST], topic)
         if isinstance(result, str):
-            self._report_text = f"no report: {result}"
-        else:
-            self._report_text = "\n".join([*result.edits, f"report: {self._folder.report}"])
+            self._judgement = [f"no report: {result}"]
+            return
+        causes = [one for one in result.why[1:] if has_loss and one not in self._recording.caveats]  # [0] is the count
+        advice = [f"try: {command}" for command in result.advice]
+        self._judgement = [*causes, *result.edits, f"report: {self._folder.report}", *advice]
 
     def _times(self) -> dict[str, int]:
-        """Return, for each key, when a program acknowledged it first."""
-        times: dict[str, int] = {}
+        """Return, for each key, when a program or the test's producer acknowledged it first."""
+        times = dict(self._sent)
         for key, t_ns in (entry for program in self._programs for entry in program.times.items()):
             times[key] = min(t_ns, times.get(key, t_ns))
         return times

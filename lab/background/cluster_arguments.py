@@ -2,34 +2,35 @@
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from lab.errors import PlanError
 from lab.plans.mistakes import Source
-from lab.plans.plan import COMPOSE_SUFFIXES, DLEDGER, MASTER_SLAVE, ROCKETMQ, Cluster
-from lab.plans.plan_keys import property_table
 from lab.plans.shipped_plans import find_plan
+from lab.plans.system_names import COMPOSE_SUFFIXES, OWN_NODES
 from lab.plans.toml_reader import read_source
-from nodes import proxy
-
-MASTER_SLAVE_KEYS: Final = ("brokerRole", "inSyncReplicas")
-"""Settings that have an effect in groups of a master and slaves only."""
+from lab.systems.product import Product
+from lab.systems.registry import product_named
 
 
 def mode_of(plan: str | Path | None, mode: str | None, settings: Mapping[str, Any], system: object) -> str | None:
     """Return the replication mode of a cluster: the ``mode`` argument, or None if the plan is to decide. Without both
-    it is a DLedger group, unless the system or the settings need a master and slaves."""
+    it is the product's default for these settings."""
     if mode is not None or plan is not None:
         return mode
-    return MASTER_SLAVE if system == ROCKETMQ or any(key in settings for key in MASTER_SLAVE_KEYS) else DLEDGER
+    return product_named(str(system or OWN_NODES)).background_mode(settings)
 
 
 def with_proxy(tables: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a plan's tables with one proxy for the user's gRPC clients, if the nodes are our own, the extra `grpc` is
-    installed and the plan names no number of proxies."""
+    """Return a plan's tables with the product's proxies for the user's gRPC clients, unless they name a number."""
     shape = tables.get("cluster", {})
-    is_own = isinstance(shape, dict) and shape.get("system", "python") == "python" and not tables.get("simulated")
-    return {**tables, "cluster": {"proxies": 1, **shape}} if is_own and proxy.is_installed() else dict(tables)
+    if not isinstance(shape, dict) or tables.get("simulated") or not (count := _product(tables).default_proxies()):
+        return dict(tables)
+    return {**tables, "cluster": {"proxies": count, **shape}}
+
+
+def _product(tables: Mapping[str, Any]) -> Product:
+    return product_named(str(tables.get("cluster", {}).get("system", OWN_NODES)))
 
 
 def tables_of_arguments(
@@ -68,10 +69,9 @@ def tables_of_arguments(
     tables = with_proxy(tables)
     if topics:
         tables["load"] = {**tables.get("load", {}), "topic": topics[0]}
-    has_system_file = Cluster(system=str(tables.get("cluster", {}).get("system"))).has_system_file
     for key, value in settings.items():
         for table in ("broker", "master", "slave", "namesrv", "proxy"):
             if isinstance(tables.get(table), dict):
                 tables[table].pop(key, None)
-        tables.setdefault("broker" if has_system_file else property_table(key) or "broker", {})[key] = value
+        tables.setdefault(_product(tables).table_of_setting(key), {})[key] = value
     return tables, source

@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Any, Final, NoReturn
 
 from lab.background.cluster import Cluster
-from lab.background.cluster_arguments import MASTER_SLAVE_KEYS, mode_of, tables_of_arguments
+from lab.background.cluster_arguments import mode_of, tables_of_arguments
 from lab.background.differences import warn_of
 from lab.background.messages import Lost
 from lab.background.startup import with_spare_hosts
@@ -16,6 +16,7 @@ from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.plans.plan import DLEDGER
+from lab.systems.rocketmq.product import MASTER_SLAVE_KEYS
 
 IDLE_MAX: Final = 2
 """Idle clusters that are kept running; each takes some hundred megabytes."""
@@ -134,8 +135,9 @@ class ClusterPool:
     ) -> Iterator[Cluster]:
         options |= self._options
         mode = options.pop("mode", None) or mode_of(plan, mode, settings or {}, options.get("system"))
+        may_have_slaves = mode != DLEDGER and (mode is not None or plan is not None)
         suite_settings = {
-            key: value for key, value in self._settings.items() if mode != DLEDGER or key not in MASTER_SLAVE_KEYS
+            key: value for key, value in self._settings.items() if may_have_slaves or key not in MASTER_SLAVE_KEYS
         }
         tables, source = tables_of_arguments(plan, mode, topics, {**(settings or {}), **suite_settings}, options)
         self._applied_settings = (self._applied_settings or set()) | set(suite_settings)

@@ -1,83 +1,52 @@
-"""Empties a running background cluster between two tests, without restarting its nodes."""
+"""Empties a running background cluster between two tests, through its system's ability ``emptying``."""
 
-import time
-from collections.abc import Callable, Iterable, Mapping
+import asyncio
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from lab.background.client_thread import ClientThread
-from nodes.client.admin import AdminClient
-from nodes.client.results import CommandFailed
+from lab.background.masters import Masters
+from lab.run.testcluster import TestCluster
+from nemesis.world import LeverError, NodeState
 
-RUNS: Final = "running"
-EMPTY_S: Final = 30.0
 LED_S: Final = 10.0
-"""How long a group may take to have a master again. A short stall of the machine is enough to start an election."""
-POLL_S: Final = 0.05
+"""How long a group may take to have a leader again. A short stall of the machine is enough to start an election."""
 
 
 class ClusterReset:
-    """Remembers the topics and consumer groups of the newly started cluster, and deletes all others."""
+    """Runs in the background process. Its methods raise LeverError with the reason why new nodes are needed."""
 
-    def __init__(self, wires: ClientThread, ask: Callable[[Mapping[str, Any]], dict[str, Any]]) -> None:
-        self._wires = wires
-        self._ask = ask
-        masters = self._masters()
-        self._groups = self._wires.call(self._all_groups(masters), EMPTY_S) if masters else None
-        self._topics = frozenset(self._wires.call(self._all_topics(), EMPTY_S))
+    def __init__(self, cluster: TestCluster, masters: Masters) -> None:
+        self._cluster = cluster
+        self._masters = masters
+        self._is_remembered = False
 
-    def reset(self, topics: Iterable[str]) -> bool:
-        """Delete the topics and consumer groups that were added since the start, and create ``topics`` again.
+    async def remember(self, command: Mapping[str, Any]) -> dict[str, Any]:
+        """Let the system note what its newly started cluster has."""
+        if emptying := self._cluster.system.abilities.emptying:
+            await emptying.remember(await self._leaders())
+            self._is_remembered = True
+        return {}
 
-        Returns False if a node is not running or a group has no master; the cluster then has to be restarted.
-        """
-        status = self._ask({"do": "status"})
-        if self._groups is None or any(node["state"] != RUNS for node in status["nodes"]):
-            return False
-        masters = self._masters()
-        if not masters:
-            return False
-        try:
-            self._wires.call(self._clear(masters, frozenset(topics), self._groups), EMPTY_S)
-        except (CommandFailed, TimeoutError):
-            return False
-        self._ask({"do": "topics", "names": list(topics)})
-        return True
+    async def empty(self, created: Collection[str], topics: Collection[str]) -> None:
+        """Delete what was added since the start and the ``created`` topics of the lab, and create ``topics`` again."""
+        cluster, emptying = self._cluster, self._cluster.system.abilities.emptying
+        if emptying is None or not self._is_remembered:
+            raise LeverError("the system cannot delete its topics")
+        for node in cluster.topology.nodes:
+            if cluster.supervisor.state(node) not in (NodeState.RUNNING, NodeState.ABSENT):  # a spare is absent
+                raise LeverError(f"{node} does not run")
+        await emptying.delete_topics(await self._leaders(), created)
+        await self._masters.create_topics({"names": topics})
+        await self._leaders()
 
-    def _masters(self) -> list[str]:
-        """Return the addresses of all masters. The list is empty if, within the time limit, some group has no master
-        that all name servers agree on."""
-        deadline = time.monotonic() + LED_S
-        while (led := self._ask({"do": "led"}))["why"]:
-            if time.monotonic() >= deadline:
-                return []
-            time.sleep(POLL_S)
-        return list(led["masters"].values())
-
-    async def _clear(self, masters: Iterable[str], declared: frozenset[str], groups: frozenset[str]) -> None:
-        client = await self._wires.new_client()
-        try:
-            admin = AdminClient(client)
-            for topic in await admin.topics():
-                if topic in declared or topic not in self._topics:
-                    await admin.delete_topic(topic)
-            for address in masters:
-                for group in await admin.consumer_groups(address):
-                    if group not in groups:
-                        await admin.delete_group(address, group, clean_offset=True)
-        finally:
-            await client.close()
-
-    async def _all_groups(self, masters: Iterable[str]) -> frozenset[str]:
-        client = await self._wires.new_client()
-        try:
-            admin = AdminClient(client)
-            return frozenset([group for address in masters for group in await admin.consumer_groups(address)])
-        finally:
-            await client.close()
-
-    async def _all_topics(self) -> tuple[str, ...]:
-        client = await self._wires.new_client()
-        try:
-            return await AdminClient(client).topics()
-        finally:
-            await client.close()
+    async def _leaders(self) -> list[str]:
+        """Wait until every group serves, and return their leaders."""
+        clock = self._cluster.clock
+        deadline = clock.monotonic() + LED_S
+        while True:
+            leaders, reasons = await self._masters.leaders()
+            if not reasons:
+                return list(dict.fromkeys(leaders))
+            if clock.monotonic() >= deadline:
+                raise LeverError("; ".join(reasons))
+            await asyncio.sleep(self._cluster.system.declaration.poll_s)

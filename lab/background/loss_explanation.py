@@ -1,10 +1,10 @@
-"""Explains lost messages to the reader of a failed test: their keys, when they were acknowledged, and which faults were
-active then. Pure."""
+"""Renders lost messages for the reader of a failed test: their keys, the checkers' explanation, and which faults were
+active when they were acknowledged. Pure."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import Any, Final
+from typing import Final
 
 SHOWN: Final = 10
 SHOWN_CHARS: Final = 100
@@ -28,39 +28,23 @@ class FaultTimes:
     programs: tuple[str, ...] = ()  # the user's programs at which it is aimed
 
 
-@dataclass(frozen=True, slots=True)
-class SendGuarantee:
-    """What the cluster guarantees when it answers SEND_OK: the number of copies, and whether they are synced to
-    disk."""
-
-    copies: int
-    flushed: bool
-    settings: Mapping[str, Any]
-    is_claimed: bool = False  # a system file says so, and the acknowledgement is no SEND_OK
-
-
 def render_loss(
     topic: str,
     lost: Sequence[str],
     checked: int,
     times: Mapping[str, int],
     faults: Sequence[FaultTimes],
-    promise: SendGuarantee,
     began_ns: int,
-    report: str = "",
+    judgement: Sequence[str],
 ) -> str:
     """Return the explanation of lost messages, in several lines, of which pytest may show the first ones only.
 
     ``times`` says when each key was acknowledged, and ``checked`` how many keys were looked up. Seconds are counted
-    from ``began_ns``. ``report`` is a line that says where the report page is.
+    from ``began_ns``. ``judgement`` has the checkers' cause and advice, and where the report page is.
     """
     lines = [f"{len(lost)} of {checked} acknowledged keys are missing in {topic}: {_keys_text(lost)}"]
     acknowledged_ns = sorted(times[key] for key in lost if key in times)
-    if acknowledged_ns:
-        first, last = (_seconds_text(t_ns, began_ns) for t_ns in (acknowledged_ns[0], acknowledged_ns[-1]))
-        lines.append(f"{first if first == last else f'{first} to {last}'}: they were acknowledged")
-    lines += filter(None, (_guarantee_text(promise), report))
-    return "\n".join([*lines, *render_timeline(faults, began_ns, acknowledged_ns)])
+    return "\n".join([*lines, *judgement, *render_timeline(faults, began_ns, acknowledged_ns)])
 
 
 def _keys_text(keys: Sequence[str]) -> str:
@@ -131,23 +115,3 @@ def _longest_wait_text(fault: FaultTimes, times: Sequence[int]) -> str:
     until_ns = fault.healed_ns or fault.at_ns
     waits = [later - early for early, later in pairwise(acknowledged_ns) if later > fault.at_ns and early <= until_ns]
     return f"; up to {max(waits, default=0) / 1e9:.1f} s without an acknowledgement"
-
-
-def _guarantee_text(promise: SendGuarantee) -> str:
-    if promise.is_claimed:
-        copies = "one copy" if promise.copies == 1 else f"{promise.copies} copies"
-        settings = ", ".join(f"{key}={value}" for key, value in promise.settings.items()) or "default settings"
-        synced = "synced" if promise.flushed else "not yet synced"
-        return f"the system file claims that an acknowledgement means {copies}, {synced} ({settings})"
-    role = promise.settings.get("brokerRole")
-    set_by = f" (brokerRole = {role})" if role else ""
-    if promise.copies == 1:
-        synced = "synced to its disk" if promise.flushed else "not yet synced"
-        return (
-            f"SEND_OK promised one copy{set_by}, {synced}: SYNC_MASTER waits for a second one, and mode dledger for a "
-            "majority"
-        )
-    return (
-        f"SEND_OK promised {promise.copies} copies{set_by}: the brokers broke this promise, or the program "
-        "treated another answer than SEND_OK as a success"
-    )

@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from lab.background.program_output import Acknowledged, words_in
@@ -34,16 +34,9 @@ def count_keys(keys: Iterable[object]) -> Counter[str]:
 
 class MessagesByKey:
     """The messages of one topic by their keys. With a ``pattern`` the keys are what it matches in a message's body;
-    without one they are the message's keys (``keys_of``), its ids and its whole body."""
+    without one they are the message's keys, its ids and its whole body."""
 
-    def __init__(
-        self,
-        topic: str,
-        messages: Sequence[Message],
-        pattern: re.Pattern[str] | None,
-        keys_of: Callable[[Message], Iterable[str]] = lambda message: message.keys,
-    ) -> None:
-        self._keys_of = keys_of
+    def __init__(self, topic: str, messages: Sequence[Message], pattern: re.Pattern[str] | None) -> None:
         self.topic = topic
         self.messages = messages
         self._pattern = pattern
@@ -196,7 +189,7 @@ class MessagesByKey:
             for place, match in enumerate(self._pattern.finditer(body)):
                 yield place, match[1] if self._pattern.groups else match[0]
             return
-        yield from enumerate(self._keys_of(message))
+        yield from enumerate(message.keys)
         # a single key with a blank in it looks like two keys
         for key in (message.properties.get("KEYS", ""), message.message_id, message.offset_message_id, body.strip()):
             yield ONLY_KEY, key

@@ -1,8 +1,9 @@
-"""Reads the messages of a topic from its masters, and finds the acknowledged keys that are missing there.
+"""Reads the messages of a topic from the background process, and finds the acknowledged keys that are missing there.
 
 An incomplete read proves nothing, neither a loss nor its absence: it raises UnprovenError.
 """
 
+import base64
 import re
 import time
 from collections import Counter
@@ -10,25 +11,13 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from typing import Any, Final
 
 from lab.background.application_history import Reading
-from lab.background.client_thread import ClientThread
 from lab.background.message_keys import MessagesByKey, count_keys
 from lab.background.program_output import Acknowledged
 from lab.errors import PlanError, UnprovenError
-from lab.systems.rocketmq.own_nodes import CLUSTER
-from nodes.broker.topic_names import system_topics
-from nodes.client.admin import AdminClient
 from nodes.client.messages import Message
-from nodes.client.pull_consumer import PullConsumer
-from nodes.client.queues import MessageQueue
-from nodes.client.results import CommandFailed
-from nodes.remoting.codes import ResponseCode
 
 READ_S: Final = 30.0
-NO_TOPIC_S: Final = 3.0
-"""How long a new topic may take to reach the name servers. After that the topic is taken for unknown."""
-POLL_S: Final = 0.05
-PULL: Final = 32
-GROUP: Final = "brokerlab-reader"
+POLL_S: Final = 0.2
 
 
 class Lost(list[str]):
@@ -60,14 +49,36 @@ Ask = Callable[[Mapping[str, Any]], dict[str, Any]]
 Explain = Callable[[str, Sequence[str], Sequence[str]], Lost]
 
 
+class _KeyedMessage(Message):
+    """A message whose ``properties`` have as their values the keys that the system's client has named."""
+
+    @property
+    def keys(self) -> tuple[str, ...]:
+        return tuple(self.properties.values())
+
+
+def messages_in(topic: str, answer: Mapping[str, Any]) -> list[Message]:
+    """Return the messages in an answer to the command ``read``. Each has at least a body, keys, a position
+    (``queue_offset``) and a partition (``broker_name``)."""
+    messages = []
+    for number, (group, position, body, keys, details) in enumerate(answer.get("messages", ())):
+        kind, fields = Message, details
+        if not details:
+            unique_id = f"{topic}/{group}/{number}"  # tells messages with one key apart
+            properties = {str(place): key for place, key in enumerate(keys)}
+            kind, fields = _KeyedMessage, {"properties": properties, "offset_message_id": unique_id}
+        messages.append(kind(topic, base64.b64decode(body), queue_offset=position, broker_name=group, **fields))
+    return messages
+
+
 class Messages:
-    """The messages of one topic. They are read again at each use."""
+    """The messages of one topic. They are read again at each use. ``wires`` is not used."""
 
     def __init__(
         self,
         topic: str,
         key: str | None,
-        wires: ClientThread,
+        wires: object,
         ask: Ask,
         explain: Explain,
         record: Callable[[Reading], None] = lambda reading: None,
@@ -77,7 +88,6 @@ class Messages:
         except re.error as error:
             raise PlanError(f"key={key!r} is not a pattern: {error}") from None
         self.topic = topic
-        self._wires = wires
         self._ask = ask
         self._explain = explain
         self._record = record  # takes each reading that decided which keys are missing
@@ -89,35 +99,15 @@ class Messages:
         return len(self.read())
 
     def read(self, *, whole: bool = False) -> list[Message]:
-        """Return all messages, queue by queue. Raises UnprovenError if the topic cannot be read to its end.
-
-        With ``whole``, the brokers must also report that every stored message is indexed, that no delayed message is
-        pending, and that no transaction is open.
-        """
-        deadline = time.monotonic() + READ_S
-        unknown_since_s: float | None = None  # the time of the first answer that the topic does not exist
+        """Return all messages, queue by queue. Raises UnprovenError if the topic cannot be read to its end, or with
+        ``whole`` if that read is not proven complete."""
+        began = time.monotonic()
         while True:
-            before = self._ask({"do": "led", "whole": whole})
-            problems = before["why"]
-            if not problems:
-                try:
-                    messages = self._wires.call(self._read(self.topic), READ_S)
-                except (CommandFailed, TimeoutError) as error:
-                    problems = [str(error) or f"it took more than {READ_S:g} s"]
-                    if isinstance(error, CommandFailed) and error.code == ResponseCode.TOPIC_NOT_EXIST:
-                        unknown_since_s = unknown_since_s or time.monotonic()
-                        if time.monotonic() >= unknown_since_s + NO_TOPIC_S:
-                            other_topics = ", ".join(self._others()) or "none"
-                            raise UnprovenError(f"there is no topic {self.topic}; there are {other_topics}") from None
-                else:
-                    if self._ask({"do": "led"})["masters"] == before["masters"]:
-                        return messages
-                    problems = ["masters change"]
-            if time.monotonic() >= deadline:
-                reasons = "; ".join(problems)
-                raise UnprovenError(
-                    f"{self.topic} cannot be read completely, so nothing is known of its messages: {reasons}"
-                )
+            answer = self._ask({"do": "read", "topic": self.topic, "whole": whole})
+            if not (reasons := answer["why"] or (answer["doubts"] if whole else [])):
+                return messages_in(self.topic, answer)
+            if self._has_vanished(answer, began, reasons):
+                return []
             time.sleep(POLL_S)
 
     def lost(self, keys: Iterable[str]) -> Lost:
@@ -165,20 +155,54 @@ class Messages:
         return self._explain(self.topic, missing, list(acknowledged)) if missing else Lost()
 
     def _look_up(self, acknowledged: Counter[str]) -> MessagesByKey:
-        """Return the topic's messages, from a read that is proven complete unless it has all of these keys."""
-        stored = MessagesByKey(self.topic, self.read(), self._key)
-        if stored.unconfirmed(acknowledged):  # stored messages may not be indexed yet
-            return MessagesByKey(self.topic, self.read(whole=True), self._key)
-        return stored
+        """Read until all keys are found, or until complete reads have lacked the same keys for long enough."""
+        stored = self._read_once(self.topic, whole=False)[0]  # a proof of completeness may be slow
+        if not stored.unconfirmed(acknowledged):
+            return stored
+        began = missing_since = time.monotonic()
+        last_missing: list[str] | None = None
+        while True:
+            stored, answer = self._read_once(self.topic, whole=True)
+            if not (missing := stored.unconfirmed(acknowledged)):
+                return stored
+            if reasons := answer["why"] or answer["doubts"]:
+                last_missing = None
+                if not answer["why"]:
+                    reasons = [*reasons, f"{len(missing)} of {len(acknowledged)} keys were not found so far"]
+                if self._has_vanished(answer, began, reasons):
+                    return stored
+            else:
+                if missing != last_missing:
+                    if last_missing is not None:
+                        self._has_vanished(answer, began, ["the missing keys keep changing"])
+                    last_missing, missing_since = missing, time.monotonic()
+                if time.monotonic() >= missing_since + answer["standstill_s"]:
+                    return stored
+            time.sleep(POLL_S)
+
+    def _read_once(self, topic: str, *, whole: bool) -> tuple[MessagesByKey, Mapping[str, Any]]:
+        answer = self._ask({"do": "read", "topic": topic, "whole": whole})
+        return MessagesByKey(topic, messages_in(topic, answer), self._key), answer
+
+    def _has_vanished(self, answer: Mapping[str, Any], began: float, reasons: Sequence[str]) -> bool:
+        """Return False while waiting may help. After that, return True if all nodes deny a topic that the lab has
+        created, and else raise UnprovenError with the reasons."""
+        waited_s = time.monotonic() - began
+        if answer.get("missing") and not answer["created"]:
+            if waited_s < answer["appears_s"]:
+                return False
+            raise UnprovenError(f"{reasons[0]}; there are {', '.join(self._others()) or 'none'}")
+        if waited_s < (READ_S if answer.get("missing") else max(READ_S, answer["patience_s"])):
+            return False
+        if answer.get("missing") and not answer["doubts"]:
+            return True
+        raise UnprovenError(f"the read of {self.topic} is not proven complete: {'; '.join(reasons)}")
 
     def _elsewhere(self, acknowledged: Collection[str]) -> str:
         """Say that the program has sent its messages to another topic, if that is so: then they are not lost. Empty
         otherwise."""
         for topic in self._others():
-            try:
-                stored = MessagesByKey(topic, self._wires.call(self._read(topic), READ_S), self._key)
-            except (CommandFailed, TimeoutError):
-                continue
+            stored = self._read_once(topic, whole=False)[0]
             if count := len(acknowledged) - len(stored.missing(acknowledged)):
                 return (
                     f"none of the {len(acknowledged)} keys is in {self.topic}, but {count} are in {topic}: "
@@ -188,33 +212,5 @@ class Messages:
 
     def _others(self) -> list[str]:
         """Return the topics of applications, without this one and without those of the system."""
-        groups = self._ask({"do": "led"})["masters"]
-        system = {self.topic}.union(*(system_topics(CLUSTER, group) for group in groups))
-        topics = self._wires.call(self._topics(), READ_S)
-        return [topic for topic in topics if topic not in system and not topic.startswith("%")]
-
-    async def _topics(self) -> tuple[str, ...]:
-        client = await self._wires.new_client()
-        try:
-            return await AdminClient(client).topics()
-        finally:
-            await client.close()
-
-    async def _read(self, topic: str) -> list[Message]:
-        client = await self._wires.new_client()  # with new routes: cached ones may lead to a former master
-        try:
-            consumer = PullConsumer(client, GROUP)
-            queues = await consumer.queues(topic)
-            return [message for queue in queues for message in await _read_queue(consumer, queue)]
-        finally:
-            await client.close()
-
-
-async def _read_queue(consumer: PullConsumer, queue: MessageQueue) -> list[Message]:
-    """Return all messages that the master has in one queue. Raises CommandFailed or TimeoutError if they cannot be read
-    completely."""
-    begin, end = await consumer.bounds(queue, broker="master")
-    answers = await consumer.read_all(queue, begin, end, broker="master", max_num=PULL)
-    if begin < end and (not answers or answers[-1].next_offset < end):
-        raise TimeoutError(f"{queue} could not be read up to its end {end}")
-    return [message for answer in answers for message in answer.messages]
+        names: list[str] = self._ask({"do": "other-topics", "topic": self.topic})["names"]
+        return names

@@ -14,10 +14,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from lab.background.cluster_reset import ClusterReset
 from lab.background.control_socket import LINE_MAX, peer_uid, short_path
 from lab.background.hosted_programs import HostedPrograms
 from lab.background.masters import Masters
-from lab.background.stored_topics import read_topic, store_doubts
+from lab.background.stored_topics import is_unknown, other_topics, read_topic, send_message, store_doubts
 from lab.cluster.machines import Machines
 from lab.cluster.manifest import start_ticks
 from lab.errors import LabError, SetupError
@@ -35,8 +36,7 @@ from lab.run.meta_event import meta_value
 from lab.run.store_evidence import STORE_FAULTS
 from lab.run.testcluster import TestCluster
 from lab.systems.files.plan_checks import fault_refusal
-from lab.systems.files.programs import refused_faults
-from lab.systems.files.system_file import system_file_of
+from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.fault import Fault, Record
 from nemesis.world import LeverError, Role
@@ -60,7 +60,7 @@ def serve_folder(path: Path, owner: str | None = None, may: Collection[str] = ()
     folder = RunDir(path)
     tables = read_plan(plan or folder.plan)
     checked = check_tables(tables, Source(str(folder.plan)))  # the file may have been edited
-    if checked.plan.cluster.has_system_file and "clock" in refused_faults(system_file_of(checked.plan), checked.plan):
+    if not product_of(checked.plan).can_shift_clocks(checked.plan):
         may = set(may) - {PRELOAD}
     cluster = TestCluster(checked, folder, may=may)
     try:
@@ -81,6 +81,7 @@ class Server:
         self._fault_scheduler: FaultScheduler | None = None
         self._programs = HostedPrograms(cluster)
         self._masters = Masters(cluster)
+        self._reset = ClusterReset(cluster, self._masters)
         self._fault_count = 0
         self._program_faults: dict[str, Fault] = {}  # by id, until they are injected
         self._store_faults: list[tuple[str, Sequence[str]]] = []  # each with its targets
@@ -94,14 +95,17 @@ class Server:
             "start": self._programs.start,
             "end": self._programs.end,
             "topics": self._create_topics,
+            "remember": self._reset.remember,
+            "empty": self._empty,
             "stores": self._doubt_stores,
             "record": self._restart_recording,
         }
         self._queries: Final[Mapping[str, Callable[[Mapping[str, Any]], Awaitable[Answer]]]] = {
             "status": lambda _: self._status(),
             "where": self._describe_host,
-            "led": self._masters.serving_masters,
-            "read": lambda command: read_topic(cluster, self._topics, str(command["topic"]), self._open_specs),
+            "read": self._read,
+            "other-topics": lambda command: other_topics(cluster, self._topics, str(command["topic"])),
+            "send": self._send,
             "program": self._programs.state,
             "down": self._down,
         }
@@ -241,6 +245,22 @@ class Server:
         self._topics.update(answer["made"])
         return answer
 
+    async def _empty(self, command: Mapping[str, Any]) -> Answer:
+        await self._reset.empty({*self._topics, *command["names"]}, command["names"])
+        self._topics = set(command["names"])
+        return {}
+
+    async def _read(self, command: Mapping[str, Any]) -> Answer:
+        topic, whole = str(command["topic"]), bool(command.get("whole"))
+        return await read_topic(self._cluster, self._topics, topic, self._open_specs, whole=whole)
+
+    async def _send(self, command: Mapping[str, Any]) -> Answer:
+        """Send a test's message. A topic that does not exist is created at its first use."""
+        topic = str(command["topic"])
+        if topic not in (*self._topics, self._cluster.plan.load.topic) and await is_unknown(self._cluster, topic):
+            await self._create_topics({"names": [topic]})
+        return await send_message(self._cluster, command)
+
     async def _doubt_stores(self, command: Mapping[str, Any]) -> Answer:
         record = partial(self._journal.write, LAB, "info", "stores")
         return {"doubts": await store_doubts(self._cluster, self._store_faults, record)}
@@ -250,7 +270,6 @@ class Server:
         cluster, host = self._cluster, str(command["host"])
         self._check_host(host)
         process_folder = f"/proc/{os.getpid()}"
-        promise = next(iter(cluster.guarantees.by_address().values()))  # of the first master of the first group
         abilities, brokers = cluster.system.abilities, [cluster.address_of(node) for node in cluster.topology.brokers]
         environment = {"BROKERS": ",".join(brokers), **cluster.system.environment()}
         return {
@@ -262,12 +281,10 @@ class Server:
             "brokers": brokers,
             "endpoints": environment.get("ROCKETMQ_ENDPOINTS", ""),
             "environment": {name: value for name, value in environment.items() if value},
-            "reads_topics": abilities.read_topic is not None,
-            "has_routes": abilities.routes is not None,
+            "sends": abilities.sending is not None,
+            "empties": abilities.emptying is not None,
             "clients": list(cluster.topology.clients),
             "pid": os.getpid(),
-            "promise": {"copies": promise.copies, "flushed": promise.flushed},
-            "claimed": cluster.system.declaration.is_claimed,
         }
 
     @property
@@ -305,7 +322,9 @@ class Server:
         titles = {Role.MASTER.value: words.leader, Role.SLAVE.value: words.follower}
         if not cluster.system.has_leaders:
             titles = dict.fromkeys(titles, cluster.topology.broker_role)
-        own_words = {"titles": titles, "term": words.term} if cluster.system.abilities.routes is None else {}
+        own_words: Answer = {"own_words": titles}
+        if cluster.system.abilities.routes is None:  # else the screen agrees with the name servers, which say master
+            own_words |= {"titles": titles, "term": words.term}
         nodes = []
         for name, report in reports.items():
             if name in cluster.topology.clients:

@@ -8,37 +8,26 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-import msgspec
-
 from lab.background.control_socket import STOP_S
 from lab.cluster.manifest import Owner, clean
 from lab.errors import SetupError
 from lab.interpreter import python_command
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plan_checks.simulation import refuse_simulated
-from lab.plans.plan import DLEDGER, Plan
+from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.recording.rundir import UP, RunDir, readable
+from lab.systems.registry import product_of
 
 START_S: Final = 300.0  # beyond the plan's `ready_within`, after which the process itself reports the reason
-SPARES: Final = 2  # nodes that can be added to a DLedger group
 _started: Final[list[subprocess.Popen[bytes]]] = []
 
 
 def with_spare_hosts(plan: Plan) -> Plan:
-    """Return the plan as background clusters need it. DLedger groups get hosts for two more nodes, which users can add
-    by hand, unless the plan sets a number.
-
-    Topics are created at their first use, as brokers do by default. Only a run of the lab, which reads all topics at
-    its end, has to switch that off. Raises PlanError for a simulated plan.
-    """
+    """Return the plan with the settings and spare hosts that its product gives a background cluster. Raises PlanError
+    for a simulated plan."""
     refuse_simulated(plan)
-    if plan.cluster.has_system_file:  # it has neither that setting nor, as a rule, a way to add nodes
-        return plan
-    plan = msgspec.structs.replace(plan, broker={"autoCreateTopicEnable": "true"} | dict(plan.broker))
-    if plan.cluster.mode != DLEDGER or plan.cluster.spares:
-        return plan
-    return msgspec.structs.replace(plan, cluster=msgspec.structs.replace(plan.cluster, spares=SPARES))
+    return product_of(plan).for_programs(plan)
 
 
 @contextlib.contextmanager

@@ -1,49 +1,122 @@
-"""Reads the topics of a background cluster through its system's ability ``read_topic``.
+"""Reads and writes the topics of a background cluster through its system's abilities, in the background process.
 
-The system's client runs in the background process, inside a client host (`read_topic`); a test asks for the result
-(`StoredMessages`). Any read shows that a key is there. That a key is missing is shown only by a read that is proven
-complete: a system may hide acknowledged messages while a replica is away, as Kafka does above its high watermark.
+A test asks for the result (`lab.background.messages`). Any read shows that a key is there. That a key is missing is
+shown only by a read that is proven complete: a system may hide acknowledged messages while a replica is away, as Kafka
+does above its high watermark.
 """
 
 import asyncio
 import base64
-import time
-from collections import Counter
+import contextlib
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, Final
 
-from lab.background.message_keys import MessagesByKey
-from lab.background.messages import READ_S, Messages
-from lab.errors import UnprovenError
+from lab.background.masters import routed_leaders
 from lab.run.store_evidence import SHORTEST_TEXT, evidence_of_bodies
 from lab.run.testcluster import TestCluster
-from lab.systems.contract import StoredMessage, TopicIncompleteError, TopicUnreadError, View
-from nodes.client.messages import Message
+from lab.systems.contract import (
+    NotAcknowledgedError,
+    StoredMessage,
+    TopicIncompleteError,
+    TopicUnknownError,
+    TopicUnreadError,
+    View,
+)
 
-POLL_S: Final = 0.5
 STANDSTILL_S: Final = 3.0
-"""For so long, complete reads must lack the same keys before those are called lost."""
+"""For so long, complete reads must lack the same keys before those are called lost, unless leaders tell what they
+hide."""
+NO_TOPIC_S: Final = 3.0
+"""How long a new topic may take to reach the name servers. After that the topic is taken for unknown."""
 
 GroupViews = Mapping[str, Sequence[View]]
 """By group, the views of the brokers that have the topic."""
 
 
 async def read_topic(
-    cluster: TestCluster, created: Collection[str], topic: str, open_faults: Sequence[str] = ()
+    cluster: TestCluster, created: Collection[str], topic: str, open_faults: Sequence[str] = (), *, whole: bool = True
 ) -> dict[str, Any]:
-    """Return the ``messages`` of a topic, each as group, position, body in Base64 and keys.
+    """Return the ``messages`` of a topic, each as group, position, body in Base64, keys and further fields.
 
-    ``why`` has the reasons why they cannot be read now, and ``doubts`` those why further messages may exist.
-    ``missing`` is set if all brokers deny the topic, and ``created`` if the lab had created it. ``patience_s`` is how
-    long the system may take to recover, if it is healed.
+    ``why`` has the reasons why they cannot be read now, and with ``whole``, ``doubts`` has those why further messages
+    may exist. ``missing`` is set if the cluster denies the topic, and ``created`` if that proves its loss; an unknown
+    topic may appear within ``appears_s``. ``patience_s`` is how long the system may take to recover, if it is healed,
+    and ``standstill_s`` how long a complete read may still grow.
     """
+    answer: dict[str, Any] = {"why": [], "doubts": [], "patience_s": 0, "standstill_s": 0, "appears_s": 0}
+    abilities = cluster.system.abilities
+    if abilities.routes is None or abilities.not_yet_visible is None:
+        return answer | await _read_with_all_replicas(cluster, created, topic, open_faults)
+    try:
+        return answer | await _read_from_leaders(cluster, topic, whole=whole)
+    except TopicUnknownError as failure:
+        return answer | {"why": [str(failure)], "missing": True, "created": False, "appears_s": NO_TOPIC_S}
+    except TopicUnreadError as failure:
+        return answer | {"why": [str(failure)]}
+
+
+async def other_topics(cluster: TestCluster, created: Collection[str], topic: str) -> dict[str, Any]:
+    """Return the ``names`` of the other topics of applications; if the system cannot list them, those of the lab."""
+    names = sorted({*created, cluster.plan.load.topic})
+    if list_topics := cluster.system.abilities.list_topics:
+        with contextlib.suppress(TopicUnreadError):
+            names = await list_topics()
+    return {"names": [name for name in names if name != topic]}
+
+
+async def is_unknown(cluster: TestCluster, topic: str) -> bool:
+    """Return whether all running brokers answer that they do not have a topic."""
+    try:
+        return not await _views(cluster, topic)
+    except TopicUnreadError:
+        return False
+
+
+async def send_message(cluster: TestCluster, command: Mapping[str, Any]) -> dict[str, Any]:
+    """Make one attempt to send a test's message, and return its ``outcome``: ok with ``group`` and ``position``, or
+    fail or info with the reason ``why``. Raises PlanError."""
+    sending, body = cluster.system.abilities.sending, base64.b64decode(command["body"])
+    assert sending is not None
+    try:
+        stored = await sending.send(command["topic"], body, command["keys"], command["attempt"], command["timeout_s"])
+    except NotAcknowledgedError as failure:
+        return {"outcome": "fail" if failure.is_certain else "info", "why": str(failure)}
+    return {"outcome": "ok", "group": stored.group, "position": stored.position}
+
+
+async def _read_from_leaders(cluster: TestCluster, topic: str, *, whole: bool) -> dict[str, Any]:
+    """Read a system whose name servers name the leaders, and whose leaders tell which messages are pending: those that
+    are not indexed yet, delayed, or part of an open transaction. Raises TopicUnreadError."""
+    abilities = cluster.system.abilities
+    assert abilities.read_topic is not None
+    assert abilities.not_yet_visible is not None
+    leaders, reasons = await routed_leaders(cluster)
+    if reasons:
+        raise TopicUnreadError("; ".join(reasons))
+    doubts = [doubt for leader in leaders if whole for doubt in await abilities.not_yet_visible(leader)]
+    stored = await abilities.read_topic(topic)
+    if [view.node for view in (await routed_leaders(cluster))[0]] != [view.node for view in leaders]:
+        raise TopicUnreadError(f"the {cluster.system.declaration.words.leader} changes")
+    return {"doubts": doubts, "messages": _encoded(stored)}
+
+
+def _encoded(stored: Sequence[StoredMessage]) -> list[tuple[object, ...]]:
+    return [(one.group, one.position, base64.b64encode(one.body).decode(), one.keys, one.details) for one in stored]
+
+
+async def _read_with_all_replicas(
+    cluster: TestCluster, created: Collection[str], topic: str, open_faults: Sequence[str]
+) -> dict[str, Any]:
+    """Read any other system. Its read is complete only if all faults are healed, all nodes run and the replicas
+    agree."""
     system, words = cluster.system, cluster.system.declaration.words
     assert system.abilities.read_topic is not None
     running = cluster.supervisor.running_pids()
     gone = cluster.roles.excluded()
     down = [node for nodes in cluster.topology.roles.values() for node in nodes if node not in (*running, *gone)]
     doubts = [f"{fault} is not healed" for fault in open_faults] + [f"{node} does not run" for node in down]
-    answer: dict[str, Any] = {"why": [], "doubts": doubts, "patience_s": 0 if doubts else system.declaration.recover_s}
+    patience_s = 0 if doubts else system.declaration.recover_s
+    answer: dict[str, Any] = {"doubts": doubts, "patience_s": patience_s, "standstill_s": STANDSTILL_S}
     try:
         before = await _views(cluster, topic)
         if not before and not down:
@@ -64,7 +137,7 @@ async def read_topic(
         return answer | {"why": [str(failure)]}
     return answer | {
         "doubts": [*doubts, *reasons_not_complete(before, after, stored, has_leaders=system.has_leaders)],
-        "messages": [(one.group, one.position, base64.b64encode(one.body).decode(), one.keys) for one in stored],
+        "messages": _encoded(stored),
     }
 
 
@@ -143,74 +216,3 @@ def _leaders(by_group: GroupViews) -> dict[str, set[tuple[str | None, int | None
         replicas = next((view.voters for view in views if view.leads), None)
         named[group] = {(view.leader, view.term) for view in views if not replicas or view.node in replicas}
     return named
-
-
-class StoredMessages(Messages):
-    """The messages of one topic. Each has a body, a position (``queue_offset``), a partition (``broker_name``), and as
-    the values of its ``properties`` the keys that the system's client has named."""
-
-    def read(self, *, whole: bool = False) -> list[Message]:
-        """Return all messages. Raises UnprovenError if the topic cannot be read to its end, or with ``whole`` if that
-        read is not proven complete."""
-        began = time.monotonic()
-        while True:
-            answer = self._ask({"do": "read", "topic": self.topic})
-            if not (reasons := answer["why"] or (answer["doubts"] if whole else [])):
-                return self._messages(answer)
-            if self._has_vanished(answer, began, reasons):
-                return []
-            time.sleep(POLL_S)
-
-    def _look_up(self, acknowledged: Counter[str]) -> MessagesByKey:
-        """Read until all keys are found, or until complete reads have lacked the same keys for some time."""
-        began = missing_since = time.monotonic()
-        last_missing: list[str] | None = None
-        while True:
-            answer = self._ask({"do": "read", "topic": self.topic})
-            stored = self._by_key(self._messages(answer))
-            if not (missing := stored.unconfirmed(acknowledged)):
-                return stored
-            if reasons := answer["why"] or answer["doubts"]:
-                last_missing = None
-                if not answer["why"]:
-                    reasons = [*reasons, f"{len(missing)} of {len(acknowledged)} keys were not found so far"]
-                if self._has_vanished(answer, began, reasons):
-                    return stored
-            elif missing != last_missing:
-                if last_missing is not None:
-                    self._has_vanished(answer, began, ["the missing keys keep changing"])
-                last_missing, missing_since = missing, time.monotonic()
-            elif time.monotonic() >= missing_since + STANDSTILL_S:
-                return stored
-            time.sleep(POLL_S)
-
-    def _has_vanished(self, answer: Mapping[str, Any], began: float, reasons: Sequence[str]) -> bool:
-        """Return False while waiting may help. After that, return True if all nodes deny a topic that the lab has
-        created, and else raise UnprovenError with the reasons."""
-        is_unknown = answer.get("missing") and not answer["created"]
-        patience_s = READ_S if answer.get("missing") else max(READ_S, answer["patience_s"])
-        if not is_unknown and time.monotonic() < began + patience_s:
-            return False
-        if answer.get("missing") and answer["created"] and not answer["doubts"]:
-            return True
-        raise UnprovenError(f"the read of {self.topic} is not proven complete: {'; '.join(reasons)}")
-
-    def _messages(self, answer: Mapping[str, Any]) -> list[Message]:
-        return [
-            Message(
-                self.topic,
-                base64.b64decode(body),
-                {str(place): key for place, key in enumerate(keys)},
-                queue_offset=position,
-                broker_name=group,
-                offset_message_id=f"{self.topic}/{group}/{number}",  # tells messages with one key apart
-            )
-            for number, (group, position, body, keys) in enumerate(answer.get("messages", ()))
-        ]
-
-    def _by_key(self, messages: Sequence[Message]) -> MessagesByKey:
-        return MessagesByKey(self.topic, messages, self._key, lambda message: message.properties.values())
-
-    def _others(self) -> list[str]:
-        """Return no other topics, because the contract has no way to list them."""
-        return []

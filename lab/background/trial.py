@@ -36,9 +36,9 @@ class Trial:
 
 
 def with_topic(plan: Plan, topic: str) -> Plan:
-    """Return the plan with the program's topic as its own, if a system file describes its system: there each topic has
-    its own leader, and faults must hit that of the program's topic."""
-    return replace(plan, load=replace(plan.load, topic=topic)) if plan.cluster.has_system_file else plan
+    """Return the plan with the program's topic as its own: each topic may have its own leader, and faults must hit that
+    of the program's topic."""
+    return replace(plan, load=replace(plan.load, topic=topic))
 
 
 def try_program(

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from checkers.claims import Claims
     from lab.infrastructure import Hosts
@@ -127,6 +127,28 @@ class Product(Protocol):
     def with_possible_load(self, plan: Plan) -> Plan:
         """Return the plan without the default clients that the system cannot have."""
         return plan
+
+    # A cluster for a user's own programs (`lab.background`).
+
+    def background_mode(self, setting_keys: Collection[str]) -> str | None:
+        """Return the mode of a test's cluster that names none; None if the system has no modes."""
+        return None
+
+    def default_proxies(self) -> int:
+        """Return how many proxies such a cluster gets unless its plan says so."""
+        return 0
+
+    def proxy_advice(self) -> str:
+        """Return how to get a proxy for gRPC clients."""
+        return "this system has none; programs find it through the variables of `environment`"
+
+    def for_programs(self, plan: Plan) -> Plan:
+        """Return the plan with the settings and spare hosts that programs and users at a shell expect."""
+        return plan
+
+    def can_shift_clocks(self, plan: Plan) -> bool:
+        """Return whether the fault clock can work on the nodes of a checked plan."""
+        return True
 
     # The run.
 

@@ -39,7 +39,7 @@ def test_the_example_is_green_and_a_setting_makes_it_red(tmp_path):
     assert "2 passed" in (output := pytest_says()), output
     output = pytest_says("-k", "disk", "--brokerlab-set", "brokerRole=ASYNC_MASTER")
     assert "acknowledged keys are missing in payments" in output, output
-    assert "SEND_OK promised one copy (brokerRole = ASYNC_MASTER)" in output
+    assert "SEND_OK meant 1 of 2 copies because brokerRole=ASYNC_MASTER" in output
 
 
 def test_links_between_client_proxy_and_broker_can_be_cut(tmp_path):

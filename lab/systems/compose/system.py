@@ -57,7 +57,8 @@ class SystemOfServices(SystemOfFile):
         ended = {*file.findings.jobs, *file.findings.failures}
         restarted = [name for name, one in file.project.services.items() if one.restart != "no" and name not in ended]
         self.declaration = replace(self.declaration, name=self._title(), restarted=frozenset(restarted))
-        self.abilities = replace(self.abilities, start=self._start)
+        # Only a new start restores what jobs and configuration files have created.
+        self.abilities = replace(self.abilities, start=self._start, emptying=None)
         self._order: StartOrder | None = None
         self._services: RunningServices | None = None
 

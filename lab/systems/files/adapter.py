@@ -16,7 +16,7 @@ from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import SHIPPED_SYSTEMS, Plan
-from lab.plans.topology import Group, Queue, Topology, partition_name
+from lab.plans.topology import Group, Queue, Topology, disk_of, partition_name
 from lab.recording.rundir import RunDir
 from lab.systems.contract import (
     Abilities,
@@ -33,6 +33,7 @@ from lab.systems.contract import (
 )
 from lab.systems.dump_files import write_messages
 from lab.systems.files.api import Node, NoSuchTopic, Status, Stored
+from lab.systems.files.application_topics import FileEmptying, FileSending
 from lab.systems.files.claims import claims_of, stall_s
 from lab.systems.files.clients import ANY_NODE, MEMBERS, FileClients
 from lab.systems.files.connection import Connection, Entry, checked_entries
@@ -86,6 +87,9 @@ class SystemOfFile:
             consumer_groups=self._group_progress(folder) if plan.load.consumes else None,
             consuming_removes=self.promise.consuming_removes,
             read_topic=self._read_topic,
+            sending=FileSending(self.connection, self._group_name),
+            # A power cut could undo a deletion that is not synced, and bring back the messages of an earlier test.
+            emptying=FileEmptying(self._call) if file.has("delete_topics") and disk_of(plan) == "folder" else None,
             odd_settings=self._odd_settings if file.has("read_settings") else None,
         )
         # Without a handler, what a client library logs is printed between the lines of the run.

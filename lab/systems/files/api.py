@@ -174,7 +174,9 @@ class Client(Protocol):
 
     In a system with ``partitioned = True``, `send`, `ends` and `read` take the partition's number as their last
     argument. The optional method ``stored(topic)`` returns a `Stored` for each message in all partitions of a topic
-    that any application has written, and raises an exception unless it is certain that these are all.
+    that any application has written, and raises an exception unless it is certain that these are all. The optional
+    method ``publish(topic, body, keys, timeout_s)`` sends a test's message once, so that ``stored`` returns it with
+    these keys, and returns its partition and its position (None without positions).
     """
 
     def send(self, topic: str, body: bytes, timeout_s: float) -> int | Awaitable[int | None] | None:
@@ -231,7 +233,9 @@ class MessageSystem(Protocol):
     Optional methods: ``replica(node, topic)`` returns position and body of all messages that this node itself holds;
     ``hand_over``, ``add_member`` and ``remove_member`` take ``(leader, node, topic)``; ``promote(node, topic)`` makes a
     follower the leader; ``leads(node)`` says whether a node of another role leads that role; ``version(node)`` and
-    ``read_settings(node, topic)`` ask a running node for its version and its settings.
+    ``read_settings(node, topic)`` ask a running node for its version and its settings. ``delete_topics(node)`` gets a
+    leader, and deletes all topics with their messages and consumer groups; without it, or after an exception, the next
+    test gets new nodes.
 
     With the optional method ``consumer(nodes, topic, group, name)`` the system has consumer groups: it joins the group
     and returns a `Consumer`. Each new member has a name of its own. ``consumer_reconnects = True`` keeps a member after

@@ -79,6 +79,21 @@ class Connection:
             raise self._file.wrong_result(client.send, position, expected)
         return int(position) if self._file.has_positions else None
 
+    async def publish(
+        self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float
+    ) -> tuple[int, int | None] | None:
+        """Send one message as an application would, and return its partition and position; None if the client cannot.
+        Raises NotStored, too."""
+        client: Any = await self.open()
+        if not self._file.has("publish", client):
+            return None
+        publish = partial(client.publish, topic, body, keys, timeout_s)
+        place = await self._call(client.publish, publish, timeout_s + SEND_GRACE_S)
+        is_pair = isinstance(place, tuple | list) and len(place) == 2
+        if not is_pair or not is_position(place[0]) or not (place[1] is None or is_position(place[1])):
+            raise self._file.wrong_result(client.publish, place, "a pair of a partition and a position or None")
+        return place[0], place[1]
+
     async def ends(self, topic: str, partition: int = 0) -> tuple[int, int]:
         """Return the first position, and one more than the last."""
         client = await self.open()
@@ -137,7 +152,8 @@ class Connection:
         try:
             return await self._thread.call(call, timeout_s)
         except Exception as error:
-            if isinstance(error, NotStored) and self._client is not None and method == self._client.send:
+            sends = [getattr(self._client, name, None) for name in ("send", "publish")]
+            if isinstance(error, NotStored) and method in sends:
                 raise
             failure = self._file.failure(error, method)
             failure.is_final = isinstance(error, NeverComplete)

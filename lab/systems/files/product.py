@@ -69,6 +69,12 @@ class FileProduct(Product):
 
         return system_file_of(plan)
 
+    def can_shift_clocks(self, plan: Plan) -> bool:
+        from lab.systems.files.programs import refused_faults
+        from lab.systems.files.system_file import system_file_of
+
+        return "clock" not in refused_faults(system_file_of(plan), plan)
+
     def claims(self, plan: Plan) -> Claims:
         from lab.systems.files.claims import claims_of
         from lab.systems.files.programs import refused_faults

@@ -45,6 +45,7 @@ OPTIONAL_METHODS: Final = {
     "leads": ("node",),
     "version": ("node",),
     "read_settings": ("node", "topic"),
+    "delete_topics": ("node",),
     "consumer": ("nodes", "topic", "group", "name"),
 }
 CLIENT_METHODS: Final = {
@@ -53,11 +54,11 @@ CLIENT_METHODS: Final = {
     "read": ("topic", "position", "limit"),
     "close": (),
 }
-OPTIONAL_CLIENT_METHODS: Final = {"stored": ("topic",)}
+OPTIONAL_CLIENT_METHODS: Final = {"stored": ("topic",), "publish": ("topic", "body", "keys", "timeout_s")}
 CONSUMER_METHODS: Final = {"receive": ("timeout_s",), "acknowledge": ("delivery",), "close": ()}
 PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
 """The methods that take the number of a partition as their last argument, in a system that has several."""
-LATER_NAMES: Final = ("promote", "leads", "version", "read_settings", "stored", "consumer")
+LATER_NAMES: Final = ("promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics")
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""
 SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}
 LATER_SWITCHES: Final = ("partitioned", "leaders", "other_settings")

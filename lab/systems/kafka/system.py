@@ -12,14 +12,16 @@ import os
 import re
 import shutil
 import subprocess
+import time
 from collections.abc import Generator, Iterator, Mapping, Sequence
+from dataclasses import replace
 from decimal import Decimal
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic  # type: ignore[attr-defined,unused-ignore]
 
-from lab.systems.files.api import Delivery, Node, Program, Promise, Role, Settings, Status, Stored, Words
+from lab.systems.files.api import Delivery, Node, NoSuchTopic, Program, Promise, Role, Settings, Status, Stored, Words
 from lab.systems.kafka.protocol import (
     EARLIEST,
     FIRST_IDS,
@@ -177,6 +179,25 @@ class System:
             if error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
                 raise
 
+    def delete_topics(self, node: Node) -> None:
+        """A group in which a killed program still has a session cannot be deleted, and would delay the next test."""
+        admin = AdminClient(options([node]))
+        listing = admin.list_consumer_groups(request_timeout=10).result()
+        if listing.errors:
+            raise KafkaException(listing.errors[0])
+        groups = [group.group_id for group in listing.valid]
+        for deletion in admin.delete_consumer_groups(groups, request_timeout=10).values() if groups else ():
+            deletion.result()
+        topics = [topic for topic in admin.list_topics(timeout=10).topics if not topic.startswith("__")]
+        for deletion in admin.delete_topics(topics, operation_timeout=10).values() if topics else ():
+            deletion.result()
+        for name, address in node.peers.items():  # a broker that still names the old leaders would look ready
+            broker, deadline = replace(node, name=name, address=address), time.monotonic() + 10
+            while any(has_topic(broker, topic) for topic in topics):
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"{name} still has a deleted topic")
+                time.sleep(0.05)
+
     def status(self, node: Node, topic: str) -> list[Status]:
         names, statuses = node.access.get("names") or list(node.peers), []  # by node id
         partitions = metadata(node, topic)
@@ -234,17 +255,26 @@ class Client:
         self.consumer: Any = None
 
     def send(self, topic: str, body: bytes, timeout_s: float, partition: int) -> int:
+        return int(self.produce(topic, body, timeout_s, partition=partition).offset())
+
+    def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, int | None]:
+        """The first key is the message's key and chooses its partition; the others become headers."""
+        headers = [("key", key) for key in keys[1:]]
+        message = self.produce(topic, body, timeout_s, key=next(iter(keys), None), headers=headers)
+        return message.partition(), message.offset()
+
+    def produce(self, topic: str, body: bytes, timeout_s: float, **fields: Any) -> Any:
         if self.producer is None:
             self.producer = Producer({"message.timeout.ms": int(timeout_s * 1000)} | self.options)
         reports = []
-        self.producer.produce(topic, body, partition=partition, on_delivery=lambda *report: reports.append(report))
+        self.producer.produce(topic, body, on_delivery=lambda *report: reports.append(report), **fields)
         self.producer.flush(timeout_s)
         if not reports:
             raise TimeoutError("no answer")
         error, message = reports[0]
         if error is not None:
             raise KafkaException(error)
-        return int(message.offset())
+        return message
 
     def ends(self, topic: str, partition: int) -> tuple[int, int]:
         first, end = self.reader().get_watermark_offsets(TopicPartition(topic, partition), timeout=10)
@@ -362,6 +392,13 @@ class Member:
 
     def close(self) -> None:
         self.consumer.close()
+
+
+def has_topic(node: Node, topic: str) -> bool:
+    try:
+        return bool(metadata(node, topic))
+    except NoSuchTopic:
+        return False
 
 
 # --- settings

@@ -126,6 +126,14 @@ class System:
         stream = {"name": topic, "subjects": [topic]} | stream_settings(node.settings, len(node.peers))
         await request(node, f"STREAM.CREATE.{topic}", stream, timeout_s=2)
 
+    async def delete_topics(self, node: Node) -> None:
+        """A stream's consumers are deleted with it. Buckets of keys and of objects are streams, too."""
+        async with await connect(node) as connection:
+            jetstream = connection.jetstream(timeout=10)
+            while streams := await jetstream.streams_info():
+                for stream in streams:
+                    await jetstream.delete_stream(str(stream.config.name))
+
     def status(self, node: Node, topic: str) -> Status:
         report = monitoring(node, "jsz?streams=true&raft=true&config=true")
         if report.get("disabled") or has_write_error(node):
@@ -269,6 +277,14 @@ class Client:
             except nats.js.errors.NoStreamResponseError:
                 await asyncio.sleep(attempt_s if retries_left else 0)
         raise failure or NotStored("no server listens for the stream")  # an attempt that timed out may be stored
+
+    async def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, int]:
+        """The keys become headers. None is Nats-Msg-Id, since the stream would drop a second message with that key."""
+        headers = {f"Key-{number}": key for number, key in enumerate(keys, 1)}
+        try:
+            return 0, (await self.jetstream.publish(topic, body, timeout=timeout_s, headers=headers or None)).seq
+        except nats.js.errors.NoStreamResponseError:
+            raise NotStored("no server listens for the stream") from None
 
     async def ends(self, topic: str) -> tuple[int, int]:
         state = (await self.jetstream.stream_info(topic)).state

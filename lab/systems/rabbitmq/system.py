@@ -81,6 +81,12 @@ CONSUMED = """
 lists:sum([element(3, Row) + element(5, Row) + element(7, Row) % gets and deliveries without ack, and acks
   || Rows <- element(1, rpc:multicall(ets, tab2list, [channel_queue_metrics], 2000)), is_list(Rows),
      Row <- Rows, element(2, element(1, Row)) == Resource])"""
+DELETE_ALL = """
+User = <<"brokerlab">>,
+[{ok, _} = rabbit_amqqueue:delete(Queue, false, false, User) || Queue <- rabbit_amqqueue:list()],
+[ok = rabbit_exchange:delete(Name, false, User) || {resource, _, _, Text} = Name <- rabbit_exchange:list_names(),
+  Text =/= <<>>, string:prefix(Text, "amq.") == nomatch],
+{_, []} = rpc:multicall(ets, delete_all_objects, [channel_queue_metrics], 2000), true"""
 ARGUMENTS = """
 Type = amqqueue:get_type(Queue),
 [maps:get(queue_arguments, Type:capabilities()),
@@ -190,6 +196,10 @@ class System:
                 arguments.setdefault("x-delivery-limit", -1)
         async with await self.connect(node) as connection:
             await (await connection.channel()).declare_queue(topic, durable=True, arguments=arguments, timeout=15)
+
+    def delete_topics(self, node: Node) -> None:
+        """Delete the queues, the exchanges of applications, and the counts of consumed messages."""
+        self.ask(node, DELETE_ALL)
 
     def status(self, node: Node, topic: str) -> Status:
         if has_stopped_raft(node):
@@ -330,11 +340,17 @@ class Client:
         self.end = 0
 
     async def send(self, topic: str, body: bytes, timeout_s: float) -> None:
+        await self.publish(topic, body, (), timeout_s)
+
+    async def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, None]:
+        """The keys become headers."""
         message = aio_pika.Message(body, **self.properties)
+        message.headers = {**message.headers, **{f"key-{number}": key for number, key in enumerate(keys, 1)}}
         try:
             await self.channel.default_exchange.publish(message, topic, mandatory=self.is_mandatory, timeout=timeout_s)
         except PublishError as error:  # after a basic.nack, in contrast, the queue may have the message
             raise NotStored("the node has returned the message, since it has no route to the queue") from error
+        return 0, None
 
     def ends(self, topic: str) -> tuple[int, int]:
         counts = self.system.about_queue(self.node, topic, QUORUM_COUNTS, CLASSIC_COUNTS)

@@ -22,6 +22,7 @@ from lab.systems.rocketmq.promotion import SlavePromotion
 from lab.systems.rocketmq.proxies import APACHE_STARTS, prepare_proxy
 from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee, settings_of
 from lab.systems.rocketmq.startup import set_up
+from lab.systems.rocketmq.topics import Topics
 from lab.systems.rocketmq.views import view_of
 from lab.systems.words import Words
 from lab.workloads.clients import ClientsFactory
@@ -74,6 +75,7 @@ class RocketMQ:
         )
         self._promotion, logs = SlavePromotion(plan, topology, nodes), ReplicaLogs(nodes)
         is_appointed = plan.cluster.mode == MASTER_SLAVE
+        topics = Topics(topology, hosts, nodes)
         self.abilities = Abilities(
             replicas=logs,
             promotion=self._promotion if is_appointed else None,
@@ -81,6 +83,9 @@ class RocketMQ:
             routes=nodes,
             consumer_groups=ConsumerGroupState(plan, topology, nodes, logs.dumps),
             election_logs=None if is_appointed else self,
+            read_topic=topics.read,
+            list_topics=topics.names,
+            emptying=topics,
             odd_settings=nodes.unlike,
             held_back=(lambda master: nodes.held_back(master.detail)) if plan.load.pops else None,
             not_yet_visible=self._not_yet_visible,

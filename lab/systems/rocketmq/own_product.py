@@ -29,5 +29,15 @@ class OwnNodes(RocketMQProduct):
 
         return Review(*setting_mistakes(plan))
 
+    def default_proxies(self) -> int:
+        from nodes import proxy
+
+        return int(proxy.is_installed())
+
+    def proxy_advice(self) -> str:
+        from nodes import proxy
+
+        return super().proxy_advice() if proxy.is_installed() else proxy.INSTALL_ADVICE
+
 
 PRODUCT: Final = OwnNodes()

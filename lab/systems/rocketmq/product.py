@@ -10,7 +10,7 @@ from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Collection, Iterator, Sequence
 
     from checkers.claims import Claims
     from lab.infrastructure import Hosts
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 MASTER_SLAVE_KEYS: Final = ("brokerRole", "inSyncReplicas")
 """RocketMQ properties that only mode master-slave has. One of them in `--set` selects that mode."""
+
+SPARES: Final = 2
 
 
 class RocketMQProduct(Product):
@@ -85,6 +87,20 @@ class RocketMQProduct(Product):
     def _release_versions(self, plan: Plan) -> dict[str, str]:
         """Return the version of the servers, unless they are part of the lab."""
         return {}
+
+    def background_mode(self, setting_keys: Collection[str]) -> str:
+        return MASTER_SLAVE if any(key in setting_keys for key in MASTER_SLAVE_KEYS) else self.default_mode
+
+    def proxy_advice(self) -> str:
+        return "set proxies=1"
+
+    def for_programs(self, plan: Plan) -> Plan:
+        """Topics are created at their first use, as brokers do by default; only a run of the lab, which reads all
+        topics at its end, has to switch that off. DLedger groups get hosts for nodes that users can add by hand."""
+        plan = replace(plan, broker={"autoCreateTopicEnable": "true"} | dict(plan.broker))
+        if plan.cluster.mode != DLEDGER or plan.cluster.spares:
+            return plan
+        return replace(plan, cluster=replace(plan.cluster, spares=SPARES))
 
     def claims(self, plan: Plan) -> Claims:
         from lab.systems.rocketmq.claims import claims_of

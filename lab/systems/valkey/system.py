@@ -124,6 +124,15 @@ class System:
             if master["num-slaves"] < len(node.peers) - 1 or master["num-other-sentinels"] < len(sentinels) - 1:
                 raise RuntimeError(f"the Sentinel at {address} does not know all nodes yet")
 
+    def delete_topics(self, node: Node) -> None:
+        """Delete all keys, and wait until the replicas have done so."""
+        if tables(node.settings)[0]["appendonly"].lower() != "yes":
+            raise RuntimeError("a node that is started again would load the old keys from its snapshot")
+        with server_of(node, socket_timeout=15) as server:
+            replicas = len(node.peers) - 1
+            if server.pipeline(transaction=False).flushall().wait(replicas, 10_000).execute()[1] < replicas:
+                raise TimeoutError("not all replicas have deleted their keys")
+
     def status(self, node: Node, topic: str) -> Status:
         with connect(node.address, PORT) as server:
             replication, stream = server.info("replication"), stream_info(server, topic)
@@ -218,6 +227,16 @@ class Client:
     def send(self, topic: str, body: bytes, timeout_s: float) -> int:
         commands = self.server.pipeline(transaction=False)  # WAIT counts what was written on its own connection
         self.add(commands, topic, body)
+        return position_of(self.confirmed_id(commands, timeout_s))
+
+    def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, None]:
+        """The keys become further fields, and the server chooses the id."""
+        fields = {"body": body} | {f"key-{number}": key for number, key in enumerate(keys, 1)}
+        self.confirmed_id(self.server.pipeline(transaction=False).xadd(topic, fields), timeout_s)
+        return 0, None
+
+    def confirmed_id(self, commands: Any, timeout_s: float) -> Any:
+        """Execute an XADD, and return the entry's id when enough replicas have it."""
         if self.replicas:
             commands.wait(self.replicas, int(timeout_s * 1000))
         name, *confirmed = commands.execute(raise_on_error=False)
@@ -227,7 +246,7 @@ class Client:
             raise name
         if confirmed and not (isinstance(confirmed[0], int) and confirmed[0] >= self.replicas):
             raise TimeoutError(f"WAIT {self.replicas} was answered with {confirmed[0]}")
-        return position_of(name)
+        return name
 
     def add(self, commands: Any, topic: str, body: bytes) -> None:
         commands.xadd(topic, {"body": body}, id="0-*")  # with such ids, messages are numbered from 1 on

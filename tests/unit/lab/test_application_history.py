@@ -130,3 +130,4 @@ def test_a_loss_names_the_setting_that_allows_it(kind, at_s, command, advice):
     summary = judged(acknowledged("1"), [reading({"1": 0})], faults=faults, command=command).summary
     assert ("because brokerRole=ASYNC_MASTER" in " ".join(summary.why)) == (advice is not None)
     assert list(summary.advice) == (advice or [])
+    assert ("1 of 2 copies; check that the program reports" in " ".join(summary.why)) == (advice is None)

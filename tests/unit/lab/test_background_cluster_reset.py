@@ -1,32 +1,40 @@
 """A cluster is emptied for the next test as soon as all of its groups have a master."""
 
+import asyncio
+import time
+from types import SimpleNamespace
+from unittest import mock
+
 import pytest
 
 from lab.background import cluster_reset
 from lab.background.cluster_reset import ClusterReset
-
-LED = {"masters": {"broker-a": "10.77.0.2:10911"}, "why": []}
-
-
-class ClientThread:
-    """Runs nothing, and returns the topics and consumer groups of a new cluster."""
-
-    def call(self, work, timeout_s):
-        work.close()
-        return ("TBW102",)
+from nemesis.world import LeverError, NodeState
 
 
-@pytest.mark.parametrize(("elects", "emptied"), [(0, True), (3, True), (10**9, False)])
-def test_a_group_that_elects_is_waited_for(elects, emptied, monkeypatch):
-    """Without a master it is unknown which consumer groups existed before the tests."""
-    looks = 0
+def emptied(leaders, state=NodeState.RUNNING):
+    """Return the calls that delete topics, in a cluster whose leaders and reasons against them are these in turn."""
+    emptying, masters = mock.AsyncMock(), mock.AsyncMock()
+    masters.leaders.side_effect = leaders
+    system = SimpleNamespace(abilities=SimpleNamespace(emptying=emptying), declaration=SimpleNamespace(poll_s=0))
+    supervisor = SimpleNamespace(state=lambda node: state if node == "a" else NodeState.ABSENT)
+    topology = SimpleNamespace(nodes=["a", "spare"])
+    reset = ClusterReset(SimpleNamespace(system=system, supervisor=supervisor, topology=topology, clock=time), masters)
+    asyncio.run(reset.remember({}))
+    asyncio.run(reset.empty({"orders"}, ["orders"]))
+    return emptying.delete_topics.call_args_list
 
-    def ask(command):
-        nonlocal looks
-        if command["do"] == "led":
-            looks += 1
-            return LED if looks > elects else {"masters": {}, "why": ["broker-a has no master that serves"]}
-        return {"nodes": [{"state": "running"}]}
 
-    monkeypatch.setattr(cluster_reset, "LED_S", 30.0 if emptied else 0.0)
-    assert ClusterReset(ClientThread(), ask).reset(["orders"]) is emptied
+LED, ELECTS = (["a", "a"], []), ([], ["broker-a has no master that serves"])
+
+
+def test_a_group_that_elects_is_waited_for():
+    assert emptied([ELECTS, LED, ELECTS, ELECTS, LED, LED]) == [mock.call(["a"], {"orders"})]
+
+
+def test_a_cluster_that_does_not_serve_is_not_emptied(monkeypatch):
+    monkeypatch.setattr(cluster_reset, "LED_S", 0)
+    with pytest.raises(LeverError, match="has no master"):
+        emptied([LED, ELECTS])
+    with pytest.raises(LeverError, match="a does not run"):
+        emptied([LED], NodeState.DEAD)

@@ -1,64 +1,46 @@
 """Which acknowledged keys a topic lacks, and how a failed test explains them. An incomplete read proves nothing."""
 
+from base64 import b64encode
 from collections import Counter
 
 import pytest
 
-from lab.background import messages as module
-from lab.background.loss_explanation import FaultTimes, SendGuarantee, render_loss, render_timeline
+from lab.background.loss_explanation import FaultTimes, render_loss, render_timeline
 from lab.background.messages import Lost, Messages
 from lab.background.program_output import Acknowledged
 from lab.errors import PlanError, UnprovenError
-from nodes.client.messages import Message
-from nodes.client.results import CommandFailed, Outcome
-from nodes.remoting.codes import ResponseCode
 
 S = 1_000_000_000
 
 
-def topic(monkeypatch, bodies, *, key=None, late=()):
+def topic(bodies, *, key=None, late=()):
     """Return a topic with messages of these (key, body). The late ones are returned only if the read waits for the
     index."""
 
-    def read(self, *, whole=False):
-        stored = (*bodies, *(late if whole else ()))
-        return [
-            Message("orders", body, {"KEYS": name, "UNIQ_KEY": f"id-{at}"}) for at, (name, body) in enumerate(stored)
+    def ask(command):
+        stored = [
+            ("broker-a", at, b64encode(body), (), {"properties": {"KEYS": name, "UNIQ_KEY": f"id-{at}"}})
+            for at, (name, body) in enumerate((*bodies, *(late if command.get("whole") else ())))
         ]
+        return {"messages": stored, "why": [], "doubts": [], "standstill_s": 0, "names": []}
 
-    monkeypatch.setattr(Messages, "read", read)
-    monkeypatch.setattr(Messages, "_elsewhere", lambda self, counts: "")
     return Messages(
-        "orders", key, None, None, lambda name, missing, asked: Lost(missing, f"{len(missing)} of {len(asked)}")
+        "orders", key, None, ask, lambda name, missing, asked: Lost(missing, f"{len(missing)} of {len(asked)}")
     )
 
 
-def test_a_topic_that_nobody_made_is_told_at_once(monkeypatch):
-    """The error lists the existing topics, and does not claim that the brokers cannot be read."""
-
-    class ClientThread:
-        def call(self, work, timeout_s):
-            work.close()
-            raise CommandFailed("route", "", ResponseCode.TOPIC_NOT_EXIST, "", Outcome.FAIL)
-
-    monkeypatch.setattr(module, "NO_TOPIC_S", 0)
-    monkeypatch.setattr(Messages, "_others", lambda self: ["orders"])
-    with pytest.raises(UnprovenError, match="there is no topic order; there are orders"):
-        Messages("order", None, ClientThread(), lambda command: {"why": [], "masters": {}}, None).read()
-
-
-def test_a_key_is_found_as_key_or_as_body(monkeypatch):
-    stored = topic(monkeypatch, [("1", b"book"), ("", b"2\n"), ("30", b"a 3 in the text")])
+def test_a_key_is_found_as_key_or_as_body():
+    stored = topic([("1", b"book"), ("", b"2\n"), ("30", b"a 3 in the text")])
     lost = stored.lost(["1", "2", "3", "3"])
     assert (lost, lost.explained) == (["3"], "1 of 3")
 
 
-def test_what_is_not_indexed_yet_is_not_lost(monkeypatch):
-    assert topic(monkeypatch, [("1", b"")], late=[("2", b"")]).lost(["1", "2"]) == []
+def test_what_is_not_indexed_yet_is_not_lost():
+    assert topic([("1", b"")], late=[("2", b"")]).lost(["1", "2"]) == []
 
 
-def test_a_pattern_says_where_in_the_body_the_key_stands(monkeypatch):
-    stored = topic(monkeypatch, [("", b'{"order": 17}'), ("", b'{"order": 170}')], key=r'"order": (\d+)')
+def test_a_pattern_says_where_in_the_body_the_key_stands():
+    stored = topic([("", b'{"order": 17}'), ("", b'{"order": 170}')], key=r'"order": (\d+)')
     assert stored.lost(["17", "18"]) == ["18"]
     assert stored.lost(["18"]) == ["18"]
 
@@ -74,108 +56,108 @@ def test_a_pattern_says_where_in_the_body_the_key_stands(monkeypatch):
         (["1", "\ufffd\ufffd"], UnprovenError, "not UTF-8"),
     ],
 )
-def test_what_proves_nothing_is_an_error(monkeypatch, keys, error, words):
+def test_what_proves_nothing_is_an_error(keys, error, words):
     """A program that never sent, a wrong argument, and texts that are not keys."""
     with pytest.raises(error, match=words):
-        topic(monkeypatch, [("1", b"book")]).lost(keys)
+        topic([("1", b"book")]).lost(keys)
 
 
-def test_a_key_may_be_a_number_bytes_or_two_words(monkeypatch):
-    assert topic(monkeypatch, [("1", b""), ("order 2", b"")]).lost([1, b"1", "order 2", 3]) == ["3"]
+def test_a_key_may_be_a_number_bytes_or_two_words():
+    assert topic([("1", b""), ("order 2", b"")]).lost([1, b"1", "order 2", 3]) == ["3"]
 
 
-def test_the_ids_of_a_batch_come_in_one(monkeypatch):
+def test_the_ids_of_a_batch_come_in_one():
     """They are separated by commas. If a part of the batch is stored, only the other ids are lost."""
-    stored = topic(monkeypatch, [("", b"a"), ("", b"b")])
+    stored = topic([("", b"a"), ("", b"b")])
     assert stored.lost(["id-0,id-1", "id-1,id-2"]) == ["id-2"]
     assert stored.lost(["id-0, id-1", '["id-1", "id-2"]']) == ["id-2"]
 
 
-def test_what_stands_behind_a_key_makes_no_batch_of_it(monkeypatch):
+def test_what_stands_behind_a_key_makes_no_batch_of_it():
     """The numbers after the commas are users. Only one of them is also the number of an order."""
-    stored = topic(monkeypatch, [(key, b"") for key in "123456789"])
+    stored = topic([(key, b"") for key in "123456789"])
     with pytest.raises(UnprovenError, match="either all are lost, or the key is in another place"):
         stored.lost([f"{key}, {user}" for key, user in zip("123456789", (5, *range(300, 308)), strict=True)])
 
 
-def test_a_pattern_that_takes_a_comma_too_is_told(monkeypatch):
+def test_a_pattern_that_takes_a_comma_too_is_told():
     """`placed (\\S+)` for "placed 17, placed 18": 17 is there."""
     with pytest.raises(UnprovenError, match=r"'17,' is not a key of orders, but '17' is"):
-        topic(monkeypatch, [("17", b""), ("18", b"")]).lost(["17,", "18"])
+        topic([("17", b""), ("18", b"")]).lost(["17,", "18"])
 
 
-def test_keys_of_a_batch_that_a_pattern_leaves_out_are_told(monkeypatch):
+def test_keys_of_a_batch_that_a_pattern_leaves_out_are_told():
     r"""For "placed 1 2 3", the pattern `placed (\\S+)` matches only 1. A single other word now and then may be
     anything."""
-    stored = topic(monkeypatch, [(key, b"") for key in "1234567"])
+    stored = topic([(key, b"") for key in "1234567"])
     with pytest.raises(UnprovenError, match=r"4 keys of messages \(2, …\) are in the program's output beside"):
         stored.lost(Acknowledged(Counter("14"), {*"123456"}))
     assert stored.lost(Acknowledged(Counter("123456"), {*"1234567"})) == []
 
 
-def test_a_message_whose_id_stands_beside_its_key_is_one(monkeypatch):
-    stored = topic(monkeypatch, [("1", b"a"), ("2", b"b")])
+def test_a_message_whose_id_stands_beside_its_key_is_one():
+    stored = topic([("1", b"a"), ("2", b"b")])
     assert stored.lost(Acknowledged(Counter("12"), {"placed", *"12", "id-0", "id-1"})) == []
 
 
-def test_a_program_that_broke_off_has_proven_nothing(monkeypatch):
+def test_a_program_that_broke_off_has_proven_nothing():
     """If keys are missing, that is still a loss."""
-    stored = topic(monkeypatch, [("1", b"a")])
+    stored = topic([("1", b"a")])
     with pytest.raises(UnprovenError, match="all acknowledged keys are in orders, but it crashed"):
         stored.lost(Acknowledged(Counter("1"), failure_text="it crashed"))
     assert stored.lost(Acknowledged(Counter("12"), failure_text="it crashed")) == ["2"]
 
 
-def test_a_program_that_names_no_key_is_quoted(monkeypatch):
+def test_a_program_that_names_no_key_is_quoted():
     with pytest.raises(UnprovenError, match=r"no key was acknowledged, .* loses messages: it said hello"):
-        topic(monkeypatch, [("1", b"")]).lost(Acknowledged(Counter(), no_keys_text="it said hello"))
+        topic([("1", b"")]).lost(Acknowledged(Counter(), no_keys_text="it said hello"))
 
 
-def test_a_pattern_that_finds_nothing_proves_no_loss(monkeypatch):
-    stored = topic(monkeypatch, [("", b'{"order":17}')], key=r'"order": (\d+)')
+def test_a_pattern_that_finds_nothing_proves_no_loss():
+    stored = topic([("", b'{"order":17}')], key=r'"order": (\d+)')
     with pytest.raises(
         UnprovenError, match=r'finds nothing in any of the 1 messages of orders; the first is \'{"order'
     ):
         stored.lost(["17"])
 
 
-def test_one_of_several_messages_with_a_key_is_missed(monkeypatch):
+def test_one_of_several_messages_with_a_key_is_missed():
     """The messages "created", "paid" and "shipped" have the order's number as their key, or two programs both count
     from one. A stored message must not hide a lost one with the same key."""
     stored = [("17", b"created"), ("17", b"shipped"), ("18", b"created"), ("18", b"paid")]
     acknowledged = Acknowledged(Counter({"17": 3, "18": 2}))
     with pytest.raises(UnprovenError, match=r"1 of 2 keys \(17, …\) were acknowledged more often"):
-        topic(monkeypatch, stored).lost(acknowledged)
-    assert topic(monkeypatch, [*stored, ("17", b"paid")]).lost(acknowledged) == []
-    assert topic(monkeypatch, stored).lost(set(acknowledged)) == []
+        topic(stored).lost(acknowledged)
+    assert topic([*stored, ("17", b"paid")]).lost(acknowledged) == []
+    assert topic(stored).lost(set(acknowledged)) == []
     with pytest.raises(UnprovenError, match=r"1 of 2 keys \(2, …\)"):
-        topic(monkeypatch, [("1", b"book"), ("1", b"book"), ("2", b"book")]).lost([*"12", *"12"])
+        topic([("1", b"book"), ("1", b"book"), ("2", b"book")]).lost([*"12", *"12"])
 
 
 ORDERS = [str(order) for order in range(1, 10)]
 
 
-def test_a_number_that_means_something_else_is_no_message(monkeypatch):
+def test_a_number_that_means_something_else_is_no_message():
     """All orders belong to user 5, which is their second key, and cost 5. Order 5 is lost."""
     stored = [(f"{order} 5", f'{{"id": {order}, "cost": 5}}'.encode()) for order in ORDERS if order != "5"]
     for key in (None, r"(\d+)"):
         with pytest.raises(UnprovenError, match=r"1 of 9 keys \(5, …\) are found in orders only in a place"):
-            topic(monkeypatch, stored, key=key).lost(ORDERS)
-    assert topic(monkeypatch, stored, key=r'"id": (\d+)').lost(ORDERS) == ["5"]
-    assert topic(monkeypatch, [*stored, ("5 5", b"")]).lost(ORDERS) == []
+            topic(stored, key=key).lost(ORDERS)
+    assert topic(stored, key=r'"id": (\d+)').lost(ORDERS) == ["5"]
+    assert topic([*stored, ("5 5", b"")]).lost(ORDERS) == []
 
 
 @pytest.mark.parametrize("bodies", ["123 45 6 789", "1 2 3 4 5 6 7 89"])
-def test_a_message_may_be_of_several_orders(monkeypatch, bodies):
+def test_a_message_may_be_of_several_orders(bodies):
     stored = [("", body.encode()) for body in bodies.split()]
-    assert topic(monkeypatch, stored, key=r"\d").lost(ORDERS) == []
-    assert topic(monkeypatch, stored[1:], key=r"\d").lost(ORDERS) == list(bodies.split()[0])
+    assert topic(stored, key=r"\d").lost(ORDERS) == []
+    assert topic(stored[1:], key=r"\d").lost(ORDERS) == list(bodies.split()[0])
 
 
-def test_a_program_that_says_everything_twice_has_lost_nothing(monkeypatch):
+def test_a_program_that_says_everything_twice_has_lost_nothing():
     """It logs to the console and to a file. One order was also sent a second time and is stored twice."""
     acknowledged = Acknowledged(Counter(dict.fromkeys("12345", 2)))
-    assert topic(monkeypatch, [*((key, b"book") for key in "12345"), ("5", b"second try")]).lost(acknowledged) == []
+    assert topic([*((key, b"book") for key in "12345"), ("5", b"second try")]).lost(acknowledged) == []
 
 
 @pytest.mark.parametrize(
@@ -197,25 +179,14 @@ def test_a_loss_is_told_with_its_time_and_its_faults():
         FaultTimes("f3", "pause:slave", "stopped", False, 1 * S, 2 * S),
     ]
     times = {str(number): 4 * S + number for number in range(20)}
-    explanation = render_loss(
-        "orders",
-        list(times),
-        50,
-        times,
-        faults,
-        SendGuarantee(1, False, {"brokerRole": "ASYNC_MASTER"}),
-        0,
+    assert render_loss("orders", list(times), 50, times, faults, 0, ["The cause.", "report: x"]).splitlines() == [
+        "20 of 50 acknowledged keys are missing in orders: 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, … 19",
+        "The cause.",
         "report: x",
-    )
-    lines = explanation.splitlines()
-    assert lines[0] == "20 of 50 acknowledged keys are missing in orders: 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, … 19"
-    assert lines[1] == "4.0 s: they were acknowledged"
-    assert "one copy (brokerRole = ASYNC_MASTER)" in lines[2]
-    assert lines[3] == "report: x"
-    assert lines[4] == "3.0 s to 9.0 s: f1 partition:replication:broker-a: cut <- while they were acknowledged"
-    assert lines[5] == "6.0 s: f2 destroy:master: deleted the store <- after the last of them"
-    assert lines[6] == "1.0 s to 2.0 s: f3 pause:slave: stopped"
-    assert "broke this promise" in render_loss("orders", ["1"], 1, {}, [], SendGuarantee(2, True, {}), 0)
+        "3.0 s to 9.0 s: f1 partition:replication:broker-a: cut <- while they were acknowledged",
+        "6.0 s: f2 destroy:master: deleted the store <- after the last of them",
+        "1.0 s to 2.0 s: f3 pause:slave: stopped",
+    ]
 
 
 @pytest.mark.parametrize("length", [1, 36, 300])
@@ -223,8 +194,8 @@ def test_long_keys_leave_room_for_the_reason(length):
     """Pytest shows 640 characters of an explanation, in at most 8 lines."""
     keys = [f"{number:0{length}}" for number in range(20)]
     report = "report: /tmp/pytest-of-somebody/pytest-123/brokerlab/up/20261223T170711Z/report.html"
-    guarantee = SendGuarantee(1, False, {"brokerRole": "ASYNC_MASTER"})
-    lines = render_loss("orders", keys, 50, dict.fromkeys(keys, S), [], guarantee, 0, report).splitlines()
+    cause = "SEND_OK meant 1 of 2 copies because brokerRole=ASYNC_MASTER, which allows a loss by destroy master."
+    lines = render_loss("orders", keys, 50, {}, [], 0, ["They were sent at 1.0 s.", cause, report]).splitlines()
     assert lines[0].endswith(f"… {keys[-1]}" if length < 100 else "…")
     assert keys[0][:100] in lines[0]
     assert lines[3] == report

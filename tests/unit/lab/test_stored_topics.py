@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.background import stored_topics
+from lab.background import messages, stored_topics
 from lab.background.cluster_arguments import tables_of_arguments
-from lab.background.messages import Lost
-from lab.background.stored_topics import StoredMessages, read_topic, store_doubts
+from lab.background.messages import Lost, Messages
+from lab.background.stored_topics import other_topics, read_topic, store_doubts
 from lab.commands.background_cluster import answer_text
 from lab.errors import UnprovenError
 from lab.systems.contract import StoredMessage, TopicUnreadError, View
@@ -22,6 +22,8 @@ KEYS = ["order-1", "order-2", "order-3"]
 
 class Cluster:
     """Three brokers led by a, and a controller. ``changes`` has what happens at which second."""
+
+    routes = not_yet_visible = list_topics = None
 
     def __init__(self, monkeypatch, visible=2, **changes):
         self.now, self.changes = 0.0, changes
@@ -42,10 +44,11 @@ class Cluster:
             group_of=lambda node: "p" if node in BROKERS else None,
         )
         self.plan = SimpleNamespace(load=SimpleNamespace(topic="orders"))
-        monkeypatch.setattr(stored_topics, "time", SimpleNamespace(monotonic=lambda: self.now, sleep=self.sleep))
+        clock = SimpleNamespace(monotonic=lambda: self.now, monotonic_ns=lambda: 0, sleep=self.sleep)
+        monkeypatch.setattr(messages, "time", clock)
 
     def sleep(self, seconds):
-        self.now += seconds
+        self.now = round(self.now + seconds, 3)
         if change := self.changes.get(f"at_{self.now:g}"):
             change(self)
 
@@ -66,9 +69,11 @@ class Cluster:
 
     def lost(self, keys=KEYS, topic="orders"):
         def ask(command):
-            return asyncio.run(read_topic(self, (), command["topic"], self.faults))
+            if command["do"] == "other-topics":
+                return asyncio.run(other_topics(self, (), command["topic"]))
+            return asyncio.run(read_topic(self, (), command["topic"], self.faults, whole=command["whole"]))
 
-        return StoredMessages(topic, None, None, ask, lambda topic, missing, checked: Lost(missing)).lost(keys)
+        return Messages(topic, None, None, ask, lambda topic, missing, checked: Lost(missing)).lost(keys)
 
 
 def show_all(cluster):
@@ -133,7 +138,7 @@ def test_neither_a_destroyed_broker_nor_one_without_a_replica_is_waited_for(monk
 def test_a_topic_that_all_brokers_deny_is_lost_only_if_the_lab_created_it(monkeypatch):
     cluster = Cluster(monkeypatch)
     cluster.lacks_topic = True
-    with pytest.raises(UnprovenError, match="no node has a topic order"):
+    with pytest.raises(UnprovenError, match="no node has a topic order; there are orders"):
         cluster.lost(topic="order")
     assert (cluster.now, cluster.lost()) == (0, KEYS)
 

@@ -50,9 +50,15 @@ class Client:
 
     async def send(self, topic: str, body: bytes, timeout_s: float, partition: int) -> int:
         """Send one message to a queue, and return its offset."""
-        queue = queue_of(topic, self._groups, partition)
+        return await self._send(queue_of(topic, self._groups, partition), body, (), timeout_s)
+
+    async def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, int]:
+        """Send one message with keys to the first queue."""
+        return 0, await self._send(queue_of(topic, self._groups, 0), body, keys, timeout_s)
+
+    async def _send(self, queue: MessageQueue, body: bytes, keys: Sequence[str], timeout_s: float) -> int:
         try:
-            result = await self._producer.send(topic, body, queue=queue, timeout_s=timeout_s)
+            result = await self._producer.send(queue.topic, body, keys=keys, queue=queue, timeout_s=timeout_s)
         except SendFailed as failure:
             if failure.certain:
                 raise NotStored(str(failure)) from None

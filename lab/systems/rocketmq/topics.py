@@ -1,0 +1,107 @@
+"""Reads, lists and deletes the topics of applications, with RocketMQ's client on a client host."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Collection, Sequence
+from dataclasses import fields
+from typing import Final
+
+from lab.infrastructure import Hosts
+from lab.plans.topology import Topology
+from lab.systems.contract import StoredMessage, TopicUnknownError, TopicUnreadError
+from lab.systems.rocketmq.own_nodes import CLUSTER, PythonSystem
+from nemesis.world import LeverError
+from nodes.broker.topic_names import system_topics
+from nodes.client.admin import AdminClient
+from nodes.client.client import Client
+from nodes.client.config import ClientConfig
+from nodes.client.messages import Message
+from nodes.client.pull_consumer import PullConsumer
+from nodes.client.queues import MessageQueue
+from nodes.client.results import CommandFailed
+from nodes.remoting.codes import ResponseCode
+
+CALLS_S: Final = 30.0
+PULL: Final = 32
+GROUP: Final = "brokerlab-reader"
+DETAILS: Final = tuple(
+    one.name for one in fields(Message) if one.name not in ("topic", "body", "broker_name", "queue_offset")
+)
+
+
+class Topics:
+    """Implements `Emptying`, and the abilities ``read_topic`` and ``list_topics``."""
+
+    def __init__(self, topology: Topology, hosts: Hosts, nodes: PythonSystem) -> None:
+        self._topology = topology
+        self._hosts = hosts
+        self._nodes = nodes
+        self._first_topics: frozenset[str] = frozenset()
+        self._first_groups: frozenset[str] = frozenset()
+
+    async def read(self, topic: str) -> list[StoredMessage]:
+        """Return all messages that the masters have, queue by queue. Raises TopicUnreadError."""
+        async with self._client(TopicUnreadError) as client:
+            consumer = PullConsumer(client, GROUP)
+            try:
+                queues = await consumer.queues(topic)
+            except CommandFailed as error:
+                if error.code == ResponseCode.TOPIC_NOT_EXIST:
+                    raise TopicUnknownError(f"there is no topic {topic}") from None
+                raise
+            return [_stored(message) for queue in queues for message in await read_queue(consumer, queue)]
+
+    async def names(self) -> list[str]:
+        """Return the topics of applications, without those of the system. Raises TopicUnreadError."""
+        system = {topic for group in self._topology.groups for topic in system_topics(CLUSTER, group.name)}
+        async with self._client(TopicUnreadError) as client:
+            topics = await AdminClient(client).topics()
+        return [topic for topic in topics if topic not in system and not topic.startswith("%")]
+
+    async def remember(self, leaders: Sequence[str]) -> None:
+        """See `Emptying`."""
+        async with self._client(LeverError) as client:
+            admin, addresses = AdminClient(client), map(self._nodes.address, leaders)
+            self._first_topics = frozenset(await admin.topics())
+            self._first_groups = frozenset([group for one in addresses for group in await admin.consumer_groups(one)])
+
+    async def delete_topics(self, leaders: Sequence[str], created: Collection[str]) -> None:
+        """See `Emptying`."""
+        async with self._client(LeverError) as client:
+            admin = AdminClient(client)
+            for topic in await admin.topics():
+                if topic in created or topic not in self._first_topics:
+                    await admin.delete_topic(topic)
+            for address in map(self._nodes.address, leaders):
+                for group in await admin.consumer_groups(address):
+                    if group not in self._first_groups:
+                        await admin.delete_group(address, group, clean_offset=True)
+
+    @contextlib.asynccontextmanager
+    async def _client(self, failure: type[Exception]) -> AsyncIterator[Client]:
+        """Yield a new client, since cached routes may lead to a former master. Its errors are raised as ``failure``."""
+        sockets = self._hosts.socket_factory(self._topology.clients[0])
+        client = Client(ClientConfig(name_servers=self._nodes.name_servers), socket_factory=sockets)
+        try:
+            async with asyncio.timeout(CALLS_S):
+                await client.start()
+                yield client
+        except (CommandFailed, TimeoutError) as error:
+            raise failure(str(error) or f"it took more than {CALLS_S:g} s") from None
+        finally:
+            await client.close()
+
+
+async def read_queue(consumer: PullConsumer, queue: MessageQueue) -> list[Message]:
+    """Return all messages that the master has in one queue. Raises CommandFailed or TimeoutError if they cannot be read
+    completely."""
+    begin, end = await consumer.bounds(queue, broker="master")
+    answers = await consumer.read_all(queue, begin, end, broker="master", max_num=PULL)
+    if begin < end and (not answers or answers[-1].next_offset < end):
+        raise TimeoutError(f"{queue} could not be read up to its end {end}")
+    return [message for answer in answers for message in answer.messages]
+
+
+def _stored(message: Message) -> StoredMessage:
+    details = {name: getattr(message, name) for name in DETAILS}
+    return StoredMessage(message.broker_name, message.queue_offset, message.body, message.keys, details)
