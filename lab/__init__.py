@@ -5,6 +5,7 @@ The packages of the lab, each of which imports only from those below it:
 * `reference`: generates the tables of docs/reference from the code
 * `campaigns`: programs for long batches: soak tests, planted flaws, comparisons of systems
 * `commands`: the command line interface
+* `assessment`: tries the same events on a user's cluster, and the advice that follows from them
 * `audit`: judges the configuration of a production cluster
 * `batch`: many runs, each in a process of its own, with one file of results from which an interrupted batch goes on
 * `background`: a cluster that a background process keeps running, for commands, users' programs and tests
