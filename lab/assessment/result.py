@@ -1,0 +1,230 @@
+"""The result of an assessment: what the screen, the page, Markdown and JSON show, and what `brokerlab.assess` returns.
+
+Texts are whole sentences unless a field says otherwise. They may contain text from the user's files.
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final, Literal
+
+from checkers.summary import VERDICT_EXIT, ExitCode, Interval
+from lab.systems.configuration import Configuration, Origin
+
+VALID: Final = "valid"
+INVALID: Final = "invalid"
+UNKNOWN: Final = "unknown"
+NOT_TRIED: Final = "not tried"
+"""The verdict of a row that has no run: this machine or the lab cannot carry it out, or it was interrupted before."""
+RowVerdict = Literal["valid", "invalid", "unknown", "not tried"]
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """One setting to change. `setting` is its name for --set, and `places` is empty if no file is known for it."""
+
+    setting: str
+    value: str
+    current: str | None = None  # None if the user's settings leave it at its default
+    places: tuple[Origin, ...] = ()
+    edit: str = ""  # what to write into the user's files, if no option changes the setting
+    vendor: str = ""  # what the vendor recommends instead, if anything
+
+    def __str__(self) -> str:
+        return f"{self.setting}={self.value}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the change as plain JSON values."""
+        return {
+            "setting": self.setting,
+            "value": self.value,
+            "current": self.current,
+            "places": [{"file": str(place.file), "line": place.line, "key": place.key} for place in self.places],
+            "edit": self.edit or None,
+            "vendor": self.vendor or None,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Advice:
+    """The smallest change with which a row lost nothing when it was tried. Without changes, `text` says why there are
+    none: no setting avoids the loss, or the change could not be tried."""
+
+    changes: tuple[Change, ...] = ()
+    text: str = ""
+    is_confirmed: bool = False  # a run with these changes lost nothing
+    is_unavoidable: bool = False  # no known setting avoids the loss
+    report: Path | None = None  # of the last run that tried a change
+    command: str = ""  # repeats that run
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the advice as plain JSON values."""
+        return {
+            "changes": [change.to_json() for change in self.changes],
+            "text": self.text,
+            "confirmed": self.is_confirmed,
+            "unavoidable": self.is_unavoidable,
+            "report": _text(self.report),
+            "command": self.command or None,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """What one event did to one cluster. A figure that was not measured is None, never 0."""
+
+    event: str  # its name, as --only and --accept take it
+    title: str  # the event in plain words, without a full stop: "The leader is killed"
+    verdict: RowVerdict
+    reason: str = ""  # the cause of the loss, or why the row is otherwise not valid; empty for a valid row
+    acknowledged: int | None = None
+    lost: int | None = None  # acknowledged messages that are gone, or that the consumer group never handled
+    lost_age_s: Interval | None = None  # how old the oldest of them was at the fault, as a lower and an upper bound
+    second_copies: int | None = None  # messages that are stored more than once
+    redelivered: int | None = None  # deliveries to the consumer group after a message's first
+    producers_down_s: Interval | None = None  # the longest standstill; without an upper bound it never ended
+    consumers_down_s: Interval | None = None
+    is_promised: bool | None = None  # of a valid row: the settings promise this result; False: it may have been luck
+    promise: str = ""  # of a valid row: why it is promised, or why not
+    operator: str = ""  # what the lab did as an operator; empty if the system needed none
+    notes: tuple[str, ...] = ()
+    exceeds_downtime: bool = False  # producers or consumers stood still for longer than --downtime
+    is_accepted: bool = False  # by --accept, so the row does not count for the exit code
+    advice: Advice | None = None  # only of a row that lost messages, and only if advice was asked for
+    report: Path | None = None  # the page of its run
+    command: str = ""  # repeats its run
+    duration_s: float | None = None  # of its run, with start and judging
+
+    @property
+    def gate(self) -> str:
+        """What the row means for the exit code: valid, invalid or unknown."""
+        if self.is_accepted:
+            return VALID
+        if self.verdict == INVALID or self.exceeds_downtime:
+            return INVALID
+        return VALID if self.verdict == VALID else UNKNOWN
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the row as plain JSON values."""
+        return {
+            "event": self.event,
+            "title": self.title,
+            "verdict": self.verdict,
+            "reason": self.reason or None,
+            "acknowledged": self.acknowledged,
+            "lost": self.lost,
+            "lost_age_s": _bounds(self.lost_age_s),
+            "second_copies": self.second_copies,
+            "redelivered": self.redelivered,
+            "producers_down_s": _bounds(self.producers_down_s),
+            "consumers_down_s": _bounds(self.consumers_down_s),
+            "promised": self.is_promised,
+            "promise": self.promise or None,
+            "operator": self.operator or None,
+            "notes": list(self.notes),
+            "exceeds_downtime": self.exceeds_downtime,
+            "accepted": self.is_accepted,
+            "advice": None if self.advice is None else self.advice.to_json(),
+            "report": _text(self.report),
+            "command": self.command or None,
+            "duration_s": self.duration_s,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """The assessment of one cluster: its rows, and the rows of the same events with all the advice."""
+
+    configuration: Configuration  # with what was assumed, replaced and left out
+    name: str  # differs from those of the other candidates
+    system: str  # as plans name it: "kafka", or the path of a system file or compose file
+    title: str  # what people call the system: "Kafka"
+    version: str  # empty if the system has none
+    shape: str  # a phrase: "3 brokers"
+    rows: tuple[Row, ...]
+    changes: tuple[Change, ...] = ()  # all the advice
+    advised_rows: tuple[Row, ...] = ()  # empty without changes
+    worse: Mapping[str, str] = field(default_factory=dict)  # by event: what got worse with the advice
+    latency_cost: Any = None  # of the changes, from `lab.assessment.latency_cost`; None if it was not measured
+    notes: tuple[str, ...] = ()  # what every reader must know, such as the events that this cluster does not have
+
+    @property
+    def verdict(self) -> str:
+        """Valid, invalid or unknown, for the user's settings and never for the advised ones."""
+        return _worst(row.gate for row in self.rows)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the candidate as plain JSON values."""
+        return {
+            "name": self.name,
+            "system": self.system,
+            "version": self.version or None,
+            "shape": self.shape,
+            "verdict": self.verdict,
+            "assumed": list(self.configuration.assumed),
+            "replaced": list(self.configuration.replaced),
+            "left_out": list(self.configuration.left_out),
+            "notes": list(self.notes),
+            "rows": [row.to_json() for row in self.rows],
+            "changes": [change.to_json() for change in self.changes],
+            "advised_rows": [row.to_json() for row in self.advised_rows],
+            "worse": dict(self.worse),
+            "latency_cost": None if self.latency_cost is None else self.latency_cost.to_json(),
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """The result of `lab assess`. It is true if its verdict is valid, so that `assert assessment` is a gate."""
+
+    candidates: tuple[Candidate, ...]
+    load: str = ""  # a phrase: "200 sends/s of 300 bytes", the same for all candidates
+    downtime_s: float | None = None  # the limit of --downtime
+    command: str = ""  # the command line that made it
+    is_interrupted: bool = False
+    folder: Path | None = None  # has the page, the plans and the runs
+    page: Path | None = None
+
+    @property
+    def rows(self) -> tuple[Row, ...]:
+        """The rows of all candidates with the user's settings."""
+        return tuple(row for candidate in self.candidates for row in candidate.rows)
+
+    @property
+    def verdict(self) -> str:
+        """Invalid if a row is invalid or exceeds the downtime; else unknown if one is unknown or was not tried."""
+        return _worst(candidate.verdict for candidate in self.candidates)
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """The exit code of the command."""
+        return VERDICT_EXIT[self.verdict]
+
+    def __bool__(self) -> bool:
+        return self.verdict == VALID
+
+    def to_json(self) -> dict[str, Any]:
+        """Return what `--json` prints."""
+        return {
+            "verdict": self.verdict,
+            "rows": [{"candidate": each.name, **row.to_json()} for each in self.candidates for row in each.rows],
+            "candidates": [candidate.to_json() for candidate in self.candidates],
+            "load": self.load,
+            "downtime_s": self.downtime_s,
+            "interrupted": self.is_interrupted,
+            "folder": _text(self.folder),
+            "page": _text(self.page),
+        }
+
+
+def _worst(verdicts: Iterable[str]) -> str:
+    """Return the worst of these verdicts. Without any, nothing was shown, which is unknown."""
+    return min(verdicts, key=(INVALID, UNKNOWN, VALID).index, default=UNKNOWN)
+
+
+def _bounds(interval: Interval | None) -> list[float | None] | None:
+    return None if interval is None else list(interval)
+
+
+def _text(path: Path | None) -> str | None:
+    return None if path is None else str(path)
