@@ -1,0 +1,107 @@
+"""Turns what a user names (configuration files, a compose file, a plan, or options alone) into a `Configuration`."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final
+
+from lab.errors import PlanError
+from lab.plan_checks.checked_plan import plan_of_tables
+from lab.plan_checks.options import RunOptions, apply_options, default_tables, parse_properties
+from lab.plans.mistakes import OPTIONS, Source
+from lab.plans.plan import Cluster
+from lab.plans.planfile import stands_for_default_plan, tables_text
+from lab.plans.shipped_plans import find_plan
+from lab.plans.system_names import names_text
+from lab.plans.toml_reader import read_source
+from lab.systems.configuration import Configuration, Origin
+from lab.systems.registry import product_named
+
+_OF_ONE_RUN: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
+"""The keys of a plan that an assessment sets for each event."""
+_SETTING_TABLES: Final = ("broker", "master", "slave", "namesrv", "proxy", "topic", "client")
+
+
+def configuration_of(
+    source: Path | None,
+    *,
+    system: str | None = None,
+    version: str | None = None,
+    settings: Sequence[str] = (),
+    topic: str | None = None,
+) -> Configuration:
+    """Return the cluster that ``source`` describes; without one, the default cluster of ``system``.
+
+    ``settings`` are texts KEY=VALUE that overrule the source, as ``version`` does. Nothing is started and no file is
+    changed. Raises PlanError with all mistakes.
+    """
+    options = RunOptions(system=system, version=version, settings=tuple(settings))
+    if source is None:
+        if not system:
+            raise PlanError(f"name your configuration files, a compose file or a plan; or --system: {names_text()}")
+        return _of_options(options, Path(system).stem, topic)
+    if stands_for_default_plan(source):
+        if system:
+            raise PlanError(f"{source} is a compose file, and so the system; leave out --system")
+        if not source.is_file():
+            raise PlanError(f"{source} does not exist")
+        name = source.absolute().parent.name if source.stem in ("compose", "docker-compose") else source.stem
+        return _of_options(replace(options, system=str(source)), name, topic)
+    return _of_plan(find_plan(source), options, topic)
+
+
+def configuration_text(configuration: Configuration) -> str:
+    """Return what --dry-run prints: what was assumed, replaced and left out, and the tables that every event gets."""
+    lists = {
+        "Assumed": configuration.assumed,
+        "Replaced by the lab's values": configuration.replaced,
+        "Left out": configuration.left_out,
+    }
+    parts = [f"{configuration.name}: {Path(configuration.tables['cluster'].get('system', Cluster().system)).name}"]
+    parts += ["\n".join([f"{title}:", *(f"  - {line}" for line in lines)]) for title, lines in lists.items() if lines]
+    return "\n\n".join([*parts, f"The cluster in the lab:\n\n{tables_text(configuration.tables)}"]).rstrip()
+
+
+def _of_options(options: RunOptions, name: str, topic: str | None) -> Configuration:
+    return _completed(Configuration(name, default_tables(options)), options, Source(OPTIONS), topic)
+
+
+def _of_plan(path: Path, options: RunOptions, topic: str | None) -> Configuration:
+    source = read_source(path)
+    origins: dict[str, list[Origin]] = {}
+    for place, line in source.lines.items():
+        if len(place) == 2 and place[0] in _SETTING_TABLES:
+            name = f"{place[0]}.{place[1]}" if place[0] in ("topic", "client") else str(place[1])
+            origins.setdefault(name, []).append(Origin(path, line, str(place[1])))
+    has_faults = source.tables.get("fault") or source.tables.get("nemesis")
+    left_out = ["The plan's faults: an assessment tries its own events."] if has_faults else []
+    configuration = Configuration(path.stem, source.tables, left_out=left_out, origins=origins)
+    return _completed(configuration, options, source, topic)
+
+
+def _completed(configuration: Configuration, options: RunOptions, source: Source, topic: str | None) -> Configuration:
+    """Lay the options over a configuration, check it, and say which defaults of the lab it relies on."""
+    tables = apply_options({key: part for key, part in configuration.tables.items() if key not in _OF_ONE_RUN}, options)
+    assumed = [*_with_version(tables), *configuration.assumed]
+    if topic and isinstance(tables.setdefault("load", {}), dict):
+        tables["load"]["topic"] = topic
+    cluster = plan_of_tables(tables, source).cluster
+    given: Mapping[str, Any] = tables.setdefault("cluster", {})
+    if not cluster.names_compose_file and not {"replicas", "sizes"} & set(given):
+        assumed.append(f"{sum(cluster.nodes)} nodes hold the messages, as is the lab's default.")
+    tables["cluster"]["system"] = cluster.system  # a path is absolute now
+    overruled = parse_properties(options.settings)
+    origins = {name: places for name, places in configuration.origins.items() if name not in overruled}
+    return replace(configuration, tables=tables, assumed=assumed, origins=origins)
+
+
+def _with_version(tables: dict[str, Any]) -> list[str]:
+    """Give the tables the default version of their system unless they have one, and return the sentence about it."""
+    cluster = tables.get("cluster")
+    if not isinstance(cluster, dict) or cluster.get("version"):
+        return []
+    download = product_named(str(cluster.get("system"))).download()
+    if download is None:
+        return []
+    cluster["version"] = download.default_version
+    return [f"The version is {download.default_version}; --version names another."]

@@ -1,0 +1,120 @@
+"""Lays command-line options over the tables of a plan: an option overrides the plan's key of the same name."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from lab.errors import PlanError
+from lab.plans.plan import Cluster
+from lab.systems.product import Choices
+from lab.systems.registry import product_named
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunOptions:
+    """The options of `lab run` that change a plan. None or an empty tuple leaves the plan's value."""
+
+    system: str | None = None
+    version: str | None = None
+    mode: str | None = None
+    replicas: int | None = None
+    groups: int | None = None
+    namesrvs: int | None = None
+    proxies: int | None = None
+    lever: str | None = None
+    client: str | None = None
+    client_version: str | None = None
+    route_poll: str | None = None
+    latency: str | None = None
+    settings: tuple[str, ...] = ()
+    workload: str | None = None
+    nemesis: tuple[str, ...] = ()
+    rate: int | None = None
+    clients: int | None = None
+    time_limit: str | None = None
+    seed: int | None = None
+    flaws: tuple[str, ...] = ()
+    lever_flaws: tuple[str, ...] = ()
+    client_flaws: tuple[str, ...] = ()
+    monitor: str | None = None
+    monitor_alarm: str | None = None
+    simulated: bool = False
+
+
+def default_tables(options: RunOptions) -> dict[str, Any]:
+    """Return the tables of the default plan of the system that the options name."""
+    keys = [setting.partition("=")[0].strip() for setting in options.settings]
+    choices = Choices(options.system or Cluster().system, options.mode or "", keys, options.nemesis)
+    return product_named(choices.system).default_tables(choices)
+
+
+def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, Any]:
+    """Return new tables: those of the plan with the options laid over them. Raises PlanError."""
+    merged: dict[str, Any] = {key: dict(part) if isinstance(part, Mapping) else part for key, part in tables.items()}
+    for table, key, value in (
+        ("cluster", "system", options.system),
+        ("cluster", "version", options.version),
+        ("cluster", "mode", options.mode),
+        ("cluster", "replicas", options.replicas),
+        ("cluster", "groups", options.groups),
+        ("cluster", "namesrvs", options.namesrvs),
+        ("cluster", "proxies", options.proxies),
+        ("cluster", "lever", options.lever),
+        ("load", "client", options.client),
+        ("load", "client_version", options.client_version),
+        ("load", "route_poll", options.route_poll),
+        ("sites", "latency", options.latency),
+        ("load", "workload", options.workload),
+        ("load", "rate", options.rate),
+        ("load", "clients", options.clients),
+        ("monitor", "command", options.monitor),
+        ("monitor", "alarm", options.monitor_alarm),
+    ):
+        if value is not None:
+            _table(merged, table)[key] = value
+    if options.time_limit is not None:
+        merged["time_limit"] = options.time_limit
+    if options.seed is not None:
+        merged["seed"] = options.seed
+    if options.simulated:
+        merged["simulated"] = True
+    if options.nemesis:
+        _extend(_table(merged, "nemesis"), "faults", options.nemesis)
+    _extend(merged, "flaws", options.flaws)
+    _extend(merged, "lever_flaws", options.lever_flaws)
+    _extend(merged, "client_flaws", options.client_flaws)
+    for setting in options.settings:
+        _set_property(merged, setting)
+    return merged
+
+
+def parse_properties(plan_options: Sequence[str]) -> dict[str, str]:
+    """Parse ``key=value`` texts into a table. Raises PlanError."""
+    properties = {}
+    for text in plan_options:
+        key, equals, value = text.partition("=")
+        if not equals or not key.strip():
+            raise PlanError(f"--set {text!r}: write key=value, for example --set brokerRole=SYNC_MASTER")
+        properties[key.strip()] = value.strip()
+    return properties
+
+
+def _set_property(merged: dict[str, Any], setting: str) -> None:
+    ((key, value),) = parse_properties([setting]).items()
+    for table in ("broker", "master", "slave", "namesrv", "proxy"):
+        if isinstance(merged.get(table), dict):
+            merged[table].pop(key, None)
+    product = product_named(str(_table(dict(merged), "cluster").get("system")))
+    _table(merged, product.table_of_setting(key))[key] = value
+
+
+def _table(merged: dict[str, Any], name: str) -> dict[str, Any]:
+    """Return the table of this name. If the key holds another value, the plan's checks report that with its line."""
+    table = merged.setdefault(name, {})
+    return table if isinstance(table, dict) else {}
+
+
+def _extend(table: dict[str, Any], key: str, additions: Sequence[str]) -> None:
+    values = table.get(key, ())
+    if additions and isinstance(values, list | tuple):
+        table[key] = [*values, *additions]
