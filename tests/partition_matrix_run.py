@@ -5,7 +5,6 @@ python -m tests.partition_matrix_run --shape ring --shape halves --simulated
 
 import sys
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -13,14 +12,14 @@ import click
 from msgspec.structs import replace
 
 from checkers.report.text_tables import render_columns
-from lab.batch.executors import LocalExecutor, cores
-from lab.batch.result_file import ResultFile
-from lab.batch.suite import FILE, Suite, carry_out_suite, runs_of
+from lab.batch.executors import cores
+from lab.batch.suite import FILE, Execution, Suite, TableRuns
 from lab.batch.suite_cells import Cell, CellRun, State
 from lab.batch.suite_table import Labels, Table, build_table, write_page
 from lab.batch.termination import sigterm_as_interrupt
 from lab.errors import LabError
 from lab.plans.plan import Plan
+from lab.plans.planfile import write_plan
 from lab.show import show_for
 from tests.partition_matrix import Case, read_matrix
 
@@ -28,7 +27,9 @@ MATRIX: Final = Path(__file__).resolve().parents[1] / "plans" / "partition-matri
 LABELS: Final = Labels("Partition matrix", "shape of partition", "make test-partition", "matrix.html")
 
 
-def run_matrix(cases: Sequence[Case], out: Path, *, jobs: int, simulated: bool) -> Table:
+def run_matrix(
+    cases: Sequence[Case], out: Path, *, jobs: int, simulated: bool, scheduler: str | None = None, fresh: bool = False
+) -> Table:
     """Run the cases, and return their table. The runs stay in `out`. Raises LabError."""
     plans = {(case.shape, case.role): case.plan for case in cases}
     cells = [Cell(case.shape, "", case.role, case.expect, case.plan.seed or 0, case.plan.load.rate) for case in cases]
@@ -44,15 +45,14 @@ def run_matrix(cases: Sequence[Case], out: Path, *, jobs: int, simulated: bool) 
         return ("make", "test-partition", f"SHAPES={cell.scenario}")
 
     show = show_for()
-    with ResultFile(out / FILE, Suite(cells=tuple(plans)), CellRun, show, fresh=True) as results:
-        try:
-            with sigterm_as_interrupt(), LocalExecutor(jobs, out.absolute()) as executor:
-                carry_out_suite(cells, results, executor, plan_of_cell, repeat=1, show=show)
-        except KeyboardInterrupt:
-            show.line("interrupted; the matrix has the runs that ended")
-        finally:
-            show.close()
-        return build_table(cells, partial(runs_of, results=results), command, simulated=simulated)
+    execution = Execution(jobs, scheduler, fresh=fresh)
+    batch = Suite(cells=tuple(plans), options=tuple(write_plan(plan_of_cell(cell, 0, cell.rate)) for cell in cells))
+    with sigterm_as_interrupt(), TableRuns(out / FILE, batch, out, execution, show) as runs:
+        runs.carry_out(cells, plan_of_cell, repeat=1)
+        runs.finish()
+    if runs.interrupted:
+        show.line("interrupted; the matrix has the runs that ended, and the same command continues from here")
+    return build_table(cells, runs.of, command, simulated=simulated)
 
 
 def render_matrix(table: Table, page: Path) -> str:
@@ -80,18 +80,27 @@ def render_matrix(table: Table, page: Path) -> str:
 @click.option("--shape", "shapes", multiple=True, help="Only this row of the matrix; may be repeated.")
 @click.option("--simulated", is_flag=True, help="Run in virtual time.")
 @click.option("--jobs", type=click.IntRange(1), default=max(1, cores() // 2), help="Runs at a time.")
+@click.option("--scheduler", metavar="ADDRESS", help="Run on the machines of a Dask cluster.")
+@click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted call.")
 @click.option("--matrix", type=Path, default=MATRIX, help="The file with the plan and the cells.")
 @click.option(
     "--out", type=Path, default=Path("runs", "partition-matrix"), help="The folder for the runs and the page."
 )
-def main(shapes: tuple[str, ...], simulated: bool, jobs: int, matrix: Path, out: Path) -> None:
+def main(
+    shapes: tuple[str, ...], simulated: bool, jobs: int, scheduler: str | None, fresh: bool, matrix: Path, out: Path
+) -> None:
     try:
         cases = read_matrix(matrix)
         known = dict.fromkeys(case.shape for case in cases)
         if unknown := [shape for shape in shapes if shape not in known]:
             raise click.UsageError(f"the matrix has no shape {unknown[0]!r}, only {', '.join(known)}")
         table = run_matrix(
-            [case for case in cases if case.shape in (shapes or known)], out, jobs=jobs, simulated=simulated
+            [case for case in cases if case.shape in (shapes or known)],
+            out,
+            jobs=jobs,
+            simulated=simulated,
+            scheduler=scheduler,
+            fresh=fresh,
         )
         page = write_page(table, out, LABELS)
     except (LabError, OSError) as error:

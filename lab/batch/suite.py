@@ -1,24 +1,42 @@
-"""Carries out the missing runs of a suite, several at a time, and stores each outcome at once."""
+"""Carries out the missing runs of a table, several at a time, and stores each outcome at once.
+
+`lab suite`, `lab audit --prove`, `lab assess` and the partition matrix all run their cells like this:
+
+    with TableRuns(out / FILE, batch, out, Execution(jobs=2), show) as runs:
+        runs.carry_out(cells, plan_of_cell)
+        runs.finish()
+    table = build_table(cells, runs.of, command)
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from typing import Final
+from contextlib import ExitStack
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any, Final, Self
+from urllib.parse import quote
 
 import msgspec
 
-from lab.batch.executors import Executor
+from lab.batch.executors import DaskExecutor, Examine, Executor, LocalExecutor, cores, run_on_worker
 from lab.batch.forking_executor import ForkingExecutor
 from lab.batch.result_file import ResultFile
 from lab.batch.suite_cells import INVALID, Cell, CellRun, next_run
 from lab.batch.suite_table import render_outcome
 from lab.errors import PlanError
 from lab.plans.plan import Plan
-from lab.show import Show
+from lab.run.runner import RunResult
+from lab.show import Live, Show
 from lab.stored.outcome import Outcome
 
 FILE: Final = "suite.jsonl"
+LIVE_PROGRESS_S: Final = 1.0
+LOGGED_PROGRESS_S: Final = 30.0
 CellPlan = Callable[[Cell, int, int], Plan]
-"""Returns the plan of a cell for a seed and a rate."""
+"""Returns the plan of a cell for a seed and a rate. If it raises PlanError, that run counts as not run."""
+Describe = Callable[[Cell, Outcome], str]
+"""Returns the line that is shown when a run of a cell has ended."""
 
 
 class Suite(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,9 +48,102 @@ class Suite(msgspec.Struct, frozen=True, kw_only=True):
     nodes: str = ""  # digest of the nodes under test: a table must not mix results of different versions
 
 
+@dataclass(frozen=True, slots=True)
+class Execution:
+    """How the runs of a table are carried out: the options --jobs, --scheduler and --fresh."""
+
+    jobs: int = 1
+    scheduler: str | None = None
+    fresh: bool = False
+    simulate: Callable[[Plan, Path], RunResult] | None = None
+    """Only if all plans are simulated: carries one out in a forked process, which starts sooner than a new one."""
+
+    def refuse_shared_cores(self) -> None:
+        """Raise PlanError if real runs would have to share a core of this machine."""
+        if self.scheduler is None and self.simulate is None and self.jobs > cores():
+            raise PlanError(
+                f"--jobs {self.jobs}: this machine has only {cores()} cores, and runs that share a core prove nothing"
+            )
+
+
+def _unchanged(outcome: Outcome) -> Outcome:
+    return outcome
+
+
+def _described(cell: Cell, outcome: Outcome) -> str:
+    return f"{cell.scenario} {cell.configuration}: {render_outcome(outcome)}"
+
+
+class TableRuns:
+    """The runs of one table, in a file from which a later call with an equal `batch` continues.
+
+    Ctrl-C ends the runs that go on and the ``with`` block, and sets `interrupted`; `of` still answers afterwards.
+    The folders of the runs go below `out`. `examine` must be a function of a module, since workers import it.
+    Raises PlanError and SetupError.
+    """
+
+    def __init__(
+        self, path: Path, batch: Any, out: Path, execution: Execution, show: Show, examine: Examine = _unchanged
+    ) -> None:
+        self.interrupted = False
+        self._out = out
+        self._execution = execution
+        self._show = show
+        self._examine = examine
+        self._executor: Executor | None = None
+        self._resources = ExitStack()
+        self._results = self._resources.enter_context(ResultFile(path, batch, CellRun, show, fresh=execution.fresh))
+        if earlier := len(self._results.results):
+            show.line(f"continuing an earlier call with {earlier} finished runs (--fresh starts over)")
+
+    def carry_out(
+        self,
+        cells: Sequence[Cell],
+        plan_of_cell: CellPlan,
+        *,
+        repeat: int | None = None,
+        describe: Describe = _described,
+    ) -> None:
+        """Carry out the runs that these cells lack, in their order. Further calls may add cells with other keys."""
+        if self._executor is None:
+            self._executor = self._started_executor()
+        carry_out_suite(
+            cells, self._results, self._executor, plan_of_cell, repeat=repeat, show=self._show, describe=describe
+        )
+
+    def of(self, cell: Cell) -> Sequence[CellRun]:
+        """Return the runs of a cell that have ended, in their order."""
+        return runs_of(cell, self._results)
+
+    def finish(self) -> None:
+        """Mark the table as complete, so that the next call starts over."""
+        self._results.finish()
+
+    def _started_executor(self) -> Executor:
+        execution, out, enter = self._execution, self._out.absolute(), self._resources.enter_context
+        if execution.scheduler:
+            return enter(DaskExecutor(execution.scheduler, self._out, partial(run_on_worker, examine=self._examine)))
+        if execution.simulate is not None and self._examine is _unchanged:
+            return enter(ForkingExecutor(execution.jobs, out, execution.simulate))
+        return enter(LocalExecutor(execution.jobs, out, self._examine))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> bool:
+        self.interrupted = kind is not None and issubclass(kind, KeyboardInterrupt)
+        try:
+            self._resources.close()
+        except KeyboardInterrupt:  # pressed again while the runs end
+            self.interrupted = True
+        finally:
+            self._show.close()
+        return self.interrupted
+
+
 def runs_of(cell: Cell, results: ResultFile[CellRun]) -> Sequence[CellRun]:
     """Return the stored runs of a cell, in their order."""
-    return [run for run in results.results if (run.scenario, run.configuration) == cell.key]
+    return [run for run in results.results if run.key == cell.key and run.fingerprint == cell.fingerprint]
 
 
 def carry_out_suite(
@@ -43,29 +154,53 @@ def carry_out_suite(
     *,
     repeat: int | None,
     show: Show,
+    describe: Describe = _described,
 ) -> None:
     """Carry out all runs that are due, as many at a time as the executor has slots."""
     running: dict[Future[Outcome], tuple[Cell, int, int]] = {}
     while True:
         for cell in cells:
             while len(running) < executor.slots and (next_seed_and_rate := _due(cell, results, repeat, running)):
-                seed, rate = next_seed_and_rate
-                name = f"{cell.scenario}-{cell.configuration}-{seed}"
-                running[executor.submit(plan_of_cell(cell, seed, rate), name)] = (cell, seed, rate)
+                running[_started(executor, plan_of_cell, cell, *next_seed_and_rate)] = (cell, *next_seed_and_rate)
         if not running:
             return
-        if isinstance(executor, ForkingExecutor):
+        if isinstance(executor, ForkingExecutor) and not any(future.done() for future in running):
             executor.collect()
-        finished, _ = wait(running, return_when=FIRST_COMPLETED)
-        for future in finished:
+        for future in _ended(running, show):
             cell, seed, rate = running.pop(future)
             outcome = _outcome(future)
             results.add(
-                CellRun(scenario=cell.scenario, configuration=cell.configuration, seed=seed, rate=rate, outcome=outcome)
+                CellRun(
+                    scenario=cell.scenario,
+                    configuration=cell.configuration,
+                    seed=seed,
+                    rate=rate,
+                    outcome=outcome,
+                    fingerprint=cell.fingerprint,
+                )
             )
             remaining = sum(1 for other_cell in cells if _due(other_cell, results, repeat, {}))
-            result_text = f"{cell.scenario} {cell.configuration}: {render_outcome(outcome)}"
-            show.line(f"{result_text}; {remaining} of {len(cells)} cells to go")
+            show.line(f"{describe(cell, outcome)}; {remaining} of {len(cells)} cells to go")
+
+
+def _started(executor: Executor, plan_of_cell: CellPlan, cell: Cell, seed: int, rate: int) -> "Future[Outcome]":
+    try:
+        plan = plan_of_cell(cell, seed, rate)
+    except PlanError as error:
+        refused: Future[Outcome] = Future()
+        refused.set_exception(error)
+        return refused
+    name = "-".join(filter(None, (cell.scenario, cell.configuration, cell.fingerprint[:8], str(seed))))
+    return executor.submit(plan, quote(name, safe=""))
+
+
+def _ended(running: Mapping["Future[Outcome]", tuple[Cell, int, int]], show: Show) -> "list[Future[Outcome]]":
+    """Wait until runs have ended and return them; meanwhile show which ones go on."""
+    names = ", ".join(f"{cell.scenario} {cell.configuration}".strip() for cell, _, _ in running.values())
+    every_s = LIVE_PROGRESS_S if isinstance(show, Live) else LOGGED_PROGRESS_S
+    while not (ended := wait(running, every_s, FIRST_COMPLETED).done):
+        show.progress(f"running: {names}")
+    return [future for future in running if future in ended]
 
 
 def _outcome(future: "Future[Outcome]") -> Outcome:

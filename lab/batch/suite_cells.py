@@ -1,4 +1,4 @@
-"""The cells of the suite, each a scenario in one configuration: the result of its runs, and whether to run it again."""
+"""The cells of a table of runs, each a scenario in one configuration: the result of its runs, and which run is due."""
 
 import itertools
 from collections.abc import Collection, Sequence
@@ -20,14 +20,21 @@ MORE_RUNS: Final = 2
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """A scenario in one configuration, with the verdict that it must reach, and its plan's seed and rate."""
+    """A scenario (the row) in one configuration (the column), with its plan's seed and rate."""
 
     scenario: str
     text: str
     configuration: str
-    expected: str
+    expected: str | None
+    """The verdict that the cell must reach; None if the table is there to find it out."""
     seed: int
     rate: int
+    obstacle: str = ""
+    """Why the cell cannot be tried. Such a cell gets no run."""
+    more_runs: int = MORE_RUNS
+    """Additional runs while the result is inconclusive."""
+    fingerprint: str = ""
+    """Identifies the plan where the key does not. Stored runs with another fingerprint are not runs of this cell."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -47,6 +54,7 @@ class CellRun(msgspec.Struct, frozen=True, kw_only=True):
     seed: int
     rate: int
     outcome: Outcome
+    fingerprint: str = ""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -60,6 +68,8 @@ class State(Enum):
     EXPECTED = "as expected"
     OTHERWISE = "not as expected"
     OPEN = "inconclusive"
+    DECIDED = "decided"  # valid or invalid, where no verdict was expected
+    NOT_TRIED = "cannot be tried"
 
 
 def state(cell: Cell, runs: Sequence[CellRun]) -> State:
@@ -67,15 +77,45 @@ def state(cell: Cell, runs: Sequence[CellRun]) -> State:
 
     Where valid is expected, no run may be invalid, and at least half of them must be valid. Where a loss is expected,
     one run with a loss is enough; without one the result stays open, since no number of runs excludes a loss.
+    Where nothing is expected, one invalid run decides, and so does a half of valid runs.
     """
+    if cell.obstacle:
+        return State.NOT_TRIED
     outcomes = [run.outcome for run in runs]
     verdicts = [outcome.verdict for outcome in outcomes]
     if cell.expected == INVALID and any(outcome.verdict == INVALID and outcome.lost for outcome in outcomes):
         return State.EXPECTED
     if INVALID in verdicts:  # even where a loss was expected: here another promise was broken
-        return State.OTHERWISE
-    valid = verdicts.count(VALID)
-    return State.EXPECTED if cell.expected == VALID and 0 < valid >= len(verdicts) - valid else State.OPEN
+        return State.DECIDED if cell.expected is None else State.OTHERWISE
+    if cell.expected == INVALID or not _mostly_valid(runs):
+        return State.OPEN
+    return State.DECIDED if cell.expected is None else State.EXPECTED
+
+
+def _mostly_valid(runs: Sequence[CellRun]) -> bool:
+    valid = sum(run.outcome.verdict == VALID for run in runs)
+    return 0 < valid >= len(runs) - valid
+
+
+def worst_run(runs: Sequence[CellRun]) -> CellRun:
+    """Return the run that a cell shows, of one run or more.
+
+    This is the invalid run that lost most. Otherwise it is the valid one with the longest recovery, if at least half
+    of the runs are valid, and else the last one that is not.
+    """
+    invalid = [run for run in runs if run.outcome.verdict == INVALID]
+    if invalid:
+        return max(invalid, key=lambda run: run.outcome.lost or 0)
+    if _mostly_valid(runs):
+        return max((run for run in runs if run.outcome.verdict == VALID), key=lambda run: _longest_away(run.outcome))
+    return next(run for run in reversed(runs) if run.outcome.verdict != VALID)
+
+
+def _longest_away(outcome: Outcome) -> tuple[float, float]:
+    """Return the longest downtime for sorting: the upper bound, which is infinite if the service did not come back,
+    then the lower one."""
+    lower, upper = outcome.rto_s or (0.0, 0.0)
+    return float("inf") if upper is None else upper, lower
 
 
 def next_run(
@@ -86,12 +126,14 @@ def next_run(
     `running` are the seeds of runs that have not ended. If a loss is expected and did not happen, the next run has
     twice the load, so that a fault puts twice as many messages at risk.
     """
+    if cell.obstacle:
+        return None
     taken = {run.seed for run in runs} | set(running)
     seed = next(number for number in itertools.count(cell.seed) if number not in taken)
     planned, started = cell.runs(repeat), len(runs) + len(running)
     if started < planned:
         return seed, cell.rate
-    if running or state(cell, runs) is not State.OPEN or started >= planned + MORE_RUNS:
+    if running or state(cell, runs) is not State.OPEN or started >= planned + cell.more_runs:
         return None
     double_rate = cell.expected == INVALID and any(run.outcome.verdict == VALID for run in runs)
     return seed, runs[-1].rate * 2 if double_rate else cell.rate

@@ -1,22 +1,24 @@
-"""Renders the table of a suite: for the terminal, as Markdown, and as an HTML page with links to the reports."""
+"""Renders a table of runs: for the terminal, as Markdown, and as an HTML page with links to the reports."""
 
 import os
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from markupsafe import Markup
+
 from checkers.report.escaping import clipped, markdown_cell, visible_line
 from checkers.report.text_tables import render_columns, render_markdown
 from checkers.safe_files import replace_file
-from lab.batch.suite_cells import INVALID, VALID, Cell, CellRun, State, state
+from lab.batch.suite_cells import INVALID, VALID, Cell, CellRun, State, state, worst_run
 from lab.stored.formatting import cell as render_figure
 from lab.stored.formatting import count, recovery
 from lab.stored.html_pages import render_page
 from lab.stored.outcome import Outcome
 
-MARKS: Final = {State.EXPECTED: "✓", State.OTHERWISE: "✗", State.OPEN: "?"}
+MARKS: Final = {State.EXPECTED: "✓", State.OTHERWISE: "✗", State.OPEN: "?", State.DECIDED: "·", State.NOT_TRIED: "–"}
 PAGE: Final = "suite.html"
 NOT_YET: Final = "not run yet"
 
@@ -119,16 +121,24 @@ def _render_cell(cell: TableCell | None) -> str:
         return ""
     text = markdown_cell(cell.text)
     text = f"**{text}**" if cell.colour == "invalid" else text
-    return text if cell.state is State.EXPECTED else f"{MARKS[cell.state]} {text}"
+    return text if cell.state in (State.EXPECTED, State.DECIDED) else f"{MARKS[cell.state]} {text}"
 
 
-def write_page(table: Table, out: Path, labels: Labels = SUITE_LABELS) -> Path:
-    """Write the table as an HTML page and as Markdown into the folder of runs; return the page. Raises OSError."""
+def write_page(
+    table: Table,
+    out: Path,
+    labels: Labels = SUITE_LABELS,
+    pictures: Mapping[str | tuple[str, str], Markup] | None = None,
+) -> Path:
+    """Write the table as an HTML page and as Markdown into the folder of runs; return the page. Raises OSError.
+
+    `pictures` are inline SVG drawings for the page: of a row by its scenario, or of a cell by its key.
+    """
     path = out / labels.file
     replace_file(path.with_suffix(".md"), f"{render_document(table, labels)}\n".encode())
     reports = {cell.report for cell in table.cells if cell.report and Path(cell.report).exists()}
     links = {report: os.path.relpath(report, out) for report in reports}
-    replace_file(path, render_page("suite.html.j2", table=table, links=links, labels=labels))
+    replace_file(path, render_page("suite.html.j2", table=table, links=links, labels=labels, pictures=pictures or {}))
     return path
 
 
@@ -148,6 +158,8 @@ def render_outcome(outcome: Outcome) -> str:
 
 def render_cell(cell: Cell, runs: Sequence[CellRun]) -> str:
     """Render the worst outcome of a cell, and how many of its runs have the same verdict."""
+    if cell.obstacle:
+        return f"not tried: {cell.obstacle}"
     if not runs:
         return NOT_YET
     outcome = worst_run(runs).outcome
@@ -158,22 +170,3 @@ def render_cell(cell: Cell, runs: Sequence[CellRun]) -> str:
     if cell.expected == INVALID and state(cell, runs) is State.OPEN and outcome.verdict == VALID:
         parts.append("a loss was expected: inconclusive")
     return "; ".join(parts)
-
-
-def worst_run(runs: Sequence[CellRun]) -> CellRun:
-    """Return the run that a cell shows.
-
-    This is the invalid run that lost most, else the valid one with the longest recovery, else the last run.
-    """
-    invalid = [run for run in runs if run.outcome.verdict == INVALID]
-    if invalid:
-        return max(invalid, key=lambda run: run.outcome.lost or 0)
-    valid = [run for run in runs if run.outcome.verdict == VALID]
-    return max(valid, key=lambda run: _longest_away(run.outcome)) if valid else runs[-1]
-
-
-def _longest_away(outcome: Outcome) -> tuple[float, float]:
-    """Return the longest downtime for sorting: the upper bound, which is infinite if the service did not come back,
-    then the lower one."""
-    lower, upper = outcome.rto_s or (0.0, 0.0)
-    return float("inf") if upper is None else upper, lower

@@ -2,21 +2,17 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
 import click
 
-from lab.batch.executors import DaskExecutor, LocalExecutor, cores
-from lab.batch.forking_executor import ForkingExecutor
-from lab.batch.result_file import ResultFile
-from lab.batch.suite import FILE, Suite, carry_out_suite, runs_of
+from lab.batch.suite import FILE, Execution, Suite, TableRuns
 from lab.batch.suite_cells import Cell, CellRun, State
 from lab.batch.suite_table import NOT_YET, Table, build_table, render_document, render_text, write_page
 from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import carry_out
 from lab.commands.scenarios import plans_folder, read_scenarios, select_cells
-from lab.errors import ExitCode, PlanError, SetupError
+from lab.errors import ExitCode, SetupError
 from lab.plans.plan import Plan
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import show_for
@@ -37,10 +33,8 @@ def run_suite(
     simulated: bool = False,
 ) -> tuple[ExitCode, str]:
     """Run all missing cells; return the exit code and the table as text. Raises PlanError, SetupError."""
-    if scheduler is None and not simulated and jobs > cores():
-        raise PlanError(
-            f"--jobs {jobs}: this machine has only {cores()} cores, and runs that share a core prove nothing"
-        )
+    execution = Execution(jobs, scheduler, fresh, carry_out if simulated else None)
+    execution.refuse_shared_cores()
     scenarios, options = read_scenarios(plans_folder()), RunOptions(system=system, version=version, simulated=simulated)
     cells = select_cells(scenarios, only, options)
     option_arguments = (*(("--system", system) if system else ()), *(("--version", version) if version else ()))
@@ -62,32 +56,18 @@ def run_suite(
     plans = [plan_of_cell(cell, cell.seed, cell.rate) for cell in cells]
     for sentence in dict.fromkeys(sentence for plan in plans for sentence in render_foreign_programs(plan)):
         show.line(sentence)
-    with ResultFile(out / FILE, suite, CellRun, show, fresh=fresh) as results:
-        if results.results:
-            show.line(f"continuing an earlier suite with {len(results.results)} finished runs (--fresh starts over)")
-        try:
-            with _executor(scheduler, jobs, out, simulated=simulated) as executor:
-                carry_out_suite(cells, results, executor, plan_of_cell, repeat=repeat, show=show)
-            results.finish()
-        except KeyboardInterrupt:
-            click.echo("lab: interrupted; the same command continues from here", err=True)
-        finally:
-            show.close()
-        table = build_table(cells, partial(runs_of, results=results), command, simulated=simulated)
-        refused = any(not run.outcome.ran for run in results.results)
+    with TableRuns(out / FILE, suite, out, execution, show) as runs:
+        runs.carry_out(cells, plan_of_cell, repeat=repeat)
+        runs.finish()
+    if runs.interrupted:
+        click.echo("lab: interrupted; the same command continues from here", err=True)
+    table = build_table(cells, runs.of, command, simulated=simulated)
+    refused = any(not run.outcome.ran for cell in cells for run in runs.of(cell))
     try:
         page = write_page(table, out)
     except OSError as error:
         raise SetupError(f"cannot write the table's page: {error.strerror}") from None
     return _exit_code(table, refused=refused), _render_result(table, page, as_markdown=as_markdown)
-
-
-def _executor(
-    scheduler: str | None, jobs: int, out: Path, *, simulated: bool
-) -> DaskExecutor | ForkingExecutor | LocalExecutor:
-    if scheduler:
-        return DaskExecutor(scheduler, out)
-    return ForkingExecutor(jobs, out.absolute(), carry_out) if simulated else LocalExecutor(jobs, out.absolute())
 
 
 def _render_result(table: Table, page: Path, *, as_markdown: bool) -> str:

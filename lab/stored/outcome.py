@@ -1,6 +1,6 @@
 """The outcome of one run, read from its stored verdict, for lists, comparisons and batches of runs."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
@@ -63,6 +63,8 @@ class Outcome(Summary):
     faults: tuple[Fault, ...] = ()
     records: tuple[Check, ...] = ()
     simulated: bool = False
+    examined: dict[str, Any] = field(default_factory=dict, hash=False)
+    """JSON values that a batch read from the run's folder, on the machine that has it."""
 
     @property
     def ran(self) -> bool:

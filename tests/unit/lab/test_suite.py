@@ -10,11 +10,12 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from markupsafe import Markup
 
 from checkers.verdict import Record, Validity, Verdict
 from lab.batch.executors import DaskExecutor, LocalExecutor
 from lab.batch.result_file import ResultFile
-from lab.batch.suite import FILE, Suite, carry_out_suite, runs_of
+from lab.batch.suite import FILE, Execution, Suite, TableRuns, carry_out_suite, runs_of
 from lab.batch.suite_cells import Cell, CellRun, State, next_run, state
 from lab.batch.suite_table import build_table, render_cell, render_document, write_page
 from lab.commands.options import RunOptions
@@ -244,3 +245,49 @@ def test_a_loss_that_was_seen_stands_though_the_run_was_interrupted(tmp_path, ve
     with results_of(tmp_path, Suite(cells=())) as results:
         carry_out_suite([cell], results, executor, plan_of_cell, repeat=None, show=Silent())
         assert results.results[0].outcome.verdict == kept
+
+
+QUESTION = Cell("kill-leader", "the leader is killed", "now", None, seed=7, rate=200, more_runs=1)
+
+
+def test_a_cell_without_an_expected_verdict_is_decided_by_one_run_unless_that_proves_nothing():
+    for verdict in ("valid", "invalid"):
+        runs = [one(QUESTION, verdict)]
+        assert (state(QUESTION, runs), next_run(QUESTION, runs, None)) == (State.DECIDED, None)
+    unknown = [one(QUESTION, "unknown"), one(QUESTION, "unknown", 8)]
+    assert next_run(QUESTION, unknown[:1], None) == (8, 200)
+    assert (state(QUESTION, unknown), next_run(QUESTION, unknown, None)) == (State.OPEN, None)
+    (shown,) = build_table([QUESTION], lambda _: [*unknown, one(QUESTION, "valid", 9)], lambda *_: ()).cells
+    assert shown.colour == "unknown"
+
+
+def test_a_cell_that_cannot_be_tried_gets_no_run_and_is_never_green(tmp_path):
+    cell = replace(QUESTION, obstacle="it needs root")
+    assert next_run(cell, [], 3) is None
+    table = build_table([cell], lambda _: [], lambda *_: ())
+    assert [(shown.state, shown.colour, shown.text) for shown in table.cells] == [
+        (State.NOT_TRIED, "unknown", "not tried: it needs root")
+    ]
+    assert (
+        '<svg id="cut"></svg>'
+        in write_page(table, tmp_path, pictures={"kill-leader": Markup('<svg id="cut"></svg>')}).read_text()
+    )
+
+
+def test_a_table_continues_after_an_interruption_with_the_cells_whose_plans_are_the_same(tmp_path):
+    cells = [replace(QUESTION, scenario=name, more_runs=0) for name in "abc"]
+    asked = []
+
+    def refused(cell, seed, rate):
+        asked.append(cell.scenario)
+        raise KeyboardInterrupt if asked == ["a", "b", "c"] else PlanError("no such plan")
+
+    with TableRuns(tmp_path / FILE, "batch", tmp_path, Execution(), Silent()) as runs:
+        runs.carry_out(cells, refused)
+        runs.finish()
+    assert (runs.interrupted, [len(runs.of(cell)) for cell in cells]) == (True, [1, 1, 0])
+    assert runs.of(cells[0])[0].outcome.reason == "no such plan"
+    cells[1] = replace(cells[1], fingerprint="changed")
+    with TableRuns(tmp_path / FILE, "batch", tmp_path, Execution(), Silent()) as runs:
+        runs.carry_out(cells, refused)
+    assert (runs.interrupted, asked[3:]) == (False, ["b", "c"])
