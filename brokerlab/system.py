@@ -4,6 +4,7 @@ from lab.systems.files.api import (
     Client,
     Consumer,
     Delivery,
+    Limit,
     MessageSystem,
     NeverComplete,
     Node,
@@ -19,6 +20,6 @@ from lab.systems.files.api import (
 )
 
 __all__ = [
-    "Client", "Consumer", "Delivery", "MessageSystem", "NeverComplete", "NoSuchTopic", "Node", "NotStored", "Program",
-    "Promise", "Role", "Settings", "Status", "Stored", "Words",
+    "Client", "Consumer", "Delivery", "Limit", "MessageSystem", "NeverComplete", "NoSuchTopic", "Node", "NotStored",
+    "Program", "Promise", "Role", "Settings", "Status", "Stored", "Words",
 ]  # fmt: skip

@@ -1,7 +1,8 @@
 """What a system claims with the settings of one run: what an acknowledgement promises, and what the system reports.
 
 Every system writes one `Claims` into the history. The checks, the explanations and the faults of a search read it, and
-never ask which product or which mode was tested. A claim explains a loss, and never excuses it.
+never ask which product or which mode was tested. A claim explains a loss, and never excuses it; only a message that a
+`Limit` has removed is not lost.
 """
 
 from __future__ import annotations
@@ -71,6 +72,18 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
     copies: int | None = None
 
 
+class Limit(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A setting, with its value, by which each queue removes its oldest messages.
+
+    A message stays until there are `messages` newer ones, or for `age_s` after it was sent. A limit of bytes is given
+    as the number of the load's messages that fit.
+    """
+
+    setting: str
+    messages: int | None = None
+    age_s: float | None = None
+
+
 class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """What a system claims; all of it is known before its cluster starts. The defaults claim the least."""
 
@@ -112,6 +125,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """The consumer group takes messages out of the queue, so the final read finds only those that are left."""
     retention_setting: str = ""
     """The setting that says when old messages are deleted."""
+    limits: list[Limit] = msgspec.field(default_factory=list)
+    """The limits that are set for the load's topic."""
 
     # --- What to change after a loss. A remedy is None if the acknowledgement waits already.
     to_copy: Remedy | None = None
@@ -126,6 +141,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """The settings with which a message is acknowledged only after its handling."""
     to_keep_progress: dict[str, str] = msgspec.field(default_factory=dict)
     """The settings with which a consumer group goes past no message that it has not received."""
+    to_stop_eviction: dict[str, str] = msgspec.field(default_factory=dict)
+    """The settings with which a node that lacks memory refuses messages instead of dropping stored ones."""
     edits: dict[str, str] = msgspec.field(default_factory=dict)
     """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
 

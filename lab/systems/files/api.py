@@ -82,6 +82,21 @@ class Program:
 
 
 @dataclass(frozen=True, slots=True)
+class Limit:
+    """A setting by which each partition removes its oldest messages, such as ``Limit("max_msgs=100", messages=100)``.
+
+    It has exactly one of `messages`, `size` and `age_s`. A missing message counts as removed only if the history shows
+    that the limit was reached for it. The system may remove it at any later time, or never.
+    """
+
+    setting: str  # with its value, as the result shall name it
+    messages: int | None = None  # a message stays until there are so many newer ones
+    size: int | None = None  # a message stays as long as it fits into so many bytes together with all newer ones
+    age_s: float | None = None  # a message stays for so long after it was sent
+    overhead: int = 0  # the most bytes that count towards `size` for one message, beside its body
+
+
+@dataclass(frozen=True, slots=True)
 class Promise:
     """What an acknowledgement promises with certain settings, and the settings with which it would promise more."""
 
@@ -123,6 +138,10 @@ class Promise:
     untried_faults: Mapping[str, str] = field(default_factory=dict)
     """Kinds of faults that the vendor does not support as the lab makes them, each with the reason. A search leaves
     them out."""
+    limits: Sequence[Limit] = ()
+    """The settings by which the topic removes old messages. What they removed is not lost."""
+    to_stop_eviction: Mapping[str, str] = field(default_factory=dict)
+    """Advised after a loss if a node has reported `Status.evictions`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,6 +154,7 @@ class Status:
     members: Sequence[str] = ()  # names or addresses of the partition's replicas; by default all nodes have one
     position: int | None = None  # one more than the last position that this node holds; healthy replicas reach the same
     gave_up: bool = False  # the node runs, and serves no more until it is started again
+    evictions: int = 0  # how often the node has dropped data of any age for lack of memory, since it was started
 
 
 @dataclass(frozen=True, slots=True)

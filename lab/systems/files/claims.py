@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Final, cast
 
-from checkers.claims import Abilities, Claims, Remedy, Successor
+from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
 from checkers.explanation.formatting import many
 from lab.plans.plan import Plan
 from lab.plans.topology import majority
@@ -62,12 +62,14 @@ def claims_of(
         redelivery_s=promise.redelivery_s if consumes else None,
         storing_roles=[role.name for role in file.roles if role.stores],
         consuming_removes=promise.consuming_removes and consumes,
+        limits=_limits(promise, plan.load.message_bytes),
         to_copy=to_copy,
         to_copy_after_promotion=to_copy,
         to_sync=to_sync,
         to_write=to_sync,
         to_acknowledge_late=_texts(promise.to_acknowledge_late) if consumes else {},
         to_keep_progress=_texts(promise.to_keep_progress) if consumes else {},
+        to_stop_eviction=_texts(promise.to_stop_eviction),
         untried_faults={**_texts(promise.untried_faults), **refused},
         caveats=_caveats(file, plan, announced, replicas),
     )
@@ -77,6 +79,14 @@ def _successor(file: SystemFile, promise: Promise, replicas: int) -> Successor:
     if file.election_s is None:
         return "by-hand" if file.has("promote") else "never"
     return cast(Successor, promise.successor or ("majority" if promise.copies >= majority(replicas) else "any"))
+
+
+def _limits(promise: Promise, message_bytes: int) -> list[Limit]:
+    """Return the file's limits, with each size turned into the number of the load's messages that fit."""
+    return [
+        Limit(one.setting, one.messages if one.size is None else one.size // (message_bytes + one.overhead), one.age_s)
+        for one in promise.limits
+    ]
 
 
 def _caveats(file: SystemFile, plan: Plan, announced: int, replicas: int) -> list[str]:

@@ -18,7 +18,7 @@ from lab.errors import LabError, PlanError, SetupError
 from lab.plans.plan import BROKER, DIGEST_KEY, SHIPPED_SYSTEMS, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import PROXY, property_text
-from lab.systems.files.api import REPLICA, SUCCESSORS, MessageSystem, Promise, Role, Settings
+from lab.systems.files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
 from lab.systems.files.call_thread import NoReturnError
 from lab.systems.words import Words
 from nemesis.targets import WORDS as TARGET_WORDS
@@ -243,7 +243,11 @@ class SystemFile:
         for name in ("synced", "reads_committed", "consuming_removes", "all_in_sync", "restarted_need_leader"):
             if type(getattr(promise, name)) is not bool:
                 raise PlanError(f"{place} says {name}={short(getattr(promise, name))}; True or False is expected")
-        for advice in (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress):
+        if not isinstance(promise.limits, list | tuple) or not all(map(_is_limit, promise.limits)):
+            expected = "a list of Limit is expected, each with one of messages, size and age_s, which is not negative"
+            raise PlanError(f"{place} says limits={short(promise.limits)}; {expected}")
+        for_consumers = (promise.to_acknowledge_late, promise.to_keep_progress)
+        for advice in (promise.to_sync, promise.to_copy, promise.to_stop_eviction, *for_consumers):
             if not isinstance(advice, Mapping) or not (self.takes_other_settings or advice.keys() <= settings.keys()):
                 raise PlanError(f"{place} advises {short(advice)}; a table of its `settings` is expected")
         counts = {REPLICA: nodes, **settings.roles}
@@ -408,6 +412,14 @@ def short(value: object) -> str:
     except Exception:  # its own __repr__ has failed, or it is a number with too many digits
         text = f"a value of the type {type(value).__name__}"
     return text if len(text) <= 80 else f"{text[:80]}…"
+
+
+def _is_limit(limit: object) -> bool:
+    if not isinstance(limit, Limit) or not isinstance(limit.setting, str) or type(limit.overhead) is not int:
+        return False
+    given = [amount for amount in (limit.messages, limit.size, limit.age_s) if amount is not None]
+    kinds = (int,) if limit.age_s is None else (int, float)
+    return len(given) == 1 and type(given[0]) in kinds and 0 <= given[0] < 2**63 and limit.overhead >= 0
 
 
 def _is_duration(value: object) -> bool:
