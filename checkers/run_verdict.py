@@ -53,6 +53,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         told=explanation.why,
         advice=explanation.advice,
         edits=explanation.edits,
+        causes=explanation.causes,
     )
 
 

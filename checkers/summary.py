@@ -4,7 +4,7 @@ shells."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any, Final
 
@@ -38,6 +38,37 @@ VERDICT_EXIT: Final = {"valid": ExitCode.VALID, "invalid": ExitCode.INVALID, "un
 
 
 @dataclass(frozen=True, slots=True)
+class Cause:
+    """Why some acknowledged messages were `lost` or `never handled`, which is their `outcome`.
+
+    `name` is a word such as `power-lost` or `taken-over`, and `unknown` if no cause is proven. `faults` has the ids of
+    the faults that together cost the messages, in the order of time. `age_s` says how long before the last of them the
+    newest and the oldest message were acknowledged; `during_fault` messages were acknowledged only after it had begun,
+    and have the age 0. `settings` would have avoided the loss; they are empty if none are known.
+    """
+
+    name: str
+    outcome: str
+    messages: int
+    faults: tuple[str, ...] = ()
+    age_s: tuple[float, float] | None = None
+    during_fault: int = 0
+    settings: dict[str, str] = field(default_factory=dict)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the cause as plain JSON values."""
+        return {
+            "name": self.name,
+            "outcome": self.outcome,
+            "messages": self.messages,
+            "faults": list(self.faults),
+            "age_s": None if self.age_s is None else list(self.age_s),
+            "during_fault": self.during_fault,
+            "settings": dict(self.settings),
+        }
+
+
+@dataclass(frozen=True, slots=True)
 class Summary:
     """The result of a run. A value that does not apply is None, never 0.
 
@@ -68,6 +99,7 @@ class Summary:
     timer_lateness_s: Interval | None = None
     second_copies: int | None = None
     edits: tuple[str, ...] = ()  # sentences with the lines to add to the user's files, before `advice` is tried
+    causes: tuple[Cause, ...] = ()  # of the messages that are lost or were never handled
 
     def __bool__(self) -> bool:
         """Tell whether the verdict is valid, so that `assert summary` works as `assert verdict` does."""
@@ -99,6 +131,7 @@ class Summary:
             "consumer_rto_s": None if self.consumer_rto_s is None else list(self.consumer_rto_s),
             "timer_lateness_s": None if self.timer_lateness_s is None else list(self.timer_lateness_s),
             "second_copies": self.second_copies,
+            **({"causes": [cause.to_json() for cause in self.causes]} if self.causes else {}),
         }
 
 

@@ -17,6 +17,7 @@ from checkers.explanation.loss_consequences import is_open, kind_of, separate_co
 from checkers.explanation.loss_evidence import Loss
 from checkers.explanation.loss_explanations import LossExplanation
 from checkers.explanation.loss_faults import explained_losses
+from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknown_reasons
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -24,6 +25,7 @@ from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
 from checkers.history.columns import DRAIN
 from checkers.history.meta import APPLICATION, Meta
+from checkers.summary import Cause
 from checkers.verdict import Record, Severity, Validity
 
 LOSSES_EXPLAINED: Final = 3
@@ -39,11 +41,12 @@ IT: Final = "It was "
 @dataclass(frozen=True, slots=True)
 class Explanation:
     """`why` has sentences, the result first; `advice` has commands that repeat the run with settings that avoid the
-    loss, and `edits` what must be changed in the user's files first."""
+    loss, and `edits` what must be changed in the user's files first. `causes` says the same as data."""
 
     why: tuple[str, ...] = ()
     advice: tuple[str, ...] = ()
     edits: tuple[str, ...] = ()
+    causes: tuple[Cause, ...] = ()
 
 
 def explain(
@@ -98,10 +101,9 @@ def explain(
         why.append(f"{joined(list(undecided_checks), len(undecided_checks))} could not be decided.")
     why += [redeliveries_text(facts, records), _weaker_answers_text(facts), _nobody_read_text(facts, valid)]
     changes = [explanation.change for _, explanation in explained] + ([unhandled.change] if unhandled.count else [])
-    return Explanation(
-        tuple(dict.fromkeys(sentence for sentence in why if sentence)),
-        *_advice(facts.history.meta, changes, folder),
-    )
+    advice, edits = _advice(facts.history.meta, changes, folder)
+    causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
+    return Explanation(tuple(dict.fromkeys(sentence for sentence in why if sentence)), advice, edits, tuple(causes))
 
 
 def about_system(meta: Meta) -> dict[str, Any]:

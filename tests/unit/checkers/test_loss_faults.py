@@ -9,6 +9,7 @@ from checkers.judgement import judge
 from checkers.report.terminal import loss_text, render_text
 from checkers.verdict import Verdict
 from lab.commands.result_screen import Screen, render_screen
+from lab.stored.outcome import decode_outcome
 from tests.unit.checkers.story import GROUP, NODES, Story
 
 
@@ -53,6 +54,13 @@ def test_of_two_power_cuts_each_has_the_messages_before_it() -> None:
     assert "the power of broker-a-0 went at" in " ".join(verdict.summary.why)
     assert lost_by_fault(verdict) == {"pause": 0, "first": 2, "second": 1}
     assert not any(fault["rpo"]["shared_with"] for fault in verdict.faults)
+    stored = decode_outcome(verdict.encode()).causes
+    assert stored == verdict.causes
+    assert [(one.name, one.messages, one.faults, one.settings) for one in stored] == [
+        ("power-lost", 2, ("first",), {"sync": "true"}),
+        ("power-lost", 1, ("second",), {"sync": "true"}),
+    ]
+    assert all(0 < one.age_s[0] <= one.age_s[1] < 0.2 for one in stored)
 
 
 def test_a_takeover_is_blamed_on_the_partition_and_not_on_a_later_fault_without_effect() -> None:
