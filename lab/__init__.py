@@ -76,6 +76,9 @@ serve_paths(
             ("plan_checks", "systems.files", "described_systems=plan_checks system_files=plan_checks"),
             ("plan_checks", "systems.compose", "compose_files=plan_checks"),
             ("plan_checks", "systems.rocketmq.plan_checks", "grpc_load properties proxies releases"),
+            ("audit", "systems.rocketmq.deployment", "application_files broker_file brokers cluster compose_files"),
+            ("audit", "systems.rocketmq.deployment", "configuration_files containers embedded_files kubernetes_files"),
+            ("audit", "systems.rocketmq.deployment", "source_files started_brokers unread_files yaml_documents"),
         )
         for name in names.split()
     }

@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from lab.audit.cluster import Broker, Cluster, loopback
 from lab.audit.finding import Finding, Severity
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback
 
 ADDRESS: Final = re.compile(r"[^\s,;/\uff0c\uff1b\u3001\uff1a]+:[0-9]+")
 """One address as Java reads it. Commas and colons of Chinese keyboards do not separate addresses."""

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import Final
 
-from lab.audit.cluster import Cluster
 from lab.audit.finding import Finding, Severity
-from lab.audit.host_findings import STORE_KEYS
+from lab.systems.rocketmq.deployment.brokers import STORE_KEYS
+from lab.systems.rocketmq.deployment.cluster import Cluster
 
 DEFAULT_PLACE: Final = "the folder store in the home of the program's user (/home/rocketmq/store in Apache's image)"
 

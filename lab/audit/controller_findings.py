@@ -3,9 +3,9 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from lab.audit.cluster import Broker, Cluster, host_of
 from lab.audit.finding import Finding, Severity
 from lab.plans.topology import majority
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, host_of
 from lab.systems.rocketmq.send_ok import in_sync_copies
 
 

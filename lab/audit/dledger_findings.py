@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from lab.audit.brokers import ELECTS, dledger_members
-from lab.audit.cluster import Broker, Cluster
 from lab.audit.finding import Finding, Severity
+from lab.systems.rocketmq.deployment.brokers import ELECTS, dledger_members
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
 from nodes.config.rocketmq_keys import OTHER_SPELLINGS
 
 NAME: Final = "brokerName"

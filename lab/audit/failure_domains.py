@@ -4,18 +4,14 @@ which the lab lets each of them fail. Pure."""
 import re
 import zlib
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from string import ascii_lowercase
 from typing import Any, Final
 
-from lab.audit.cluster import Broker, Cluster, NameServer, by_domain
-from lab.plans.plan import CONTROLLER, DLEDGER, DLEDGER_SIZES, MASTER_SLAVE, OWN_MONITOR, ROCKETMQ
+from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, OWN_MONITOR, ROCKETMQ
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, NameServer, by_domain
+from lab.systems.rocketmq.deployment.lab_clusters import LabCluster
 
-BROKERS_MAX: Final = 12
-"""The largest number of brokers in the lab. With more of them the load of the lab itself looks like a fault. Groups
-with equal settings can represent each other."""
-NAME_SERVERS_MAX: Final = 5
 AT_S: Final = 5
 GONE_S: Final = 6
 SILENT_S: Final = 9
@@ -23,22 +19,6 @@ SILENT_S: Final = 9
 APPOINTING_S: Final = 20
 """How long a master stays away where controllers appoint the next one: they first wait for missing heartbeats."""
 LIMIT_S: Final = 18
-OLD: Final = "4"
-
-
-@dataclass(frozen=True, slots=True)
-class LabCluster:
-    """A cluster that the lab can start: groups with the same replication mode and the same guarantees.
-
-    ``nodes`` maps the names of the owner's nodes to those in the lab.
-    """
-
-    mode: str
-    sizes: tuple[int, ...]
-    settings: Mapping[str, Mapping[str, str]]
-    nodes: Mapping[str, str]
-    groups: tuple[str, ...]
-    name_servers: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,74 +40,6 @@ class FailureDomain:
         """The name in tables."""
         alike = f" (and {', '.join(self.like)})" if self.like else ""
         return f"{self.kind} {self.name}{alike}"
-
-
-def lab_clusters(cluster: Cluster, system: str = "") -> tuple[list[LabCluster], list[str]]:
-    """Return the lab clusters that together represent the audited cluster, and remarks about groups that are left out.
-    Brokerlab's own nodes have no controllers."""
-    alike: dict[tuple[Any, ...], list[list[Broker]]] = {}
-    notes: list[str] = []
-    for name, members in cluster.groups.items():
-        first = members[0]
-        if first.members and first.members not in DLEDGER_SIZES:
-            notes.append(f"{name} is not built: the lab has DLedger groups of {', '.join(map(str, DLEDGER_SIZES))}")
-            continue
-        if first.appointed and system != ROCKETMQ:
-            notes.append(
-                f"{name} is not built: only a release of RocketMQ has controllers; --system rocketmq --version 5.3.3"
-            )
-            continue
-        masters = sum(broker.master for broker in members)
-        if not first.members and not first.appointed and masters != 1:
-            notes.append(f"{name} is not built: it has {masters or 'no'} master{'s' if masters else ''}")
-            continue
-        promise = tuple(sorted((table, *pair) for table, keys in _settings(members).items() for pair in keys.items()))
-        mode = CONTROLLER if first.appointed else DLEDGER if first.members else MASTER_SLAVE
-        alike.setdefault((mode, first.members or (len(members) if first.appointed else 0), promise), []).append(members)
-    clusters = []
-    servers = min(len(cluster.name_server) or 1, NAME_SERVERS_MAX)
-    for (mode, size, _), groups in alike.items():
-        kept: list[list[Broker]] = []
-        for members in groups:
-            if sum(map(len, kept)) + (size or len(members)) <= BROKERS_MAX or not kept:
-                kept.append(members)
-        if len(kept) < len(groups):
-            left_out = [members[0].group for members in groups if members not in kept]
-            notes.append(
-                f"{', '.join(left_out)} {'is' if len(left_out) == 1 else 'are'} like {kept[0][0].group}, and not built"
-            )
-        nodes = {
-            broker.address + broker.name: f"broker-{letter}-{number}"
-            for letter, members in zip(ascii_lowercase, kept, strict=False)
-            for number, broker in enumerate(members)
-        }
-        nodes |= {server.address: f"namesrv-{number}" for number, server in enumerate(cluster.name_server[:servers], 1)}
-        sizes = tuple(size or len(members) for members in kept)
-        names = tuple(members[0].group for members in kept)
-        controllers = (
-            servers | 1 if mode == CONTROLLER else servers
-        )  # each name server contains a controller, and their number must be odd
-        clusters.append(LabCluster(mode, sizes, _settings(kept[0]), nodes, names, controllers))
-    return clusters, notes
-
-
-def _settings(members: Sequence[Broker]) -> dict[str, dict[str, str]]:
-    """Return those settings of a group that decide what a failure costs, as tables of a plan."""
-    first = members[0]
-    flush = first.settings.get("flushDiskType", "ASYNC_FLUSH")
-    if first.members:
-        return {"broker": {"flushDiskType": flush}}
-    if first.appointed:
-        promises = ("allAckInSyncStateSet", "inSyncReplicas", "minInSyncReplicas") if len(members) > 1 else ()
-        return {
-            "broker": {"flushDiskType": flush} | {key: first.settings[key] for key in promises if key in first.settings}
-        }
-    master = {"brokerRole": first.role if len(members) > 1 else "ASYNC_MASTER"}
-    if master["brokerRole"] == "SYNC_MASTER":
-        old = first.version.lstrip("V").startswith(OLD)
-        if not old:  # by default, 5.x does not wait for slaves
-            master["inSyncReplicas"] = first.settings.get("inSyncReplicas", "1")
-    return {"broker": {"flushDiskType": flush}, "master": master}
 
 
 def failure_domains(cluster: Cluster, lab_cluster: LabCluster) -> Iterator[FailureDomain]:

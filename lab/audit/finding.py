@@ -1,11 +1,8 @@
 """A finding of the audit: one setting to change, and how severe the problem is."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any, Final
-
-PLACES_MAX: Final = 4
 
 
 class Severity(IntEnum):
@@ -46,12 +43,3 @@ class Finding:
             "cost": self.cost,
             "change": self.change,
         }
-
-
-def places_text(wheres: Iterable[str], limit: int | None = PLACES_MAX) -> str:
-    """Return a list that names each place once, and counts those beyond ``limit``. Each of ``wheres`` may be a list."""
-    places = [*dict.fromkeys(place for where in wheres for place in where.split(", "))]
-    explained = {place.partition(": ")[0] for place in places if ": " in place}  # as in `a.yml:7: KEY is not set`
-    places = [place for place in places if place not in explained]
-    shown = places[:limit]
-    return ", ".join(shown) + (f", and {len(places) - len(shown)} more" if len(places) > len(shown) else "")

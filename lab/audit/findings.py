@@ -11,7 +11,6 @@ from lab.audit.address_findings import (
     unknown_name_servers,
     useless_addresses,
 )
-from lab.audit.cluster import SHARED, SLAVE, Broker, Cluster, NameServer, by_domain
 from lab.audit.container_findings import folders_lost_with_containers
 from lab.audit.controller_findings import appointed
 from lab.audit.dledger_findings import (
@@ -21,11 +20,13 @@ from lab.audit.dledger_findings import (
     members_that_do_not_start,
     reason_without_group,
 )
-from lab.audit.finding import Finding, Severity, places_text
+from lab.audit.finding import Finding, Severity
 from lab.audit.host_findings import shared_folders, shared_ports
 from lab.audit.promise_findings import copies_before_send_ok, on_5, weak_promises
 from lab.audit.replication_findings import replicas_that_copy_nothing
 from lab.plans.topology import majority
+from lab.systems.rocketmq.deployment.cluster import SHARED, SLAVE, Broker, Cluster, NameServer, by_domain
+from lab.systems.text_files import places_text
 
 WHERE: Final = {"host": "on one host,", "disk": "on one disk,", "line": "behind one link,", "room": "in one room,"}
 GROUP: Final = "\0"

@@ -7,14 +7,13 @@ from collections.abc import Iterator
 from itertools import combinations
 from typing import Final
 
-from lab.audit.brokers import dledger_members
-from lab.audit.cluster import Broker, Cluster, by_domain
 from lab.audit.finding import Finding, Severity
+from lab.systems.rocketmq.deployment.brokers import STORE_KEYS, dledger_members
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, by_domain
 
 APART: Final = 4
 """How far the listenPorts of two brokers must be apart: each also takes the port 2 below its own, and the next one."""
 DEFAULT_ROOT: Final = "~/store"
-STORE_KEYS: Final = ("storePathRootDir", "storePathCommitLog")
 CONTAINERS: Final = ", unless each has a container of its own"
 
 

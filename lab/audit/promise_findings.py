@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from lab.audit.brokers import is_on
-from lab.audit.cluster import SLAVE, Broker, Cluster
 from lab.audit.finding import Finding, Severity
+from lab.systems.rocketmq.deployment.brokers import is_on
+from lab.systems.rocketmq.deployment.cluster import SLAVE, Broker, Cluster
 from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies
 
 

@@ -7,9 +7,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.report.text_tables import render_columns, render_markdown
-from lab.audit.cluster import SHARED, Cluster
-from lab.audit.finding import SEVERITY_TEXT, Finding, Severity, places_text
+from lab.audit.finding import SEVERITY_TEXT, Finding, Severity
 from lab.audit.proof import HEAD, Row
+from lab.systems.rocketmq.deployment.cluster import SHARED, Cluster
+from lab.systems.text_files import places_text
 
 TEMPLATE: Final = "audit.html.j2"
 MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#"})

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from lab.audit.cluster import Cluster
 from lab.audit.finding import Finding, Severity
+from lab.systems.rocketmq.deployment.cluster import Cluster
 
 COST = "what is sent now has one copy less than it seems: if the master's disk is lost, so are these messages"
 CHANGE = "check the link between the two (haListenPort, or the port in dLegerPeers), and the replica's log"

@@ -8,9 +8,6 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from lab.audit.broker_file import RELEVANT_KEYS
-from lab.audit.brokers import broker_fields
-from lab.audit.cluster import Broker, Cluster, loopback, name_servers
 from lab.errors import SetupError
 from lab.monitoring.polling import Broker as PolledBroker
 from lab.monitoring.polling import (
@@ -22,6 +19,9 @@ from lab.monitoring.polling import (
     registered_brokers,
 )
 from lab.monitoring.read_only_client import ReadOnlyClient
+from lab.systems.rocketmq.deployment.broker_file import RELEVANT_KEYS
+from lab.systems.rocketmq.deployment.brokers import broker_fields
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback, name_servers
 from nodes.client.results import CommandFailed
 from nodes.client.routes import MASTER_ID
 

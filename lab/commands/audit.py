@@ -16,9 +16,9 @@ from lab.errors import ExitCode, PlanError, SetupError
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict
-    from lab.audit.cluster import Cluster
     from lab.audit.proof import Row
     from lab.plans.plan import Plan
+    from lab.systems.rocketmq.deployment.cluster import Cluster
 
 
 @click.command("audit")
@@ -52,9 +52,9 @@ def audit(
 
     SOURCE is a folder with the files of its brokers, or a topology that --save wrote. A running cluster is only read.
     """
-    from lab.audit.cluster import write_cluster
     from lab.audit.findings import findings
     from lab.audit.rendering import render_html, render_markdown_page, render_terminal
+    from lab.systems.rocketmq.deployment.cluster import write_cluster
 
     if (source is None) == (name_servers is None):
         raise PlanError("name a folder with brokers' files, a topology, or a running cluster: -n HOST:PORT")
@@ -92,8 +92,8 @@ def audit(
 
 
 def _cluster(source: Path | None, name_servers: str | None, version: str | None) -> "Cluster":
-    from lab.audit.cluster import is_topology, read_cluster, release_numbers
-    from lab.audit.configuration_files import read_configurations
+    from lab.systems.rocketmq.deployment.cluster import is_topology, read_cluster, release_numbers
+    from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 
     if name_servers is not None:
         from lab.audit.running_cluster import running_cluster
@@ -120,10 +120,11 @@ def _cluster(source: Path | None, name_servers: str | None, version: str | None)
 def _prove(
     cluster: "Cluster", only: tuple[str, ...], to: Path, options: dict[str, str], *, quick: bool
 ) -> "tuple[list[Row], list[str]]":
-    from lab.audit.failure_domains import all_failure_domains, lab_clusters, one_of_each_kind
+    from lab.audit.failure_domains import all_failure_domains, one_of_each_kind
     from lab.audit.proof import prove
     from lab.commands.run_and_judge import carry_out
     from lab.show import Plain, show_for
+    from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
     show = Plain()
     clusters, notes = lab_clusters(cluster, options["system"])

@@ -6,15 +6,16 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.cluster import Cluster, read_cluster, write_cluster
-from lab.audit.configuration_files import read_configurations
-from lab.audit.failure_domains import failure_domains, lab_clusters, plan_tables_of
+from lab.audit.failure_domains import failure_domains, plan_tables_of
 from lab.audit.findings import findings
 from lab.audit.rendering import render_html, render_markdown_page
 from lab.commands.cli import main
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.planfile import build_plan
+from lab.systems.rocketmq.deployment.cluster import Cluster, read_cluster, write_cluster
+from lab.systems.rocketmq.deployment.configuration_files import read_configurations
+from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
 AUDITED = Path(__file__).resolve().parents[3] / "docs" / "audited"
 HOSTILE = "<script>alert(1)</script>|`x`"

@@ -7,15 +7,16 @@ import msgspec
 import pytest
 
 from benches.simulated_cluster import SimulatedCluster
-from lab.audit.cluster import Cluster, read_cluster, write_cluster
-from lab.audit.configuration_files import read_configurations
-from lab.audit.failure_domains import all_failure_domains, lab_clusters, one_of_each_kind, plan_tables_of
+from lab.audit.failure_domains import all_failure_domains, one_of_each_kind, plan_tables_of
 from lab.audit.findings import findings
 from lab.audit.running_cluster import running_cluster
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import ROCKETMQ
 from lab.plans.planfile import build_plan
+from lab.systems.rocketmq.deployment.cluster import Cluster, read_cluster, write_cluster
+from lab.systems.rocketmq.deployment.configuration_files import read_configurations
+from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 from tests.unit.ports import refusing_port
 
 CONTROLLED = """\

@@ -7,11 +7,12 @@ import pytest
 
 from checkers.judgement import INTERRUPTED
 from checkers.verdict import Validity, Verdict
-from lab.audit.cluster import read_cluster
-from lab.audit.failure_domains import failure_domains, lab_clusters, one_of_each_kind, plan_tables_of
+from lab.audit.failure_domains import failure_domains, one_of_each_kind, plan_tables_of
 from lab.audit.proof import Row, outage_of, prove, remedy_for
 from lab.errors import InterruptedJudgingError, SetupError
 from lab.show import Silent
+from lab.systems.rocketmq.deployment.cluster import read_cluster
+from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
 AUDITED = Path(__file__).resolve().parents[3] / "docs" / "audited"
 ROW = Row("room a", ("x",), "valid", 0, 100, "not at all", 0.0, 0, 4, "5.2 s", "", "lab run x.toml")

@@ -7,9 +7,9 @@ import pytest
 
 from benches.simulated_cluster import SimulatedCluster
 from lab.audit import running_cluster as audited
-from lab.audit.cluster import Cluster
 from lab.audit.findings import findings
 from lab.audit.running_cluster import running_cluster
+from lab.systems.rocketmq.deployment.cluster import Cluster
 from nodes.remoting.codes import RequestCode
 from tests.unit.nodes.broker_support import SLAVE, SYNC, name_server, running, settings, until
 from tests.unit.nodes.group_support import Group

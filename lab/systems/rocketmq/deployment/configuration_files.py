@@ -3,34 +3,34 @@
 No node is contacted, and no name is looked up.
 """
 
-import codecs
 import re
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
-from lab.audit.application_files import clients_of
-from lab.audit.brokers import with_dledger_groups, with_ids
-from lab.audit.cluster import Cluster, Unread, name_servers
-from lab.audit.compose_files import composed_containers, run_containers
-from lab.audit.containers import Container
-from lab.audit.embedded_files import embedded_files
-from lab.audit.finding import places_text
-from lab.audit.kubernetes_files import CONFIG_MAP, is_manifest, operator_containers, pod_containers, resources_of
-from lab.audit.source_files import SOURCES, clients_in, source_of
-from lab.audit.started_brokers import BrokerText, started_brokers
-from lab.audit.unread_files import CONTAINERS, is_document, unread_file
-from lab.audit.yaml_documents import documents_of
 from lab.errors import PlanError
-from nodes.config.properties import decode_properties, parse_properties
-from nodes.config.settings_parser import FILE_MAX
+from lab.systems.rocketmq.deployment.application_files import clients_of
+from lab.systems.rocketmq.deployment.brokers import with_dledger_groups, with_ids
+from lab.systems.rocketmq.deployment.cluster import Cluster, Unread, name_servers
+from lab.systems.rocketmq.deployment.compose_files import composed_containers, run_containers
+from lab.systems.rocketmq.deployment.containers import Container
+from lab.systems.rocketmq.deployment.embedded_files import embedded_files
+from lab.systems.rocketmq.deployment.kubernetes_files import (
+    CONFIG_MAP,
+    is_manifest,
+    operator_containers,
+    pod_containers,
+    resources_of,
+)
+from lab.systems.rocketmq.deployment.source_files import SOURCES, clients_in, source_of
+from lab.systems.rocketmq.deployment.started_brokers import BrokerText, started_brokers
+from lab.systems.rocketmq.deployment.unread_files import CONTAINERS, is_document, unread_file
+from lab.systems.rocketmq.deployment.yaml_documents import documents_of
+from lab.systems.text_files import TextFile, paths_below, places_text, text_files
+from nodes.config.properties import parse_properties
 
-FILES_MAX: Final = 2000
-BACKUPS: Final = (".bak", ".tmp", ".orig", ".old", ".save", ".swp", ".rpmsave", ".rpmnew", "~")
-"""Endings of former versions of a file. RocketMQ itself leaves a .bak when settings are changed while it runs."""
 BROKER_KEYS: Final = frozenset(
     {"brokerName", "brokerId", "brokerRole", "brokerClusterName", "brokerIP1", "dLegerSelfId", "flushDiskType",
      "storePathRootDir", "storePathCommitLog"}
@@ -40,29 +40,16 @@ EXAMPLES: Final = frozenset({"2m-2s-async", "2m-2s-sync", "2m-noslave", "contain
 """The folders of examples in the conf/ folder of a RocketMQ release."""
 
 
-@dataclass(frozen=True, slots=True)
-class TextFile:
-    """A file with its name in reports. ``encoding`` is the name of a Python codec."""
-
-    name: str
-    text: str
-    encoding: str = "utf-8"
-
-    @property
-    def may_contain_others(self) -> bool:
-        """Whether the file is YAML or JSON, which may contain other files, as a ConfigMap does."""
-        return self.name.lower().endswith(CONTAINERS)
-
-    @property
-    def is_script(self) -> bool:
-        """Whether the file is a shell script, which may start containers."""
-        return self.name.lower().endswith((".sh", ".bash"))
-
-
 def read_configurations(folder: Path, release: tuple[int, ...] = ()) -> Cluster:
     """Read a configuration file, or all files of a folder, as this release of RocketMQ does. Raises PlanError if none
     of them starts a broker."""
-    all_files = [*_text_files(folder)]
+    paths = paths_below(folder)
+    refuse_examples(paths)
+    return cluster_of_files(folder, [*text_files(folder, paths)], release)
+
+
+def cluster_of_files(folder: Path, all_files: Sequence[TextFile], release: tuple[int, ...]) -> Cluster:
+    """Return the cluster that the text files of a folder describe. Raises PlanError if none of them starts a broker."""
     names = {file.name for file in all_files}
     unread = {
         file.name: remark
@@ -70,9 +57,12 @@ def read_configurations(folder: Path, release: tuple[int, ...] = ()) -> Cluster:
         if (remark := unread_file(file.name, file.text, names, has_broker_keys=bool(_keys(file.text) & BROKER_KEYS)))
     }
     files = [file for file in all_files if file.name not in unread]
-    texts = {file.name: [*_broker_texts(file)] for file in files}
+    texts = {file.name: [*broker_texts(file)] for file in files}
     containers = [
-        container for file in all_files if file.name not in unread or file.is_script for container in _containers(file)
+        container
+        for file in all_files
+        if file.name not in unread or _is_shell_script(file)
+        for container in _containers(file)
     ]
     started = started_brokers([text for file_texts in texts.values() for text in file_texts], containers, release)
     remarks = tuple(dict.fromkeys((*unread.values(), *started.unread)))
@@ -83,7 +73,7 @@ def read_configurations(folder: Path, release: tuple[int, ...] = ()) -> Cluster:
     clients = [
         (client, is_program)
         for file in files
-        if (file.may_contain_others or not texts[file.name])
+        if (_may_contain_others(file) or not texts[file.name])
         and not (file.name.lower().endswith(SOURCES) or is_document(file.name))
         for client, is_program in clients_of(file.text, file.name)
         if client.where not in broker_lines
@@ -118,32 +108,9 @@ def _no_broker_text(folder: Path, unread: Iterable[Unread], silent: Iterable[str
     return "\n".join([f"{folder} has no file of a broker that the audit can read", *lines])
 
 
-def _text_files(folder: Path) -> Iterator[TextFile]:
-    """Yield a text file, or all text files below a folder, without backups."""
-    try:
-        paths = [folder] if folder.is_file() else sorted(path for path in folder.rglob("*") if path.is_file())
-    except OSError as error:
-        raise PlanError(f"cannot read {folder}: {error.strerror}") from None
-    if folder not in paths:
-        paths = [
-            path
-            for path in paths
-            if (path.name == ".env" or not path.name.startswith(".")) and not path.name.lower().endswith(BACKUPS)
-        ]
-    if len(paths) > FILES_MAX:
-        raise PlanError(
-            f"{folder} holds {len(paths):,} files, and {FILES_MAX:,} are read at most: name the one with conf/"
-        )
-    _refuse_examples(paths)
-    for path in paths:
-        file = _text_file(path, path.name if path == folder else str(path.relative_to(folder)))
-        if file is not None:
-            yield file
-
-
-def _broker_texts(file: TextFile) -> Iterator[BrokerText]:
+def broker_texts(file: TextFile) -> Iterator[BrokerText]:
     """Yield the text of a broker's configuration file, or all such texts inside of a YAML file."""
-    if not file.may_contain_others:
+    if not _may_contain_others(file):
         if _keys(file.text) & BROKER_KEYS:
             yield BrokerText(file.name, file.text, file.name, file.name, file.encoding)
         return
@@ -156,9 +123,9 @@ def _broker_texts(file: TextFile) -> Iterator[BrokerText]:
 
 def _containers(file: TextFile) -> Iterator[Container]:
     """Yield the containers that a file describes."""
-    if file.is_script:
+    if _is_shell_script(file):
         yield from run_containers(file.text, file.name)
-    if not file.may_contain_others or not re.search("mq|namesrv|broker_?role", file.text, re.IGNORECASE):
+    if not _may_contain_others(file) or not re.search("mq|namesrv|broker_?role", file.text, re.IGNORECASE):
         return
     for document in documents_of(file.text):
         if is_manifest(document):
@@ -169,7 +136,7 @@ def _containers(file: TextFile) -> Iterator[Container]:
             yield from composed_containers(document, file.name)
 
 
-def _refuse_examples(paths: Iterable[Path]) -> None:
+def refuse_examples(paths: Iterable[Path]) -> None:
     """Raise PlanError for the examples of a RocketMQ release. They look like the files of one cluster and are not."""
     examples: dict[Path, set[str]] = {}
     for path in paths:
@@ -183,18 +150,13 @@ def _refuse_examples(paths: Iterable[Path]) -> None:
             )
 
 
-def _text_file(path: Path, name: str) -> TextFile | None:
-    """Read a text file. The result is None for another file and for one that is too large for a configuration."""
-    try:
-        with path.open("rb") as file:
-            raw = file.read(FILE_MAX + 1)
-    except OSError as error:
-        raise PlanError(f"cannot read {path}: {error.strerror}") from None
-    try:
-        text, encoding = decode_properties(raw)
-    except UnicodeDecodeError:
-        text, encoding = raw.removeprefix(codecs.BOM_UTF8).decode("latin-1"), "utf-8-sig"
-    return None if len(raw) > FILE_MAX or "\0" in text else TextFile(name, text, encoding)
+def _may_contain_others(file: TextFile) -> bool:
+    """Return whether a file is YAML or JSON, which may contain other files, as a ConfigMap does."""
+    return file.name.lower().endswith(CONTAINERS)
+
+
+def _is_shell_script(file: TextFile) -> bool:
+    return file.name.lower().endswith((".sh", ".bash"))
 
 
 def _keys(text: str) -> set[str]:

@@ -7,12 +7,13 @@ from typing import Any, Final
 
 import msgspec
 
-from lab.audit.cluster import APPOINTED, SLAVE, Broker, host_of, loopback
+from lab.systems.rocketmq.deployment.cluster import APPOINTED, SLAVE, Broker, host_of, loopback
 from nodes.client.config import ClientConfigError, parse_name_servers
 
 CONTROLLED: Final = "enableControllerMode"
 ELECTS: Final = "enableDLegerCommitLog"
 DEFAULT_PORT: Final = 10911
+STORE_KEYS: Final = ("storePathRootDir", "storePathCommitLog")
 
 
 def is_on(settings: Mapping[str, str], key: str) -> bool:

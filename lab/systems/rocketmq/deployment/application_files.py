@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from lab.audit.cluster import Client
+from lab.systems.rocketmq.deployment.cluster import Client
 from nodes.client.config import ClientConfigError, parse_name_servers
 
 _ADDRESS: Final = r"""(?:https?://)?[^"'\s#;,;,{}]+:\d+/?"""

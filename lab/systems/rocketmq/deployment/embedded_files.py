@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 import yaml
 
-from lab.audit.kubernetes_files import CONFIG_MAP
-from lab.audit.yaml_documents import LOADER, MISTAKES
+from lab.systems.rocketmq.deployment.kubernetes_files import CONFIG_MAP
+from lab.systems.rocketmq.deployment.yaml_documents import LOADER, MISTAKES
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,14 +8,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from lab.audit.broker_file import BYTE_ORDER_MARK, BrokerFile, read_broker_file
-from lab.audit.brokers import CONTROLLED, ELECTS, broker_fields, is_on
-from lab.audit.cluster import Broker, Unread, release_numbers
-from lab.audit.containers import Container, Mount
-from lab.audit.host_findings import STORE_KEYS
-from lab.audit.kubernetes_files import CONFIG_MAP
-from lab.audit.unread_files import has_template_marks, is_script, script, template
 from lab.errors import PlanError
+from lab.systems.rocketmq.deployment.broker_file import BYTE_ORDER_MARK, BrokerFile, read_broker_file
+from lab.systems.rocketmq.deployment.brokers import CONTROLLED, ELECTS, STORE_KEYS, broker_fields, is_on
+from lab.systems.rocketmq.deployment.cluster import Broker, Unread, release_numbers
+from lab.systems.rocketmq.deployment.containers import Container, Mount
+from lab.systems.rocketmq.deployment.kubernetes_files import CONFIG_MAP
+from lab.systems.rocketmq.deployment.unread_files import has_template_marks, is_script, script, template
 from nodes.config.properties import parse_properties
 
 IDENTITY_KEYS: Final = ("brokerId", "brokerIP1", "brokerName", "brokerRole", "dLegerSelfId")

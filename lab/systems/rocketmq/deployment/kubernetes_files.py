@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from lab.audit.containers import POD_NAMES, Container, Mount
-from lab.audit.yaml_documents import count_of, line_of, list_of, table_of, words_of
+from lab.systems.rocketmq.deployment.containers import POD_NAMES, Container, Mount
+from lab.systems.rocketmq.deployment.yaml_documents import count_of, line_of, list_of, table_of, words_of
 
 WORKLOADS: Final = ("StatefulSet", "Deployment", "ReplicaSet", "Pod")
 CONFIG_MAP: Final = "ConfigMap"

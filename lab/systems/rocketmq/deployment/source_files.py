@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from lab.audit.cluster import Client
+from lab.systems.rocketmq.deployment.cluster import Client
 from nodes.client.config import ClientConfigError, parse_name_servers
 
 SOURCES: Final = (
