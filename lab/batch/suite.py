@@ -96,6 +96,11 @@ class TableRuns:
         if earlier := len(self._results.results):
             show.line(f"continuing an earlier call with {earlier} finished runs (--fresh starts over)")
 
+    @property
+    def machine(self) -> str:
+        """Where the runs take place, as a phrase."""
+        return "the scheduler's workers" if self._execution.scheduler else "this machine"
+
     def carry_out(
         self,
         cells: Sequence[Cell],

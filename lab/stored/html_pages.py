@@ -18,7 +18,7 @@ HEAD_BYTES: Final = 1024
 
 
 def render_page(template: str, **values: Any) -> bytes:
-    """Render a template of this folder. All values are escaped, since they may contain text of users."""
+    """Render a template of this folder, or one by its path below `lab`. All values are escaped: they may be users'."""
     return _environment().get_template(template).render(style=assets().style, mark=MARK, **values).encode()
 
 
@@ -39,7 +39,7 @@ def link(path: str) -> str:
 @cache
 def _environment() -> jinja2.Environment:
     environment = jinja2.Environment(
-        loader=jinja2.FileSystemLoader(Path(__file__).parent),
+        loader=jinja2.FileSystemLoader([Path(__file__).parent, Path(__file__).parents[1]]),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
         finalize=template_text,

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from lab.systems.contract import System
     from lab.systems.downloading import Download
     from lab.systems.files.system_file import SystemFile
+    from lab.systems.known_losses import KnownLoss
     from nemesis.catalogue import FaultSpec
 
 NEEDS_OWN_NODES: Final = "'voter' needs the election log of brokerlab's own nodes"
@@ -75,6 +76,10 @@ class Product(Protocol):
     def title(self, plan: Plan) -> str:
         """Return what results call the system, without its version."""
         return Path(plan.cluster.system).name
+
+    def known_losses(self) -> Sequence[KnownLoss]:
+        """Return the losses that the lab has reproduced, in all versions."""
+        return ()
 
     # The making of a plan from options.
 

@@ -13,7 +13,7 @@ from lab.plans.plan import DIGEST_KEY
 from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Product, Review
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from checkers.claims import Claims
     from lab.infrastructure import Hosts
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from lab.systems.contract import System
     from lab.systems.downloading import Download
     from lab.systems.files.system_file import SystemFile
+    from lab.systems.known_losses import KnownLoss
 
 
 class FileProduct(Product):
@@ -91,7 +92,7 @@ class FileProduct(Product):
 
 class ShippedProduct(FileProduct):
     """A system whose folder lab/systems/NAME has its file ``system.py``, a module ``download`` with an instance SERVER,
-    and perhaps a package ``compose`` with an instance DRIVER."""
+    perhaps a package ``compose`` with an instance DRIVER, and perhaps a module ``known_losses`` with KNOWN_LOSSES."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -104,6 +105,10 @@ class ShippedProduct(FileProduct):
     def driver(self) -> Driver | None:
         package = f"lab.systems.{self._name}.compose"
         return import_module(package).DRIVER if find_spec(package) else None
+
+    def known_losses(self) -> Sequence[KnownLoss]:
+        module = f"lab.systems.{self._name}.known_losses"
+        return import_module(module).KNOWN_LOSSES if find_spec(module) else ()
 
 
 class UsersFile(FileProduct):

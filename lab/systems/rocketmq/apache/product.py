@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
@@ -10,8 +10,10 @@ from msgspec.structs import replace
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import MASTER_SLAVE, ROCKETMQ, Plan, names_folder
+from lab.systems.known_losses import KnownLoss
 from lab.systems.product import RELEASE_TIME_LIMIT, Choices, Review
 from lab.systems.rocketmq.apache.download import ReleaseDownload
+from lab.systems.rocketmq.apache.known_losses import KNOWN_LOSSES
 from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.product import RocketMQProduct
 
@@ -31,6 +33,9 @@ class ApacheRocketMQ(RocketMQProduct):
         from lab.systems.rocketmq.compose import DRIVER
 
         return DRIVER
+
+    def known_losses(self) -> Sequence[KnownLoss]:
+        return KNOWN_LOSSES
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         return {"time_limit": RELEASE_TIME_LIMIT} | super().default_tables(choices)

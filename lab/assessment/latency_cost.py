@@ -1,0 +1,75 @@
+"""Measures what advice costs in latency: short runs without faults, in turns with and without the advice."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final
+
+from lab.batch.suite import TableRuns
+from lab.batch.suite_cells import Cell
+from lab.plans.plan import Plan
+from lab.stored.outcome import LATENCY, Outcome
+from lab.stored.spread import ENOUGH_RUNS, Difference, has_latency, milliseconds, send_differences
+
+LOAD_S: Final = 8
+"""The time limit for the plans of these runs."""
+TURNS: Final = (False, True, True, False) * (ENOUGH_RUNS // 2)
+"""For each run, whether it has the advice. In this order a machine that gets steadily slower affects both alike."""
+
+
+@dataclass(frozen=True, slots=True)
+class LatencyCost:
+    """The time to acknowledge a send, first with the user's settings and second with the advice."""
+
+    differences: tuple[Difference, ...]  # the median first
+    machine: str = "this machine"
+
+    @property
+    def summary(self) -> str:
+        """The cost as a clause for a sentence about the advice."""
+        median = self.differences[0]
+        if median.finding == "too few runs":
+            return "its cost in latency could not be measured"
+        found = [each for each in self.differences if each.finding != "within the noise"]
+        if not found:
+            return f"its cost in latency is within the noise of {self.machine}"
+        shown = min(found, key=lambda each: each.finding != "slower")
+        before, after = milliseconds(shown.first.median), milliseconds(shown.second.median)
+        return f"on {self.machine} a send takes {after} ms instead of {before} ms ({shown.label})"
+
+    @property
+    def method(self) -> str:
+        """Sentences that say how the figures were measured, and how far they hold."""
+        median = self.differences[0]
+        return (
+            f"Measured on {self.machine} in alternating runs without faults, {len(median.first.values)} without the "
+            f"advice and {len(median.second.values)} with it; the lowest and the highest run are in brackets. Where "
+            "these ranges overlap, the difference is within the noise. Your disks and your network give other figures."
+        )
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the cost as plain JSON values."""
+        return {"machine": self.machine, "text": self.summary, "sends": [each.to_json() for each in self.differences]}
+
+
+def measure_latency_cost(runs: TableRuns, name: str, plan_of: Callable[[bool, int], Plan]) -> LatencyCost:
+    """Carry out the runs one at a time, whatever --jobs says, and return the cost of the advice.
+
+    `plan_of(is_advised, seed)` returns a plan without faults whose load lasts `LOAD_S`. `name` is the candidate's, and
+    must differ for other advice in the same table. An interrupted call continues like the other cells of `runs`.
+    """
+    outcomes: dict[bool, list[Outcome]] = {False: [], True: []}
+    for number, is_advised in enumerate(TURNS, 1):
+        plan = plan_of(is_advised, len(outcomes[is_advised]) + 1)
+        text = f"latency run {number} of {len(TURNS)}, {'with' if is_advised else 'without'} the advice"
+        cell = Cell(f"latency-{number}", text, name, None, plan.seed or 0, plan.load.rate, more_runs=0)
+        runs.carry_out([cell], lambda *_, plan=plan: plan, describe=_described)
+        outcomes[is_advised] += [run.outcome for run in runs.of(cell)]
+        if not all(map(has_latency, outcomes[is_advised])):
+            break  # the remaining runs would be too few
+    return LatencyCost(send_differences(outcomes[False], outcomes[True]), runs.machine)
+
+
+def _described(cell: Cell, outcome: Outcome) -> str:
+    if not has_latency(outcome):
+        return f"{cell.text}: not usable, since it has no acknowledgement for some sends ({outcome.reason})"
+    return f"{cell.text}: median {milliseconds(outcome.check(LATENCY).figure('send p50 ms'))} ms"

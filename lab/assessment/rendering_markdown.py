@@ -1,0 +1,110 @@
+"""Renders an assessment as a Markdown document, in which text from the user's files cannot become markup."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from urllib.parse import quote
+
+from checkers.report.escaping import markdown_cell, visible_line
+from checkers.report.text_tables import render_markdown
+from lab.assessment import rendering_phrases as phrases
+from lab.assessment import rendering_summary as summary
+from lab.assessment.result import Assessment, Candidate, Row
+from lab.stored.formatting import NOTHING
+
+Links = Mapping[Path | None, str]
+
+
+def markdown_text(assessment: Assessment, links: Links) -> str:
+    """Return the document. `links` has the relative path of each report."""
+    candidates = assessment.candidates
+    is_alone = len(candidates) == 1
+    title = f"What {phrases.heading(candidates[0])} survives" if is_alone else "Candidates side by side"
+    blocks = [f"# {markdown_cell(title)}", f"**{summary.verdict_text(assessment)}**", summary.interruption(assessment)]
+    for candidate in candidates:
+        blocks += [] if is_alone else [f"**{markdown_cell(f'{candidate.name}: {phrases.heading(candidate)}')}**"]
+        blocks.append(_items(summary.three_sentences(candidate)))
+        blocks += [f"> {_prose(text)}" for text in (*summary.open_questions(candidate), *candidate.notes)]
+    blocks.append(_prose(phrases.conditions(assessment)))
+    if not is_alone:
+        rows = [
+            (event_title, *("; ".join((each.headline, *each.other_figures)) if each else NOTHING for each in shown))
+            for _, event_title, shown in phrases.side_by_side([candidate.rows for candidate in candidates])
+        ]
+        blocks.append(_table(("event", *(candidate.name for candidate in candidates)), rows))
+    for candidate in candidates:
+        blocks += [] if is_alone else [f"## {markdown_cell(candidate.name)}"]
+        blocks += _candidate(candidate, links, "##" if is_alone else "###")
+    for name, losses, text in phrases.known_losses(assessment):
+        known = [(loss.what, loss.avoided_by or "none known", f"`lab run {loss.run}`", loss.source) for loss in losses]
+        blocks += [f"## Known losses of {markdown_cell(name)}", text]
+        blocks += [_table(("loss", "avoided by", "shown by", "source"), known)] if known else []
+    blocks += [phrases.LEGEND, f"Made by {_code(assessment.command or 'lab assess')}."]
+    return "\n\n".join(filter(None, blocks)) + "\n"
+
+
+def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
+    yield from _rows(candidate.rows, links)
+    if candidate.changes:
+        changes = [
+            (
+                f"`{change}`",
+                "the default" if change.current is None else f"`{change.current}`",
+                "; ".join(filter(None, (*phrases.places(change), change.edit))) or NOTHING,
+                change.vendor,
+            )
+            for change in candidate.changes
+        ]
+        yield from (f"{level} What to change", _table(("change", "now", "where", "the vendor's view"), changes))
+    if candidate.advised_rows:
+        yield from (f"{level} With all the advice", *_rows(candidate.advised_rows, links))
+    for title, rows in (("Worse with the advice", phrases.worse_rows), ("Without a remedy", phrases.unhelped_rows)):
+        if texts := [f"{event}: {text}" for event, text in rows(candidate)]:
+            yield from (f"{level} {title}", _items(texts))
+    if (cost := candidate.latency_cost) is not None:
+        figures = [(each.label, str(each.first), str(each.second), each.finding_text) for each in cost.differences]
+        head = ("time to acknowledge", "your settings", "with the advice", "difference")
+        yield from (f"{level} Cost in latency", _table(head, figures), cost.method)
+    for title, lines in phrases.differences_from_files(candidate).items():
+        yield from (f"{level} {title}", _items(lines))
+
+
+def _rows(rows: Sequence[Row], links: Links) -> Iterator[str]:
+    """Yield the table, and below it what its cells have no room for."""
+    cells, remarks = [], []
+    for shown in map(phrases.shown_row, rows):
+        row = shown.row
+        result = f"**{shown.marked}**" if shown.tone == "invalid" else shown.marked
+        run = [f"[report]({quote(links[row.report], errors='surrogateescape')})"] if row.report in links else []
+        run += [_code(row.command, in_table=True)] if row.command else []
+        cells.append((markdown_cell(row.title), result, *map(markdown_cell, shown.figures), " ".join(run)))
+        if text := " ".join(filter(None, (*shown.remarks, phrases.advice_text(row)))):
+            remarks.append(f"* **{markdown_cell(row.title)}.** {_prose(text)}")
+    yield render_markdown(("event", "result", *phrases.FIGURES, "run"), cells)
+    yield "\n".join(remarks)
+
+
+def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    return render_markdown([*map(markdown_cell, head)], ([_prose(text, in_table=True) for text in row] for row in rows))
+
+
+def _items(texts: Iterable[str]) -> str:
+    return "\n".join(f"* {_prose(text)}" for text in texts)
+
+
+def _prose(text: str, *, in_table: bool = False) -> str:
+    """Escape a text, and keep what stands between backticks as code."""
+    parts = text.split("`")
+    if len(parts) % 2 == 0 or "" in parts[1:-1]:
+        return markdown_cell(text)
+    # the dots keep the spaces at the ends of a part
+    return "".join(
+        _code(part, in_table=in_table) if number % 2 else markdown_cell(f".{part}.")[1:-1]
+        for number, part in enumerate(parts)
+    ).strip()
+
+
+def _code(text: str, *, in_table: bool = False) -> str:
+    """Return a text as a code span, or escaped if it has a character that could end the span or its cell."""
+    if "`" in text or (in_table and "|" in text):
+        return markdown_cell(text)
+    return f"`{visible_line(text)}`"

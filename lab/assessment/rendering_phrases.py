@@ -1,0 +1,203 @@
+"""The words for the rows and the advice of an assessment, which the screen, Markdown and the page share."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Final, Literal
+
+from checkers.summary import Interval
+from lab.assessment.result import INVALID, NOT_TRIED, VALID, Assessment, Candidate, Change, Row
+from lab.stored.formatting import NOTHING, cell, count
+from lab.systems.known_losses import KnownLoss
+from lab.systems.registry import product_named
+
+Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]
+"""The colour of a row. Only `valid` is green."""
+MARKS: Final[dict[Tone, str]] = {"valid": "✓", "unpromised": "~", "unknown": "?", "untried": "–", "invalid": "✗"}
+FIGURES: Final = ("lost", "oldest lost", "second copies", "producers stood still", "consumers stood still")
+LEGEND: Final = (
+    "Lost messages had been acknowledged to their producer. Their age is the time from the acknowledgement to the "
+    "event. Second copies are messages that are stored twice. Each figure is that of one run in the lab."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ShownRow:
+    """A row in words. `figures` are in the order of `FIGURES`, and `remarks` are sentences."""
+
+    row: Row
+    tone: Tone
+    result: str
+    figures: tuple[str, ...]
+    remarks: tuple[str, ...]
+
+    @property
+    def marked(self) -> str:
+        """The result with a mark in front, for readers who see no colours."""
+        return f"{MARKS[self.tone]} {self.result}"
+
+    @property
+    def headline(self) -> str:
+        """The marked result, with the number of lost messages if there are any."""
+        return self.marked.replace("loses messages", f"loses {self.figures[0]}")
+
+    @property
+    def other_figures(self) -> tuple[str, ...]:
+        """The figures that `headline` lacks, each with its name."""
+        named = zip(FIGURES[1:], self.figures[1:], strict=True)
+        return tuple(f"{name}: {text}" for name, text in named if text not in (NOTHING, "0"))
+
+
+def shown_row(row: Row) -> ShownRow:
+    """Return a row in words."""
+    tone, result = _result(row)
+    figures = (
+        _lost(row),
+        cell(row.lost_age_s, " s") if row.lost else NOTHING,
+        count(row.second_copies),
+        standstill(row.producers_down_s),
+        standstill(row.consumers_down_s),
+    )
+    remarks = [row.reason, row.promise, row.operator, *row.notes]
+    if row.exceeds_downtime:
+        remarks.append("Producers or consumers stood still for longer than --downtime allows.")
+    if row.redelivered:
+        remarks.append(f"{counted(row.redelivered, 'delivery', 'deliveries')} to consumers repeated an earlier one.")
+    result += " (accepted)" if row.is_accepted else ""
+    return ShownRow(row, tone, result, figures, tuple(dict.fromkeys(sentence(text) for text in remarks if text)))
+
+
+def _result(row: Row) -> tuple[Tone, str]:
+    if row.lost:
+        return "invalid", "loses messages"
+    if row.verdict == INVALID:
+        return "invalid", "fails a check"
+    if row.exceeds_downtime:
+        return "invalid", "stands still too long"
+    if row.verdict == NOT_TRIED:
+        return "untried", "not tried"
+    if row.verdict != VALID:
+        return "unknown", "undecided"
+    return ("valid", "no loss, as promised") if row.is_promised else ("unpromised", "no loss, may be luck")
+
+
+def _lost(row: Row) -> str:
+    if row.lost:
+        return f"{count(row.lost)} of {count(row.acknowledged)}" if row.acknowledged else count(row.lost)
+    if row.verdict == NOT_TRIED:
+        return NOTHING
+    if row.verdict != VALID or row.lost is None:
+        return "none proven"
+    return f"0 of {count(row.acknowledged)}" if row.acknowledged else "0"
+
+
+def standstill(interval: Interval | None) -> str:
+    """Format how long clients stood still. Without an upper bound, they still did when the run ended."""
+    if interval is None:
+        return NOTHING
+    if interval[1] is None:
+        return f"{cell(interval, ' s')}, no end seen"
+    return cell(interval, " s") if interval[1] else "0 s"
+
+
+def heading(candidate: Candidate) -> str:
+    """Return the system with its version and its shape: "Kafka 4.1.0, 3 brokers"."""
+    return ", ".join(filter(None, (f"{candidate.title} {candidate.version}".strip(), candidate.shape)))
+
+
+def conditions(assessment: Assessment) -> str:
+    """Return the sentences about what all rows have in common."""
+    load = f", under a load of {assessment.load}" if assessment.load else ""
+    limit = "" if assessment.downtime_s is None else f" The allowed downtime is {assessment.downtime_s:g} s."
+    return f"Each event was tried by itself on a new cluster in the lab{load}.{limit}"
+
+
+def side_by_side(columns: Sequence[Sequence[Row]]) -> list[tuple[str, str, list[ShownRow | None]]]:
+    """Return each event with its title and its row in each column; None where a column lacks the event."""
+    titles = {row.event: row.title for rows in reversed(columns) for row in rows}
+    events = dict.fromkeys(row.event for rows in columns for row in rows)
+    shown = [{row.event: shown_row(row) for row in rows} for rows in columns]
+    return [(event, titles[event], [column.get(event) for column in shown]) for event in events]
+
+
+def advice_text(row: Row) -> str:
+    """Return the sentences about what would have avoided the loss of a row; empty if it has no advice."""
+    if row.advice is None:
+        return ""
+    advice, changes = row.advice, listed(f"`{change}`" for change in row.advice.changes)
+    if not changes:
+        return sentence(advice.text or ("no known setting avoids this loss" if advice.is_unavoidable else "no advice"))
+    tried = f"With {changes} this event lost nothing." if advice.is_confirmed else f"No run has confirmed {changes}."
+    return f"{tried} {sentence(advice.text)}".strip()
+
+
+def places(change: Change) -> list[str]:
+    """Return where a change is made, as a phrase for each file."""
+    found = []
+    for place in change.places:
+        key = "" if place.key == change.setting else f" (`{place.key}`)"
+        found.append(f"{place.file}, {'a new line' if place.line is None else f'line {place.line}'}{key}")
+    return list(dict.fromkeys(found))
+
+
+def helped_events(candidate: Candidate, change: Change) -> list[str]:
+    """Return the titles of the rows whose advice has this setting."""
+    return [
+        row.title
+        for row in candidate.rows
+        if row.advice is not None and any(each.setting == change.setting for each in row.advice.changes)
+    ]
+
+
+def worse_rows(candidate: Candidate) -> list[tuple[str, str]]:
+    """Return the title of each row that got worse with the advice, and a sentence about it."""
+    titles = {row.event: row.title for row in candidate.rows}
+    return [(titles.get(event, event), sentence(text)) for event, text in candidate.worse.items()]
+
+
+def unhelped_rows(candidate: Candidate) -> list[tuple[str, str]]:
+    """Return the title of each row that loses messages and has no confirmed advice, and a sentence about it."""
+    return [(row.title, advice_text(row)) for row in candidate.rows if row.advice and not row.advice.is_confirmed]
+
+
+def differences_from_files(candidate: Candidate) -> dict[str, Sequence[str]]:
+    """Return by their headings the lists of all in which the tested cluster may differ from the user's."""
+    configuration = candidate.configuration
+    lists = {
+        "Assumed": configuration.assumed,
+        "Replaced by the lab's values": configuration.replaced,
+        "Left out": configuration.left_out,
+    }
+    return {title: lines for title, lines in lists.items() if lines}
+
+
+def known_losses(assessment: Assessment) -> list[tuple[str, list[KnownLoss], str]]:
+    """Return for each tested version its name, its known losses, and a sentence about what the list means."""
+    found = {}
+    for candidate in assessment.candidates:
+        if of_system := product_named(candidate.system).known_losses():
+            fitting = [loss for loss in of_system if loss.fits(candidate.version)]
+            text = "The lab has reproduced these losses with this version, some only with other settings than yours."
+            text = text if fitting else "The lab has no record of this version, which does not mean that it has none."
+            if others := len(of_system) - len(fitting):
+                text += f" Its manual lists {counted(others, 'loss', 'losses')} seen in other versions."
+            found[f"{candidate.title} {candidate.version}".strip()] = (fitting, text)
+    return [(name, losses, text) for name, (losses, text) in found.items()]
+
+
+def sentence(text: str) -> str:
+    """Return a text with a full stop, and with a capital letter unless it begins with a name such as a setting's."""
+    text = text.strip()
+    if text.partition(" ")[0].isalpha() and text.partition(" ")[0].islower():
+        text = text[0].upper() + text[1:]
+    return text if not text or text.endswith((".", "!", "?")) else f"{text}."
+
+
+def listed(items: Iterable[str]) -> str:
+    """Join phrases with commas and a last "and"."""
+    *first, last = [*items] or [""]
+    return f"{', '.join(first)} and {last}" if first else last
+
+
+def counted(number: int, one: str, several: str = "") -> str:
+    """Return a number with its noun."""
+    return f"{number:,} {one if number == 1 else several or f'{one}s'}"

@@ -1,0 +1,83 @@
+"""Takes absolute paths and passwords out of an assessment, since its page and its Markdown are made to be forwarded."""
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import fields, is_dataclass, replace
+from pathlib import Path
+from typing import Any, Final
+
+from lab.assessment.result import Assessment, Change
+
+HIDDEN: Final = "***"
+_KEPT: Final = ("report", "folder", "page", "tables", "origins", "latency_cost")
+"""Fields that are never shown as they are."""
+_SECRET_WORD: Final = (
+    r"(?:pass(?:word|wd|phrase)?|secret(?:_?key)?|token|masterauth|auth-pass|credentials?|jaas\.config)"
+)
+_SECRET_KEY: Final = re.compile(rf"{_SECRET_WORD}$", re.IGNORECASE)
+_SECRET_VALUE: Final = re.compile(rf"""({_SECRET_WORD}["']?\s?=\s?)("[^"]*"|'[^']*'|[^\s`]+)""", re.IGNORECASE)
+_URL_PASSWORD: Final = re.compile(r"(://[^\s/:@]*:)[^\s/]+(?=@)")
+_ABSOLUTE_PATH: Final = re.compile(r"""(?<![\w./…~*)\]-])/(?:[^\s/'"`]+/)+(?=[^\s/])""")
+
+
+def forwardable(assessment: Assessment) -> Assessment:
+    """Return the assessment without passwords, and with paths that say nothing about the folders of this machine.
+
+    A path below the current folder becomes relative to it. Of any other path the end is kept: from the folder of the
+    assessment or of the user's files on, or else its last name.
+    """
+    origins = (
+        origin for each in assessment.candidates for found in each.configuration.origins.values() for origin in found
+    )
+    folders = [origin.file.parent for origin in origins] + ([assessment.folder] if assessment.folder else [])
+    here = Path.cwd()
+    short = {f"{here}/": ""} if here.name else {}
+    for folder in sorted({folder for folder in folders if folder.is_absolute()}, key=lambda path: len(path.parts)):
+        if folder.name and not any(f"{folder}/".startswith(known) for known in short):
+            short[f"{folder}/"] = "…/" if folder == Path.home() else f"…/{folder.name}/"
+    cleaned: Assessment = _cleaned(assessment, short)
+    return cleaned
+
+
+def _cleaned(value: Any, short: Mapping[str, str]) -> Any:
+    if isinstance(value, str):
+        return _text(value, short)
+    if isinstance(value, Path):
+        return Path(_argument(str(value), short))
+    if isinstance(value, tuple | list):
+        return tuple(_cleaned(item, short) for item in value)
+    if isinstance(value, Mapping):
+        return {key: _cleaned(item, short) for key, item in value.items()}
+    if not is_dataclass(value) or isinstance(value, type):
+        return value
+    if isinstance(value, Change) and _SECRET_KEY.search(value.setting):
+        value = replace(value, value=HIDDEN, current=value.current and HIDDEN)
+    names = [field.name for field in fields(value) if field.name not in _KEPT]
+    return replace(
+        value, **{name: (_command if name == "command" else _cleaned)(getattr(value, name), short) for name in names}
+    )
+
+
+def _text(text: str, short: Mapping[str, str]) -> str:
+    for folder, shown in short.items():
+        text = re.sub(rf"(?<![\w./…-]){re.escape(folder)}", shown.replace("\\", r"\\"), text)
+    text = _URL_PASSWORD.sub(rf"\1{HIDDEN}", _SECRET_VALUE.sub(rf"\1{HIDDEN}", text))
+    return _ABSOLUTE_PATH.sub("…/", text)
+
+
+def _command(command: str, short: Mapping[str, str]) -> str:
+    try:
+        arguments = shlex.split(command)
+    except ValueError:
+        return _text(command, short)
+    return shlex.join(_argument(argument, short) for argument in arguments)
+
+
+def _argument(argument: str, short: Mapping[str, str]) -> str:
+    """Clean one argument, in which a path or a password may have spaces."""
+    if secret := re.match(rf"\S*?{_SECRET_WORD}=", argument, re.IGNORECASE):
+        return secret[0] + HIDDEN
+    if argument.startswith("/") and not argument.startswith(tuple(short)):
+        return "." if Path(argument) == Path.cwd() else f"…/{Path(argument).name}"
+    return _text(argument, short) or "."

@@ -1,0 +1,146 @@
+"""The first lines of an assessment: three sentences for a reader who reads no table, and what was not found out."""
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from checkers.summary import Interval
+from lab.assessment.rendering_phrases import counted, listed, sentence
+from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Assessment, Candidate, Row
+from lab.stored.formatting import cell
+
+NAMED: Final = 3
+"""The most events or settings that one sentence names."""
+
+
+def verdict_text(assessment: Assessment) -> str:
+    """Return the verdict with its reason in a few words."""
+    counting = [row for row in assessment.rows if not row.is_accepted]
+    if assessment.verdict == INVALID:
+        if any(row.lost for row in counting):
+            return "invalid: messages were lost"
+        if any(row.verdict == INVALID for row in counting):
+            return "invalid: a check failed"
+        return "invalid: the downtime is too long"
+    if assessment.verdict == UNKNOWN:
+        return "unknown: not every event has a result"
+    if excused := sum(row.verdict != VALID or row.exceeds_downtime for row in assessment.rows if row.is_accepted):
+        return f"valid, apart from {counted(excused, 'accepted event')}"
+    return "valid: no message was lost"
+
+
+def three_sentences(candidate: Candidate) -> tuple[str, str, str]:
+    """Return what was lost, how long the service stood still, and what to do."""
+    return _losses(candidate.rows), _standstills(candidate.rows), _what_to_do(candidate)
+
+
+def open_questions(candidate: Candidate) -> list[str]:
+    """Return sentences that name the events about which the table says nothing."""
+    by_reason: dict[str, list[str]] = {}
+    for row in candidate.rows:
+        if row.verdict == NOT_TRIED:
+            by_reason.setdefault(row.reason, []).append(_when(row))
+    lines = [f"Not tried: what happens {listed(events)}. {sentence(why)}".strip() for why, events in by_reason.items()]
+    if undecided := [_when(row) for row in candidate.rows if row.verdict == UNKNOWN and not row.lost]:
+        lines.append(f"Undecided: what happens {listed(undecided)}. The lab could neither prove nor exclude a loss.")
+    return lines
+
+
+def interruption(assessment: Assessment) -> str:
+    """Return a sentence if the assessment is incomplete because it was interrupted."""
+    return "The assessment was interrupted; the same command continues it." if assessment.is_interrupted else ""
+
+
+def _losses(rows: Sequence[Row]) -> str:
+    losing = sorted((row for row in rows if row.lost), key=lambda row: -(row.lost or 0))
+    failing = [row for row in rows if row.verdict == INVALID and not row.lost]
+    valid = [row for row in rows if row.verdict == VALID and not row.lost]
+    decided = len(losing) + len(failing) + len(valid)
+    events = counted(decided, "event") + (" with a result" if decided < len(rows) else " tried")
+    failed = f"another check failed {_named(failing)}"
+    if losing:
+        where = _named(losing, lambda row: f" ({counted(row.lost or 0, 'message')})")
+        share = f"{len(losing)} of the {events}" if decided > 1 else f"the {events.replace('1', 'one', 1)}"
+        return f"Acknowledged messages were lost in {share}: {where}{f'; {failed}' if failing else ''}."
+    if failing:
+        return f"No acknowledged message is proven lost, but {failed.replace('another', 'a', 1)}."
+    if not valid:
+        return "No event has a result, so nothing is known about losses."
+    text = f"No acknowledged message was lost in the {events.replace('1', 'one', 1) if decided == 1 else events}"
+    lucky = [row for row in valid if not row.is_promised]
+    if not lucky:
+        return f"{text}, as the settings promise."
+    where = "" if len(lucky) == decided else f" {_named(lucky)}"
+    return f"{text}, but that may have been luck{where}: the settings do not promise it."
+
+
+def _standstills(rows: Sequence[Row]) -> str:
+    producers = _longest("producers", rows, lambda row: row.producers_down_s)
+    consumers = _longest("consumers", rows, lambda row: row.consumers_down_s)
+    text = "; ".join(filter(None, (producers, consumers))) or "how long the service stands still was not measured"
+    if exceeding := sum(row.exceeds_downtime for row in rows):
+        text += f"; {counted(exceeding, 'event')} exceeded the allowed downtime"
+    if operated := sum(bool(row.operator) for row in rows):
+        text += f"; {counted(operated, 'event')} needed an operator, whom the lab played"
+    return sentence(text)
+
+
+def _longest(who: str, rows: Sequence[Row], interval_of: Callable[[Row], Interval | None]) -> str:
+    measured = [(interval, row) for row in rows if (interval := interval_of(row)) is not None]
+    if endless := [row for interval, row in measured if interval[1] is None]:
+        return f"{who} stood still until the run ended {_named(endless)}"
+    if not measured:
+        return ""
+    (_, upper), row = max(measured, key=lambda pair: pair[0][1] or 0.0)
+    return (
+        f"{who} stood still for up to {cell(float(upper), ' s')}, {_when(row)}" if upper else f"{who} never stood still"
+    )
+
+
+def _what_to_do(candidate: Candidate) -> str:
+    losing = [row for row in candidate.rows if row.lost]
+    if candidate.changes:
+        return _effect_of_advice(candidate)
+    if losing and all(row.advice and row.advice.is_unavoidable for row in losing):
+        return f"No known setting avoids {'this loss' if len(losing) == 1 else 'these losses'}."
+    if losing:
+        has_tried = any(row.advice for row in losing)
+        return "The lab found no change that avoids the loss." if has_tried else "No change of settings was tried."
+    if any(row.verdict == INVALID or row.exceeds_downtime for row in candidate.rows):
+        return "The lab advises changes only against losses; the table says what went wrong."
+    if not candidate.rows or any(row.verdict != VALID for row in candidate.rows):
+        return "Try the events without a result before you rely on these settings."
+    return "These runs give no reason to change a setting."
+
+
+def _effect_of_advice(candidate: Candidate) -> str:
+    """Return what the table with all the advice has shown, and nothing that it has not."""
+    changes, rows = candidate.changes, candidate.advised_rows
+    what = listed(f"`{change}`" for change in changes) if len(changes) <= NAMED else f"{len(changes)} changed settings"
+    still_losing = [row for row in rows if row.lost]
+    valid = {row.event for row in rows if row.verdict == VALID and not row.lost}
+    tried = [row for row in candidate.rows if row.verdict != NOT_TRIED]
+    unproven = [row for row in tried if row.event not in valid | {each.event for each in still_losing}]
+    if not valid and not still_losing:
+        return f"The lab advises {what}, but no run with all of the advice has confirmed it."
+    if still_losing:
+        clauses = [f"With {what}, messages were still lost {_named(still_losing)}"]
+    else:
+        where = f" in {counted(len(valid), 'event')}" if unproven else ""
+        clauses = [f"With {what}, no message was lost{where}"]
+    if unproven:
+        clauses.append(f"the advice is not confirmed {_named(unproven)}")
+    if worse := [row for row in candidate.rows if row.event in candidate.worse]:
+        clauses.append(f"the result got worse {_named(worse)}")
+    if candidate.latency_cost is not None:
+        clauses.append(candidate.latency_cost.summary)
+    return f"{'; '.join(clauses)}."
+
+
+def _named(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "") -> str:
+    named = rows if len(rows) <= NAMED else rows[: NAMED - 1]
+    more = [f"in {len(rows) - len(named)} more events"] if len(named) < len(rows) else []
+    return listed([*(_when(row) + detail(row) for row in named), *more])
+
+
+def _when(row: Row) -> str:
+    return f"when {row.title[:1].lower()}{row.title[1:]}"

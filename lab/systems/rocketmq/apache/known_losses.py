@@ -1,0 +1,49 @@
+"""The known losses of RocketMQ, as docs/rocketmq.md lists them."""
+
+from typing import Final
+
+from lab.systems.known_losses import KnownLoss
+
+KNOWN_LOSSES: Final = (
+    KnownLoss(("5.x",), "SYNC_MASTER waits for no slave.", "rocketmq/sync-master-stock", "`inSyncReplicas=2`"),
+    KnownLoss(
+        ("5.x",),
+        "With controllers, an isolated master goes on acknowledging.",
+        "rocketmq/controller-as-shipped",
+        "`allAckInSyncStateSet=true`, `minInSyncReplicas=2`",
+    ),
+    KnownLoss(
+        ("5.3.3",),
+        "`transientStorePoolEnable` acknowledges from the process's memory.",
+        "rocketmq/transient-store-pool",
+        "`transientStorePoolEnable=false`",
+    ),
+    KnownLoss(
+        ("4.x", "5.x"),
+        "A power cut of all brokers takes what the slave had confirmed.",
+        "power-loss --system rocketmq --version 4.9.7 --set brokerRole=SYNC_MASTER "
+        "--set flushDiskType=ASYNC_FLUSH --time-limit 40s",
+        "`flushDiskType=SYNC_FLUSH`",
+    ),
+    KnownLoss(
+        ("4.x", "5.x"),
+        "A broker goes on acknowledging after a failed sync.",
+        "failed-sync --system rocketmq --version 4.9.7 --rate 100 --time-limit 40s",
+    ),
+    KnownLoss(
+        ("4.9.7",),
+        "A former master returns with its old file and serves beside the new one.",
+        "returning-master --system rocketmq --version 4.9.7 --set brokerRole=ASYNC_MASTER --time-limit 60s",
+        "make it a slave with an empty store first",
+    ),
+    KnownLoss(
+        ("5.3.3", "5.5.0"),
+        "DLedger reuses queue offsets after two of three members were killed.",
+        "rocketmq/dledger-majority-killed",
+    ),
+    KnownLoss(
+        ("4.9.7",),
+        "DLedger reuses queue offsets after a power cut.",
+        "power-loss --mode dledger --replicas 3 --rate 400 --system rocketmq --version 4.9.7 --time-limit 45s",
+    ),
+)

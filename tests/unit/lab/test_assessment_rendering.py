@@ -1,0 +1,156 @@
+"""What the screen, Markdown and the page say about an assessment, and what they keep to themselves."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
+from lab.assessment.rendering_phrases import shown_row
+from lab.assessment.rendering_summary import three_sentences, verdict_text
+from lab.assessment.result import Advice, Change
+from lab.systems.configuration import Origin
+from tests.assessments import (
+    ACKS,
+    LOSING,
+    LUCKY,
+    SAFE,
+    UNDECIDED,
+    UNSYNCED,
+    UNTRIED,
+    advised,
+    assessment,
+    candidate,
+    cured,
+)
+
+
+def page_text(result):
+    return render_html(result).decode().partition("</style>")[2]
+
+
+every_form = pytest.mark.parametrize("render", [render_text, render_markdown, page_text])
+
+
+@every_form
+def test_each_form_has_the_rows_the_advice_and_the_limits_of_the_assessment(render):
+    text = " ".join(render(assessment(advised())).split())
+    for part in (
+        "Kafka 4.1.0, 3 brokers",
+        "412 of 4,020",
+        "8.9–9.0 s",
+        "12.2–12.4 s",
+        SAFE.command,
+        "conf/application.yml, line 14",
+        "conf/server.properties, a new line",
+        "recommends replication",
+        "Worse with the advice",
+        "within the noise",
+        "this machine",
+        "since it loads a class",
+        "after an unclean election",
+    ):
+        assert part in text
+    assert "last in-sync replica" not in text, "that loss is known of 3.9.1"
+    assert text.index("It needs root") < text.index("412 of 4,020"), "the first lines name what was not tried"
+
+
+@every_form
+def test_candidates_with_different_events_stand_side_by_side(render):
+    other = candidate(SAFE, name="planned", system="nats", title="NATS", version="2.15.4")
+    text = render(assessment(candidate(LOSING), other))
+    assert "Known losses of Kafka 4.1.0" in text
+    assert "Known losses of NATS 2.15.4" in text
+
+
+def test_only_a_valid_row_that_the_settings_promise_is_green():
+    others = [LUCKY, LOSING, UNTRIED, UNDECIDED, replace(SAFE, is_promised=None), replace(SAFE, lost=1)]
+    others += [replace(SAFE, exceeds_downtime=True), replace(UNTRIED, is_accepted=True, is_promised=True)]
+    assert shown_row(SAFE).tone == "valid"
+    assert "valid" not in {shown_row(row).tone for row in others}
+    assert "tone-valid" not in page_text(assessment(candidate(*others)))
+    assert shown_row(UNDECIDED).figures[0] == "none proven"
+
+
+def test_an_accepted_loss_is_still_told():
+    result = assessment(candidate(SAFE, replace(LOSING, is_accepted=True)))
+    assert verdict_text(result) == "valid, apart from 1 accepted event"
+    assert "412 messages" in three_sentences(result.candidates[0])[0]
+
+
+@pytest.mark.parametrize(
+    ("rows", "expected"),
+    [
+        ((SAFE,), "No acknowledged message was lost in the one event tried, as the settings promise."),
+        (
+            (SAFE, LUCKY, UNDECIDED),
+            "in the 2 events with a result, but that may have been luck when the leader is killed",
+        ),
+        ((UNTRIED, UNDECIDED), "nothing is known about losses"),
+        ((SAFE, UNSYNCED), "lost in 1 of the 2 events tried: when all nodes lose power (1,630 messages)."),
+        (
+            (replace(LOSING, lost=0),),
+            "No acknowledged message is proven lost, but a check failed when the leader is cut",
+        ),
+    ],
+)
+def test_the_first_sentence_claims_no_more_than_the_rows(rows, expected):
+    assert expected in three_sentences(candidate(*rows))[0]
+
+
+def test_a_standstill_without_an_end_is_worse_than_any_other():
+    endless = replace(SAFE, producers_down_s=(2.0, None))
+    assert three_sentences(candidate(LOSING, endless))[1].startswith("Producers stood still until the run ended when a")
+
+
+@pytest.mark.parametrize(
+    ("advised_rows", "expected"),
+    [
+        ((), "The lab advises `acks=all`, but no run with all of the advice has confirmed it."),
+        ((cured(LOSING), cured(UNSYNCED)), "With `acks=all`, no message was lost."),
+        ((cured(LOSING), UNSYNCED), "With `acks=all`, messages were still lost when all nodes lose power."),
+        ((cured(LOSING),), "no message was lost in 1 event; the advice is not confirmed when all nodes lose power."),
+    ],
+)
+def test_advice_is_praised_only_as_far_as_its_table_goes(advised_rows, expected):
+    assert three_sentences(candidate(LOSING, UNSYNCED, changes=(ACKS,), advised_rows=advised_rows))[2].endswith(
+        expected
+    )
+
+
+@pytest.mark.parametrize("text", ["<img src=x>\x1b[2J", "`<img src=x>", "a|b\n# <img src=x>"])
+def test_text_from_files_stays_text(text):
+    change = Change(text, text, text, (Origin(Path(text), 1, text),), text, text)
+    row = replace(LOSING, title=text, reason=text, command=text, notes=(text,), advice=Advice((change,), text))
+    hostile = candidate(row, name=text, version=text, changes=(change,), advised_rows=(row,), worse={row.event: text})
+    result = assessment(hostile, candidate(SAFE), command=text)
+    assert "<img" not in page_text(result)
+    assert "\x1b" not in page_text(result) + render_text(result) + render_markdown(result)
+    tokens = pytest.importorskip("markdown_it").MarkdownIt().enable("table").parse(render_markdown(result))
+    assert not {each.type for token in tokens for each in (token, *(token.children or ()))} & {
+        "html_inline",
+        "html_block",
+    }
+
+
+def test_files_to_forward_have_no_absolute_path_and_no_password(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    report = tmp_path / "assessment" / "runs" / "one" / "report.html"
+    report.parent.mkdir(parents=True)
+    report.touch()
+    row = replace(
+        LOSING,
+        reason="cannot read /home/alice/secret-project/a.log at amqp://app:hunter2@db/, with password=hunter2",
+        report=report,
+        command=f"lab run {tmp_path}/assessment/plans/x.toml",
+    )
+    change = replace(ACKS, places=(Origin(Path("/home/alice/my files/app.yml"), 3, "acks"),))
+    result = assessment(
+        candidate(row, changes=(change, Change("requirepass", "hunter2", "hunter2"))),
+        command="lab assess '/home/alice/my files' --set 'ssl.key.password=a hunter2'",
+    )
+    page = write_page(result, tmp_path / "assessment" / "page.html")
+    for text in (page.read_text(), page.with_suffix(".md").read_text()):
+        assert [word for word in ("alice", "hunter2", str(tmp_path), "secret-project") if word in text] == []
+        for kept in ("lab run assessment/plans/x.toml", "runs/one/report.html", "app.yml, line 3", "200 sends/s"):
+            assert kept in text
