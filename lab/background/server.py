@@ -35,7 +35,6 @@ from lab.run.local_infrastructure import PRELOAD, LocalInfrastructure
 from lab.run.meta_event import meta_value
 from lab.run.store_evidence import STORE_FAULTS
 from lab.run.testcluster import TestCluster
-from lab.systems.files.plan_checks import fault_refusal
 from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.fault import Fault, Record
@@ -155,9 +154,9 @@ class Server:
         )
 
     async def _refuse_odd_settings(self) -> None:
-        """Raise SetupError if a system file finds that a broker runs with other settings than the plan has."""
+        """Raise SetupError if a broker runs with other settings than the plan has."""
         system = self._cluster.system
-        if system.declaration.is_claimed and (odd_settings := system.abilities.odd_settings):
+        if system.declaration.takes_settings_literally and (odd_settings := system.abilities.odd_settings):
             for node in self._cluster.topology.brokers:
                 if differences := await odd_settings(node):
                     raise SetupError("; ".join(differences))
@@ -350,9 +349,8 @@ class Server:
         if self._fault_scheduler is None:
             return {"error": "the cluster has not started yet"}
         parsed = parse(spec)
-        refused = self._cluster.system.declaration.refused_faults
         topology = self._cluster.topology
-        if self._cluster.system.declaration.is_claimed and (refusal := fault_refusal(spec, refused, topology)):
+        if refusal := self._cluster.system.declaration.fault_refusal(spec):
             return {"error": refusal}
         parsed.check_names(topology.hosts, topology.target_names)
         self._fault_count += 1

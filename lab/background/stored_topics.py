@@ -176,7 +176,7 @@ async def store_doubts(
     messages of the plan's topic. ``record`` gets the value of the event ``stores``. This may end all nodes."""
     system, brokers = cluster.system, {*cluster.topology.brokers, *cluster.topology.spares}
     faults = [(spec, hit) for spec, targets in faults if (hit := sorted(brokers.intersection(targets)))]
-    if not faults or not system.declaration.is_claimed or system.abilities.read_topic is None:
+    if not faults or not system.declaration.stores_need_evidence or system.abilities.read_topic is None:
         return []
     try:
         stored = await system.abilities.read_topic(cluster.plan.load.topic)

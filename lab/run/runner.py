@@ -197,7 +197,9 @@ class Run:
         self.cluster.roles.client_state = self.pool.state
         self._load_clock = LoadClock(0, clock)
         declaration = self.cluster.system.declaration
-        self._line = ProgressLine(plan.time_limit.ns, declaration.words.leader, is_claimed=declaration.is_claimed)
+        self._line = ProgressLine(
+            plan.time_limit.ns, declaration.words.leader, is_claimed=declaration.leaders_are_claimed
+        )
         self._gates: dict[str, float] = {}
         self._overtime = Overtime(
             self._acknowledged, self._clock.monotonic_ns, declaration.recover_s if plan.is_open_ended else None
@@ -318,7 +320,7 @@ class Run:
             self.record.note("group-final", state)
         self.record.patterns(self.folder, cluster.supervisor.nodes(), declaration.log_patterns, declaration.log_files)
         self._elections()
-        if declaration.is_claimed and has_effect(self.plan, *STORE_EFFECTS):
+        if declaration.stores_need_evidence and has_effect(self.plan, *STORE_EFFECTS):
             cluster.stop_supervising()
             cluster.on_exit = None  # the nodes may be started with empty stores, which is no part of the run
             self.record.note("stores", await store_evidence(cluster, self.run_id))

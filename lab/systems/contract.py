@@ -54,7 +54,10 @@ class Declaration:
     recover_s: float  # the same for the recovery after the last healing
     patience: ProofTimeouts  # how long the proofs of faults wait for its nodes
     poll_s: float  # the pause between two observations while the lab waits for the cluster
-    is_claimed: bool = False  # a file says where the data lies, so a fault of a store needs evidence that it is there
+    leaders_are_claimed: bool = False  # nothing but the nodes' own word shows who leads
+    stores_need_evidence: bool = False  # data may lie outside of the stores, where no fault of a disk reaches it
+    takes_settings_literally: bool = False  # a node that reports another value than it was given has not applied it
+    fault_refusal: Callable[[str], str] = lambda fault: ""  # why a fault cannot work here; empty if it can
     log_patterns: tuple[LogPattern, ...] = ()
     log_files: tuple[str, ...] = ()  # the files to search for them: path patterns in a node's folder
     refused_faults: Mapping[str, str] = field(default_factory=dict)  # kinds of faults, each with the reason

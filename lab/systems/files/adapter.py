@@ -41,6 +41,7 @@ from lab.systems.files.consumers import Member
 from lab.systems.files.description import description
 from lab.systems.files.group_progress import GroupProgress
 from lab.systems.files.node_calls import NodeCalls
+from lab.systems.files.plan_checks import fault_refusal
 from lab.systems.files.programs import node_spec, program_of, refused_faults
 from lab.systems.files.system_file import CallFailedError, system_file_of
 from lab.workloads.clients import ClientsFactory
@@ -324,7 +325,7 @@ class SystemOfFile:
 
     def _declaration(self) -> Declaration:
         file, usual = self.file, ProofTimeouts()
-        election_s = file.election_s or 0.0
+        election_s, refused = file.election_s or 0.0, refused_faults(file, self._plan)
         return Declaration(
             name=f"{self._title()} {self._version}".strip(),
             words=file.words,
@@ -337,8 +338,11 @@ class SystemOfFile:
                 usual, ask_s=2.0, start_s=max(usual.start_s, file.start_s), elect_s=max(usual.elect_s, election_s)
             ),
             poll_s=POLL_S,
-            is_claimed=True,
-            refused_faults=refused_faults(file, self._plan),
+            leaders_are_claimed=True,
+            stores_need_evidence=True,
+            takes_settings_literally=True,
+            fault_refusal=partial(fault_refusal, refused=refused, topology=self._topology),
+            refused_faults=refused,
         )
 
     async def _find_whether_a_node_leads(self, startup: Startup) -> None:

@@ -28,6 +28,14 @@ def test_a_module_imports_nothing_that_acts(path: Path) -> None:
 def test_checks_ask_for_abilities_and_never_for_a_product_or_a_mode() -> None:
     root = Path(checkers.__file__).parent
     files = [root / "judgement.py", root / "run_verdict.py", *root.glob("checks/**/*.py"), *root.glob("facts/*.py")]
-    question = re.compile(r"""meta\.(mode|described|system)\b|["'](dledger|master-slave|rocketmq)""")
+    files += [*root.glob("explanation/*.py"), root.parent / "lab" / "generator" / "envelope.py"]
+    question = re.compile(r"""meta\.(mode|system)\b(?!,)|["'](dledger|master-slave|rocketmq)""")
     assert len(files) > 50
     assert [f"{file.name}: {found[0]}" for file in files if (found := question.search(file.read_text()))] == []
+
+
+def test_only_the_translation_of_older_recordings_asks_whether_anything_is_declared() -> None:
+    root = Path(checkers.__file__).parents[1]
+    question = re.compile(r"""\b(meta|self)\.(declared|described)\b(?!\()|(get\(|\[)"(declared|described)["]""")
+    files = [file for package in ("checkers", "lab", "brokerlab") for file in (root / package).rglob("*.py")]
+    assert [file.name for file in files if question.search(file.read_text())] == ["older_claims.py"]

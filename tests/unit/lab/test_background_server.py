@@ -24,7 +24,7 @@ class FakeCluster:
         self.fake = FakeWorld()
         self.fake.world = replace(self.fake.world, patience=ProofTimeouts())
         self.topology = SimpleNamespace(hosts=HOSTS, groups=(), sites=(), target_names=())
-        self.system = SimpleNamespace(declaration=SimpleNamespace(refused_faults={}, is_claimed=False))
+        self.system = SimpleNamespace(declaration=SimpleNamespace(fault_refusal=lambda fault: ""))
         self.waits = asyncio.Event()
         self.busy = False
         self.closed_while_busy = None

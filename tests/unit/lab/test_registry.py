@@ -19,13 +19,6 @@ ROOT = Path(__file__).parents[3]
 MAY_ASK = ("lab/systems/", "lab/plans/")
 ONLY_ROCKETMQ = {"lab/audit/failure_domains.py", "lab/commands/scenarios.py"}
 """The audit and the scenarios are for RocketMQ alone. They may tell our nodes from a release, and ask nothing else."""
-NOT_CLEANED_YET = {
-    "lab/background/cluster.py",
-    "lab/background/cluster_arguments.py",
-    "lab/background/server.py",
-    "lab/background/startup.py",
-    "lab/background/trial.py",
-}
 QUESTIONS = {"has_system_file", "names_compose_file", "names_file", "COMPOSE_SUFFIXES", "SYSTEM_FILE_SUFFIX"}
 LISTS = {"ENTRIES", "SHIPPED_SYSTEMS", "SERVERS", "ROCKETMQ", "OWN_NODES"}
 PRODUCT_CLASSES = {"FileProduct", "ShippedProduct", "UsersFile", "ComposeProduct", "RocketMQProduct", "OwnNodes",
@@ -58,7 +51,7 @@ def questions_in(source):
 
 def test_only_the_systems_and_the_reading_of_plans_ask_which_kind_of_system_it_is():
     files = [path.relative_to(ROOT) for package in ("lab", "brokerlab") for path in (ROOT / package).rglob("*.py")]
-    others = [name for name in map(str, files) if not name.startswith(MAY_ASK) and name not in NOT_CLEANED_YET]
+    others = [name for name in map(str, files) if not name.startswith(MAY_ASK)]
     assert len(others) > 100
     asked = {(name, question) for name in others for question in questions_in((ROOT / name).read_text())}
     assert asked - {(name, f"system {sign} ROCKETMQ") for name in ONLY_ROCKETMQ for sign in ("==", "!=")} == set()

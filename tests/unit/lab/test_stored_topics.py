@@ -31,7 +31,7 @@ class Cluster:
         self.ends, self.leaders = dict.fromkeys(BROKERS, 3), dict.fromkeys(BROKERS, "a")
         self.voters, self.lacks_topic, self.failure = None, False, ""
         self.stored = [StoredMessage("p", at, key.encode()) for at, key in enumerate(KEYS[:visible])]
-        declaration = SimpleNamespace(words=Words(), recover_s=60, is_claimed=True)
+        declaration = SimpleNamespace(words=Words(), recover_s=60, stores_need_evidence=True)
         self.system = SimpleNamespace(declaration=declaration, abilities=self, observe=self.observe, has_leaders=True)
         self.supervisor = SimpleNamespace(running_pids=lambda: dict.fromkeys(sorted(self.running), 0))
         self.running_nodes = self.supervisor.running_pids
