@@ -1,12 +1,14 @@
 """Turns what a user names (configuration files, a compose file, a plan, or options alone) into a `Configuration`."""
 
+import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from lab.errors import PlanError
-from lab.plan_checks.checked_plan import plan_of_tables
+from lab.assessment.user_files import compose_file_in, configuration_of_files, is_compose_file
+from lab.errors import PlanError, SetupError
+from lab.plan_checks.checked_plan import check_tables, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options, default_tables, parse_properties
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.plan import Cluster
@@ -40,6 +42,11 @@ def configuration_of(
         if not system:
             raise PlanError(f"name your configuration files, a compose file or a plan; or --system: {names_text()}")
         return _of_options(options, Path(system).stem, topic)
+    if source.is_dir() or (source.is_file() and source.suffix != ".toml" and not is_compose_file(source)):
+        if (configuration := configuration_of_files(source, options, topic)) is not None:
+            return _checked(_completed(configuration, options, Source(str(source)), None))
+        if source.is_dir():
+            source = compose_file_in(source)
     if stands_for_default_plan(source):
         if system:
             raise PlanError(f"{source} is a compose file, and so the system; leave out --system")
@@ -60,6 +67,13 @@ def configuration_text(configuration: Configuration) -> str:
     parts = [f"{configuration.name}: {Path(configuration.tables['cluster'].get('system', Cluster().system)).name}"]
     parts += ["\n".join([f"{title}:", *(f"  - {line}" for line in lines)]) for title, lines in lists.items() if lines]
     return "\n\n".join([*parts, f"The cluster in the lab:\n\n{tables_text(configuration.tables)}"]).rstrip()
+
+
+def _checked(configuration: Configuration) -> Configuration:
+    """Raise PlanError for what only the server or its system file can refuse. A missing server is told at the start."""
+    with contextlib.suppress(SetupError):
+        check_tables(configuration.tables, Source(configuration.name, what="files"), may_start=False)
+    return configuration
 
 
 def _of_options(options: RunOptions, name: str, topic: str | None) -> Configuration:

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
     from lab.systems.downloading import Download
+    from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
     from nemesis.catalogue import FaultSpec
@@ -71,6 +72,10 @@ class Product(Protocol):
 
     def driver(self) -> Driver | None:
         """Return what recognizes and tests the product in a compose file; None if nothing does."""
+        return None
+
+    def reader(self) -> Reader | None:
+        """Return what recognizes and reads the configuration files of the product's users; None if nothing does."""
         return None
 
     def title(self, plan: Plan) -> str:

@@ -8,8 +8,11 @@ from typing import TYPE_CHECKING
 from lab.plans.system_names import COMPOSE_SUFFIXES, ENTRIES, OWN_NODES, SYSTEM_FILE_SUFFIX
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from lab.plans.plan import Plan
     from lab.systems.product import Product
+    from lab.systems.text_files import TextFile
 
 
 def product_of(plan: Plan) -> Product:
@@ -31,3 +34,9 @@ def product_named(system: str) -> Product:
         module = ENTRIES.get(system, ENTRIES[OWN_NODES]).module
     product: Product = import_module(f"lab.systems.{module}").PRODUCT
     return product
+
+
+def recognized_systems(files: Sequence[TextFile]) -> dict[str, list[TextFile]]:
+    """Return the names of the systems that have configuration files among these, each with its files."""
+    readers = {name: reader for name in ENTRIES if (reader := product_named(name).reader()) is not None}
+    return {name: own for name, reader in readers.items() if (own := reader.recognized(files))}

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
     from lab.systems.downloading import Download
+    from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
 
@@ -92,7 +93,7 @@ class FileProduct(Product):
 
 class ShippedProduct(FileProduct):
     """A system whose folder lab/systems/NAME has its file ``system.py``, a module ``download`` with an instance SERVER,
-    perhaps a package ``compose`` with an instance DRIVER, and perhaps a module ``known_losses`` with KNOWN_LOSSES."""
+    and perhaps ``compose`` with DRIVER, ``configuration`` with READER and ``known_losses`` with KNOWN_LOSSES."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -105,6 +106,10 @@ class ShippedProduct(FileProduct):
     def driver(self) -> Driver | None:
         package = f"lab.systems.{self._name}.compose"
         return import_module(package).DRIVER if find_spec(package) else None
+
+    def reader(self) -> Reader | None:
+        module = f"lab.systems.{self._name}.configuration"
+        return import_module(module).READER if find_spec(module) else None
 
     def known_losses(self) -> Sequence[KnownLoss]:
         module = f"lab.systems.{self._name}.known_losses"

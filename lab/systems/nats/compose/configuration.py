@@ -18,23 +18,41 @@ DEPTH_MAX: Final = 32  # of blocks and included files together
 INCLUDES_MAX: Final = 100
 
 
-class _Reader:
-    """Reads the format of nats-server leniently, since the server has accepted the file already."""
+class Block(dict[str, Any]):
+    """A block of a configuration file, with the path and the line of each key."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.places: dict[str, tuple[str, int]] = {}
+
+
+class Parser:
+    """Reads the format of nats-server leniently. What the server would refuse is noted in ``problems``, each with its
+    path and line; ``variables`` has the keys to which values refer."""
 
     def __init__(self, text_of: Callable[[str], str | None], environment: Mapping[str, str]) -> None:
         self._text_of, self._environment = text_of, environment
         self._text, self._path, self._at = "", "", 0
         self._scopes: list[dict[str, Any]] = []
         self._includes = 0
+        self.problems: list[tuple[str, int, str]] = []
+        self.variables: set[str] = set()
 
-    def file(self, path: str, depth: int = 0) -> dict[str, Any]:
+    def file(self, path: str, depth: int = 0) -> Block:
         """Return the table of one file; an empty one if the file is missing."""
         self._includes += 1
-        outer = self._text, self._path, self._at
-        self._text, self._path, self._at = (self._includes <= INCLUDES_MAX and self._text_of(path)) or "", path, 0
-        table = self._table(depth)
+        outer, text = (self._text, self._path, self._at), self._text_of(path) if self._includes <= INCLUDES_MAX else ""
+        if text is None:
+            self.problems.append((*self._place(), f"it includes {posixpath.basename(path)}, which is not here"))
+        if self._includes > INCLUDES_MAX:
+            self.problems.append((*self._place(), f"more than {INCLUDES_MAX} files are included"))
+        self._text, self._path, self._at = text or "", path, 0
+        table = self._table(depth, is_file=True)
         self._text, self._path, self._at = outer
         return table
+
+    def _place(self) -> tuple[str, int]:
+        return self._path, self._text.count("\n", 0, self._at) + 1
 
     def _token(self, pattern: re.Pattern[str]) -> str:
         while found := pattern.search(self._text, self._at):
@@ -43,18 +61,27 @@ class _Reader:
                 return found[0]
         return ""
 
-    def _table(self, depth: int) -> dict[str, Any]:
-        table: dict[str, Any] = {}
+    def _table(self, depth: int, *, is_file: bool = False) -> Block:
+        table, begin, key = Block(), self._place(), ""
         self._scopes.append(table)
         while depth < DEPTH_MAX and (key := self._token(KEY)) not in ("", "}"):
             if key == "{":  # a file in the style of JSON
                 continue
-            value = self._value(self._token(VALUE), depth + 1)
-            if key == "include":
-                table |= self.file(posixpath.join(posixpath.dirname(self._path), str(value)), depth + 1)
+            place, value = self._place(), self._value(self._token(VALUE), depth + 1)
+            if key.lower() == "include":
+                included = self.file(posixpath.join(posixpath.dirname(self._path), str(value)), depth + 1)
+                table.update(included)
+                table.places |= included.places
             else:
-                table[_unquoted(key).lower()] = value
-        return self._scopes.pop()
+                table[_unquoted(key).lower()], table.places[_unquoted(key).lower()] = value, place
+        if depth >= DEPTH_MAX:
+            self.problems.append((*begin, f"blocks and included files are nested more than {DEPTH_MAX} deep"))
+        elif not is_file and not key:
+            self.problems.append((*begin, "this block is not closed"))
+        elif is_file and key and self._token(KEY):
+            self.problems.append((*self._place(), "a brace before this line closes no block"))
+        self._scopes.pop()
+        return table
 
     def _value(self, token: str, depth: int) -> Any:
         if token == "{":
@@ -66,6 +93,7 @@ class _Reader:
             return items
         if token.startswith("$"):
             known = [scope[name] for scope in self._scopes if (name := token[1:].lower()) in scope]
+            self.variables.add(token[1:].lower())
             return known[-1] if known else _unquoted(self._environment.get(token[1:], token))
         return _unquoted(token)
 
@@ -80,7 +108,7 @@ def _unquoted(token: str) -> str:
 
 def configuration(path: str, text_of: Callable[[str], str | None], environment: Mapping[str, str]) -> dict[str, Any]:
     """Return a configuration file as nested tables with names in lower case, with its variables and included files."""
-    return _Reader(text_of, environment).file(path) if path else {}
+    return Parser(text_of, environment).file(path) if path else {}
 
 
 def option(argv: Sequence[str], *names: str) -> str:

@@ -19,6 +19,7 @@ from lab.systems.rocketmq.product import RocketMQProduct
 
 if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
+    from lab.systems.file_reading import Reader
 
 
 class ApacheRocketMQ(RocketMQProduct):
@@ -36,6 +37,11 @@ class ApacheRocketMQ(RocketMQProduct):
 
     def known_losses(self) -> Sequence[KnownLoss]:
         return KNOWN_LOSSES
+
+    def reader(self) -> Reader:
+        from lab.systems.rocketmq.configuration import READER
+
+        return READER
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         return {"time_limit": RELEASE_TIME_LIMIT} | super().default_tables(choices)

@@ -1,0 +1,89 @@
+"""Recognizes the system of a folder with configuration files, and lets the reader of that system read them."""
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from lab.errors import PlanError
+from lab.plan_checks.options import RunOptions, parse_properties
+from lab.plans.mistakes import Mistake, Source, refusal
+from lab.plans.planfile import stands_for_default_plan
+from lab.systems.configuration import Configuration
+from lab.systems.file_reading import Reading, printable
+from lab.systems.registry import product_named, recognized_systems
+from lab.systems.text_files import TextFile, name_below, paths_below, places_text, text_file, text_files
+
+COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
+UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
+
+
+def configuration_of_files(source: Path, options: RunOptions, topic: str | None) -> Configuration | None:
+    """Return the cluster of a configuration file or of a folder with such files, without the options laid over it.
+    None if no system has such files. Raises PlanError with all mistakes."""
+    paths = paths_below(source)
+    files = [*text_files(source, paths)]
+    system = _system(source, files, options.system)
+    if system is None:
+        return None
+    product = product_named(system)
+    reader, download = product.reader(), product.download()
+    assert reader is not None
+    reading = Reading(
+        source,
+        files,
+        version=options.version or "",
+        default_version="" if download is None else download.default_version,
+        topic=topic or "",
+        overruled=parse_properties(options.settings),
+    )
+    reading.tables["cluster"]["system"] = system
+    reader.read(reading)
+    if reading.mistakes:
+        raise refusal([*map(Mistake, reading.mistakes)], Source("", what="files"))
+    unread = [name for path in paths if (name := name_below(source, path)) not in reading.used]
+    return Configuration(
+        source.resolve().name if source.is_dir() else source.stem,
+        {name: table for name, table in reading.tables.items() if table},
+        [*map(printable, dict.fromkeys(reading.assumed))],
+        [*map(printable, reading.replaced)],
+        [*map(printable, [*reading.left_out, *_unread_sentences(unread)])],
+        reading.origins,
+    )
+
+
+def is_compose_file(path: Path) -> bool:
+    """Return whether a file has the ending of a compose file and services, unlike Spring's or Kubernetes' YAML."""
+    file = text_file(path, path.name) if stands_for_default_plan(path) else None
+    return file is not None and any(re.match(r"""["']?(services|include)["']?\s*:""", line) for line in file.lines)
+
+
+def compose_file_in(folder: Path) -> Path:
+    """Return the compose file of a folder in which no system has files of its own. Raises PlanError without one."""
+    for name in COMPOSE_NAMES:
+        if (folder / name).is_file():
+            return folder / name
+    raise PlanError(
+        f"{folder} has no file that the lab recognizes: Kafka's server.properties, the file of a RocketMQ broker, "
+        "that of a NATS server or stream, redis.conf or sentinel.conf, rabbitmq.conf or definitions, or a compose file"
+    )
+
+
+def _system(source: Path, files: Sequence[TextFile], chosen: str | None) -> str | None:
+    systems = recognized_systems(files)
+    found = "; ".join(f"{name}: {places_text(file.name for file in own)}" for name, own in systems.items())
+    if chosen and systems and chosen not in systems:
+        raise PlanError(printable(f"{source} has no files of {chosen}, but of {found}"))
+    if not chosen and len(systems) > 1:
+        raise PlanError(printable(f"{source} has files of several systems ({found}); choose one with --system"))
+    return (chosen or next(iter(systems))) if systems else None
+
+
+def _unread_sentences(names: Sequence[str]) -> list[str]:
+    composed = [name for name in names if re.search(r"compose[^/]*\.ya?ml$", name)]
+    others = [name for name in names if name not in composed]
+    why = "its options and variables may overrule the files; name the compose file itself to assess its containers"
+    return [
+        *([f"{places_text(composed)}: {why}."] if composed else []),
+        *([f"Files that were not read: {places_text(others, UNREAD_MAX)}."] if others else []),
+    ]

@@ -1,0 +1,299 @@
+"""What all readers of users' configuration files share. Each system has its reader in its folder (`Product.reader`).
+
+A reader parses files into entries and hands them to a `Reading`. There each entry is applied, replaced, left out or
+refused, so that none is dropped without a word. Only values that were applied are ever shown.
+"""
+
+import difflib
+import re
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from lab.systems.configuration import Origin
+from lab.systems.text_files import TextFile, places_text, text_file
+
+ADDRESSES: Final = "Addresses and ports"
+NAMES: Final = "Names and ids"
+PATHS: Final = "Paths"
+SECURITY: Final = "Certificates, users and passwords"
+LOGGING: Final = "Logging and process management"
+RUNS_CODE: Final = "the lab runs no program and loads no class or module that a file names"
+OTHER_HOSTS: Final = "the lab connects to nothing outside of its cluster"
+KEYS_MAX: Final = 5000
+"""Of one file. The lab looks for the likeliest spelling of each unknown key, which takes time."""
+NODES_MAX: Final = 64
+
+_SECRET: Final = re.compile(r"passw|passphrase|secret|token|credential|jaas|(?:access|api|private)[._-]?key", re.I)
+_KEY: Final = re.compile(r"[\w.\[\] -]{1,120}", re.ASCII)
+_WORD: Final = r"(?:[-+]?\d+\.\d+(?:[eE][-+]?\d+)?[a-zA-Z]{0,3}|[-+]?\w[\w-]{0,39})"
+_PLAIN: Final = re.compile(rf"(?:{_WORD}(?:(?: |, ?|;){_WORD}){{0,63}})?", re.ASCII)
+"""Numbers, sizes, durations and words. No address, path, class or placeholder has this form."""
+_PLACEHOLDER: Final = re.compile(r"\$[\w{(]|\{\{|<[\w -]+>|@[\w.-]+@|%\w+%")
+_NO_CONFIGURATION: Final = re.compile(
+    r"(?:^|/)(?:readme|license|notice|changelog|dockerfile|makefile)[^/]*$|\.(?:md|rst|adoc|html|log|sh|bash|bat|cmd"
+    r"|ps1|env|py|java|kt|go|js|ts|cs|rb|php|xml|toml|tf|j2|jinja2?|tpl|tmpl|template|erb|example|sample)$",
+    re.IGNORECASE,
+)
+
+
+class Entry(NamedTuple):
+    """One setting of a file, with its key as that file spells it."""
+
+    key: str
+    value: str
+    file: TextFile
+    line: int  # 0 for a value that the file implies
+
+    @property
+    def where(self) -> str:
+        """The file and the line, for messages."""
+        return f"{self.file.name}:{self.line}" if self.line else self.file.name
+
+
+class Part(NamedTuple):
+    """The settings of one node, topic or client, by their names in a plan, and the file to which others belong."""
+
+    file: TextFile
+    entries: dict[str, Entry]
+
+    def value(self, name: str, default: str = "") -> str:
+        """Return the value of a setting."""
+        return self.entries[name].value if name in self.entries else default
+
+    def where(self, name: str) -> str:
+        """Return the place of a setting, or the file if that lacks it."""
+        return self.entries[name].where if name in self.entries else self.file.name
+
+
+@dataclass(frozen=True, slots=True)
+class Rules:
+    """What becomes of the settings of one kind of file. The patterns must match the whole name of a setting."""
+
+    replaced: Mapping[str, str] = field(default_factory=dict)  # a pattern for each kind of value, such as ADDRESSES
+    left_out: Mapping[str, str] = field(default_factory=dict)  # a pattern for each reason
+    matters: str = ".*"
+    """The settings that bear on durability or failover. Nodes must agree on them, and their values must be known."""
+    defaults: Mapping[str, str] = field(default_factory=dict)  # the vendor's
+    is_known: Callable[[str], bool] = lambda name: True
+    unknown: str = ""  # why a setting is left out that is not known
+
+
+class Reader(NamedTuple):
+    """How the configuration files of one system are read."""
+
+    recognized: Callable[[Sequence[TextFile]], list[TextFile]]
+    """Returns those files of a folder that only this system has."""
+    read: Callable[["Reading"], None]
+
+
+class Reading:
+    """The tables of a plan as a reader fills them, with all that must be said about them."""
+
+    def __init__(
+        self,
+        source: Path,
+        files: Sequence[TextFile],
+        *,
+        version: str,
+        default_version: str,
+        topic: str,
+        overruled: Mapping[str, str],
+    ) -> None:
+        self.source, self.files = source, files
+        self.version, self.has_version = version or default_version, bool(version)
+        self.topic, self.overruled = topic, overruled  # what --topic and --set say, if anything
+        self.tables: dict[str, dict[str, Any]] = {"cluster": {}}
+        self.origins: dict[str, list[Origin]] = {}
+        self.assumed: list[str] = []
+        self.mistakes: list[str] = []
+        self.used: set[str] = set()  # the names of the files that were read
+        self._replaced: dict[str, dict[str, None]] = {}
+        self._left_out: dict[str, dict[str, str]] = {}
+
+    @property
+    def replaced(self) -> list[str]:
+        """A sentence for each kind of value that gives way to the lab's."""
+        return [f"{kind}: {', '.join(keys)}." for kind, keys in self._replaced.items()]
+
+    @property
+    def left_out(self) -> list[str]:
+        """A sentence for each reason why settings are not applied."""
+        return [
+            f"{', '.join(f'{key} ({where})' for key, where in places.items())}: {reason}."
+            for reason, places in self._left_out.items()
+        ]
+
+    def refuse(self, where: str, words: str) -> None:
+        """Note a mistake, or a shape that the lab cannot build."""
+        self.mistakes.append(f"{where}: {words}")
+
+    def replace(self, key: str, kind: str) -> None:
+        """Note that the value of a key gives way to the lab's."""
+        self._replaced.setdefault(kind, {})[key] = None
+
+    def leave_out(self, key: str, where: str, reason: str) -> None:
+        """Note that a key is not applied. Its first place is shown."""
+        self._left_out.setdefault(reason, {}).setdefault(key, where)
+
+    def put(self, table: str, name: str, value: str) -> None:
+        """Give the plan a setting that no file has as such, unless it has a value already."""
+        self.tables.setdefault(table, {}).setdefault(name, value)
+
+    def value(self, name: str, default: str = "") -> str:
+        """Return the value that is in force for a setting, by the name under which --set takes it."""
+        table, _, key = name.partition(".")
+        table, key = (table, key) if table in ("topic", "client") else ("broker", name)
+        return self.overruled.get(name, self.tables.get(table, {}).get(key, default))
+
+    def where(self, name: str) -> str:
+        """Return the first place of a setting, by the name under which --set takes it."""
+        names = {file.path: file.name for file in self.files}
+        places = (origin for origin in self.origins.get(name, ()) if origin.line)
+        return next((f"{names.get(one.file, one.file)}:{one.line}" for one in places), str(self.source))
+
+    def belongs(self, name: str, parts: Iterable[Part], key: str = "", spelled: str = "") -> None:
+        """Note the place of a setting in each part, or the file to which it would be added. ``key`` is its name among
+        the entries, and ``spelled`` its key in a file that lacks it, where these differ from ``name``."""
+        key = key or name
+        for part in parts:
+            entry = part.entries.get(key)
+            origin = (
+                Origin(entry.file.path, entry.line or None, entry.key)
+                if entry
+                else Origin(part.file.path, None, spelled or key)
+            )
+            if origin not in self.origins.setdefault(name, []):
+                self.origins[name].append(origin)
+
+    def applicable(self, part: Part, rules: Rules) -> Part:
+        """Return the settings of a part that the lab can apply, and note what becomes of the others."""
+        self.used |= {part.file.name, *(entry.file.name for entry in part.entries.values())}
+        if len(part.entries) > KEYS_MAX:
+            self.refuse(part.file.name, f"it has {len(part.entries):,} settings, and {KEYS_MAX:,} are read at most")
+            return Part(part.file, {})
+        return Part(part.file, {name: one for name, one in part.entries.items() if self._applies(name, one, rules)})
+
+    def _applies(self, name: str, entry: Entry, rules: Rules) -> bool:
+        is_known, reason, kind = rules.is_known(name), _matching(rules.left_out, name), _matching(rules.replaced, name)
+        # A line that is no setting may be the rest of a password, so its first word is not shown.
+        is_key = is_known or reason or kind or entry.value.strip("=")
+        key = entry.key if is_key and _KEY.fullmatch(entry.key) else f"line {entry.line}"
+        if reason:
+            self.leave_out(key, entry.where, reason)
+        elif kind or _SECRET.search(name):
+            self.replace(key, kind or SECURITY)
+        elif not is_known:
+            similar = difflib.get_close_matches(name, rules.defaults, 1, 0.85)
+            self.leave_out(key, entry.where, rules.unknown + "".join(f"; {one} is similar" for one in similar))
+        elif problem := _problem(entry.value, rules.defaults.get(name, "")):
+            if not re.fullmatch(rules.matters, name):
+                self.leave_out(key, entry.where, problem)
+            elif not {name, f"topic.{name}", f"client.{name}"} & self.overruled.keys():
+                self.refuse(entry.where, f"{key}: {problem}; correct it, or overrule it with --set")
+        else:
+            return True
+        return False
+
+    def apply(self, table: str, parts: Sequence[Part], rules: Rules) -> None:
+        """Put the `applicable` settings of nodes or clients that the lab builds alike into a table of the plan. A
+        setting that matters and in which they differ is a mistake, unless --set overrules it."""
+        prefix = f"{table}." if table in ("topic", "client") else ""
+        for name in dict.fromkeys(name for part in parts for name in part.entries):
+            if prefix + name in self.overruled:
+                continue
+            values = [part.value(name, rules.defaults.get(name, "its default")) for part in parts]
+            first = next(part.entries[name] for part in parts if name in part.entries)
+            if len({value.lower() for value in values}) > 1:
+                places = {value: part.where(name) for value, part in zip(values[::-1], parts[::-1], strict=True)}
+                told = ", ".join(f"{value or 'empty'} in {where}" for value, where in reversed(places.items()))
+                if re.fullmatch(rules.matters, name):
+                    choice = f"the lab gives all the same value, which --set {prefix}{name}=VALUE chooses"
+                    self.refuse(first.where, f"the files differ in {first.key} ({told}); {choice}")
+                else:
+                    self.assumed.append(f"The files differ in {first.key} ({told}); all get {first.value or 'none'}.")
+            self.tables.setdefault(table, {})[name] = first.value
+            self.belongs(prefix + name, parts, name)
+
+    def chosen(self, names: Sequence[str], noun: str) -> str | None:
+        """Return the topic that --topic names, or else the first, and say so. None if there is no such topic."""
+        names = [*dict.fromkeys(names)]
+        if self.topic and self.topic not in names:
+            known = f"they have {places_text(names, 12)}" if names else f"they describe no {noun}"
+            self.refuse("--topic", f"the files have no {noun} {self.topic}; {known}")
+            return None
+        if not names:
+            return None
+        name = self.topic or names[0]
+        others = places_text([other for other in names if other != name], 8)
+        self.assumed.append(f"The {noun} is {name}" + (f"; --topic picks another: {others}." if others else "."))
+        return name
+
+    def set_version(self, version: str, sentence: str) -> None:
+        """Take the version that the files name, with the sentence that says where."""
+        self.version = self.tables["cluster"]["version"] = version
+        self.assumed.append(sentence)
+
+    def set_nodes(self, count: int, sentence: str) -> None:
+        """Give the plan the number of nodes that hold messages, with the sentence that says how it was found."""
+        if count > NODES_MAX:
+            self.refuse(str(self.source), f"the files describe {count} nodes, and the lab builds {NODES_MAX} at most")
+        self.tables["cluster"]["replicas"] = count
+        self.assumed.append(sentence)
+
+
+def candidates(files: Sequence[TextFile]) -> list[TextFile]:
+    """Return the files that may be configuration files: no documents, programs, scripts and templates. A file that
+    stands alone was named by the user, and counts whatever it is called."""
+    return [file for file in files if len(files) == 1 or not _NO_CONFIGURATION.search(file.name)]
+
+
+def included_file(reading: Reading, including: TextFile, target: str) -> TextFile | None:
+    """Return the file that another includes. An absolute path is one of the user's server, so it is looked for among
+    the files by its end; a relative one is also read from beside a file that was named alone."""
+    if not target.startswith("/"):
+        path = including.path.parent / target
+        known = (file for file in reading.files if file.path.resolve() == path.resolve())
+        if found := next(known, None) or (path.is_file() and text_file(path, target.removeprefix("./"))):
+            return found
+    steps = Path(target).parts
+    for length in range(len(steps), 0, -1):
+        same = [file for file in reading.files if file.path.parts[-length:] == steps[-length:] and file != including]
+        beside = [file for file in same if file.path.parent == including.path.parent]
+        if same:
+            return (beside or same)[0] if len(beside or same) == 1 else None
+    return None
+
+
+def counted(count: int, noun: str) -> str:
+    """Return a number with its noun, such as "3 nodes"."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
+def printable(text: str) -> str:
+    """Return a text in which no character of somebody's file can control a terminal."""
+    return "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in text)
+
+
+def without(part: Part, names: Collection[str]) -> Part:
+    """Return a part without the settings that its reader has dealt with."""
+    return Part(part.file, {name: entry for name, entry in part.entries.items() if name not in names})
+
+
+def _matching(patterns: Mapping[str, str], name: str) -> str:
+    return next((text for text, pattern in patterns.items() if re.fullmatch(pattern, name)), "")
+
+
+def _problem(value: str, default: str) -> str:
+    """Return why a value cannot be applied; empty if it can. The vendor's default shows which kind it must be."""
+    if _PLACEHOLDER.search(value):
+        return "its value is a placeholder that something fills in later"
+    if "#" in value:
+        return "the server takes the comment behind the value for a part of it"
+    if not _PLAIN.fullmatch(value):
+        return "its value is no number and no word, and may name an address, a path or a class"
+    if re.fullmatch(r"-?\d+", default) and not re.fullmatch(r"[-+]?\d+", value):
+        return "its value is not a whole number"
+    switch = next((words for words in (("true", "false"), ("yes", "no")) if default in words), None)
+    return f"its value is neither {' nor '.join(switch)}" if switch and value.lower() not in switch else ""

@@ -1,0 +1,30 @@
+"""Reads the files of a user's Kafka cluster: those of its servers, of its topics and of its Java clients."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from lab.systems.file_reading import Reader, Reading, candidates
+from lab.systems.kafka.configuration.clients import read_clients
+from lab.systems.kafka.configuration.kinds import Kind, kind_of
+from lab.systems.kafka.configuration.servers import read_servers
+from lab.systems.kafka.configuration.topics import apply_topic, chosen_topic
+from lab.systems.text_files import TextFile
+
+
+def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
+    return [file for file in candidates(files) if kind_of(file) is not None]
+
+
+def _read(reading: Reading) -> None:
+    kinds = {file: kind_of(file) for file in candidates(reading.files)}
+
+    def files_of(*wanted: Kind) -> list[TextFile]:
+        return [file for file, kind in kinds.items() if kind in wanted]
+
+    topic = chosen_topic(reading, files_of(Kind.TOPIC), files_of(Kind.DESCRIPTION))
+    read_servers(reading, files_of(Kind.SERVER), 0 if topic is None else topic.brokers)
+    apply_topic(reading, topic)
+    read_clients(reading, files_of(Kind.CLIENT), files_of(Kind.SPRING))
+
+
+READER: Final = Reader(_recognized, _read)

@@ -1,0 +1,132 @@
+"""Reads the settings of Kafka's Java producer and consumer, from their properties or from Spring Boot's."""
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from lab.systems.file_reading import ADDRESSES, NAMES, RUNS_CODE, SECURITY, Part, Reading, Rules
+from lab.systems.kafka.configuration.kinds import properties_of
+from lab.systems.kafka.configuration.spring import spring_clients
+from lab.systems.text_files import TextFile
+
+OWN_KEYS: Final = {
+    "producer": re.compile(
+        r"acks|retries|enable\.idempotence|(delivery\.timeout|linger|max\.block|metadata\.max\.idle)\.ms|batch\.size"
+        r"|buffer\.memory|compression\.(type|\w+\.level)|max\.request\.size|max\.in\.flight\.requests\.per\.connection"
+        r"|partitioner\.(ignore\.keys|adaptive\.partitioning\.enable|availability\.timeout\.ms)"
+        r"|transaction\.timeout\.ms|transactional\.id|(key|value)\.serializer"
+    ),
+    "consumer": re.compile(
+        r"enable\.auto\.commit|auto\.offset\.reset|isolation\.level|group\.(id|instance\.id|protocol|remote\.assignor)"
+        r"|(auto\.commit\.interval|heartbeat\.interval|session\.timeout|max\.poll\.interval|default\.api\.timeout)\.ms"
+        r"|fetch\.(min\.bytes|max\.bytes|max\.wait\.ms)|max\.(poll\.records|partition\.fetch\.bytes)|check\.crcs"
+        r"|allow\.auto\.create\.topics|exclude\.internal\.topics|(key|value)\.deserializer"
+    ),
+}
+SHARED_KEYS: Final = re.compile(
+    r"(request\.timeout|connections\.max\.idle|metadata\.max\.age|(re(connect|try)\.backoff"
+    r"|socket\.connection\.setup\.timeout)(\.max)?|metadata\.recovery\.rebootstrap\.trigger)\.ms"
+    r"|metadata\.recovery\.strategy|(send|receive)\.buffer\.bytes"
+)
+"""The settings that both clients have. In a plan they begin with "producer." or "consumer."."""
+RULES: Final = Rules(
+    replaced={
+        ADDRESSES: r"bootstrap\.servers|client\.dns\.lookup",
+        NAMES: r"(client|group)\.id|client\.rack",
+        SECURITY: r"(ssl|sasl|security|basic\.auth)\..*",
+        "The format of messages": r".*serializer.*|spring\.json\..*|schema\.registry\..*",
+    },
+    left_out={
+        RUNS_CODE: r".*\.(class(es)?|reporters)|partition\.assignment\.strategy",
+        "the lab's consumers are no static members, so a group does not wait for one that leaves": "group.instance.id",
+        "the lab collects no metrics of its clients": r"metrics\..*|enable\.metrics\.push",
+    },
+    matters=r"acks|retries|enable\..*|auto\..*|isolation\.level|group\.protocol|max\.in\.flight\..*"
+    r"|(delivery|session)\.timeout\.ms",
+    defaults={
+        "acks": "all",
+        "retries": "2147483647",
+        "enable.idempotence": "true",
+        "delivery.timeout.ms": "120000",
+        "max.in.flight.requests.per.connection": "5",
+        "enable.auto.commit": "true",
+        "auto.commit.interval.ms": "5000",
+        "auto.offset.reset": "latest",
+        "isolation.level": "read_uncommitted",
+        "session.timeout.ms": "45000",
+        "group.protocol": "classic",
+    },
+)
+ADVISED: Final = {
+    "producer": ("acks", "enable.idempotence", "retries"),
+    "consumer": ("enable.auto.commit", "auto.offset.reset"),
+}
+OF_SERVERS_TOO: Final = ("compression.type", "fetch.max.bytes")
+
+
+def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Sequence[TextFile]) -> None:
+    """Put the settings of the clients into the plan. With any file of a client, they are Kafka's Java clients."""
+    plain = [properties_of(reading, file) for file in properties]
+    clients = spring_clients(reading, spring, {side for part in plain for side in _sides(part)})
+    spring_files = {part.file for parts in clients.values() for part in parts}
+    for part in plain:
+        for side in _sides(part):
+            clients[side].append(part)
+        if not _sides(part):  # the file of a tool, or one that the others are completed with
+            reading.used.discard(part.file.name)
+    if not any(clients.values()):
+        reading.assumed.append(
+            "No file of a client was found, so the clients are librdkafka's: producers wait for acks="
+            f"{reading.value('acks', 'all')}, and consumers commit in the background what they have fetched."
+        )
+        return
+    reading.tables.setdefault("load", {})["client"] = "java"
+    for side, parts in clients.items():
+        _apply(reading, side, parts)
+        for name in ADVISED[side]:
+            for part in parts:
+                spelled = f"spring.kafka.{side}.properties.{name}" if part.file in spring_files else name
+                if part.file in spring_files and name != "enable.idempotence":
+                    spelled = f"spring.kafka.{side}.{name.replace('.', '-')}"
+                reading.belongs(f"client.{name}", [part], name, spelled)
+                reading.belongs(name, [part], name, spelled)
+        if not parts:
+            reading.assumed.append(f"No file of a {side} was found, so it has the Java client's defaults.")
+    acks, commits = (
+        reading.overruled.get(name) or reading.value(f"client.{name}", RULES.defaults[name])
+        for name in ("acks", "enable.auto.commit")
+    )
+    if acks == "0":
+        reading.refuse(reading.where("client.acks"), "with acks=0 nothing is acknowledged, so no loss can be judged")
+    how = "what they have polled, in the background" if commits == "true" else "after they have handled the messages"
+    reading.assumed.append(f"The clients are Java's: producers wait for acks={acks}, and consumers commit {how}.")
+
+
+def _sides(part: Part) -> list[str]:
+    """Return whether a file is a producer's, a consumer's or both: by its keys, or else by its name."""
+    sides = [side for side, pattern in OWN_KEYS.items() if any(map(pattern.fullmatch, part.entries))]
+    return sides or [side for side in OWN_KEYS if side in part.file.path.name.lower()]
+
+
+def _apply(reading: Reading, side: str, parts: Sequence[Part]) -> None:
+    own, (other,) = OWN_KEYS[side], (pattern for name, pattern in OWN_KEYS.items() if name != side)
+    rules = replace(
+        RULES,
+        is_known=lambda name: bool(own.fullmatch(name) or SHARED_KEYS.fullmatch(name)),
+        unknown=f"Kafka's Java {side} has no such setting",
+    )
+    renamed = []
+    for part in parts:
+        entries = {name: entry for name, entry in part.entries.items() if not other.fullmatch(name)}
+        if (transactional := entries.pop("transactional.id", None)) and transactional.value:
+            reading.refuse(transactional.where, "the lab cannot build a transactional producer")
+        if "acks" in entries:
+            entries["acks"] = entries["acks"]._replace(value=entries["acks"].value.lower().replace("-1", "all"))
+        kept = {
+            f"{side}.{name}" if SHARED_KEYS.fullmatch(name) else name: entry
+            for name, entry in reading.applicable(Part(part.file, entries), rules).entries.items()
+            if name not in reading.overruled or name in OF_SERVERS_TOO or SHARED_KEYS.fullmatch(name)
+        }
+        renamed.append(Part(part.file, kept))
+    reading.apply("client", renamed, rules)

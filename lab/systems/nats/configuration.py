@@ -1,0 +1,297 @@
+"""Reads the files of a user's NATS cluster: those of its servers with their includes, and streams and consumers as
+JSON."""
+
+import contextlib
+import posixpath
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from lab.systems.file_reading import (
+    ADDRESSES,
+    LOGGING,
+    NAMES,
+    OTHER_HOSTS,
+    PATHS,
+    SECURITY,
+    Entry,
+    Part,
+    Reader,
+    Reading,
+    Rules,
+    candidates,
+    counted,
+    included_file,
+    without,
+)
+from lab.systems.json_files import JsonObject, json_of, objects_in
+from lab.systems.nats.compose.configuration import Block, Parser
+from lab.systems.text_files import TextFile, places_text
+
+USUAL_NODES: Final = 3
+LAB_FILE_STORE: Final = 2 * 2**30  # in bytes: the max_file_store of the system file
+SERVER_MARK: Final = re.compile(
+    r"""(?ims)^[ \t{]*"?(?:jetstream"?(?:\s*[:={]|[ \t]+(?:enable|true))|cluster"?\s*[:=]?\s*\{.{0,2000}?\broutes\b"""
+    r"""|(?:server_name|http_port|max_payload)"?[ \t]*[:=]|(?:leafnodes|gateway)"?\s*[:=]?\s*\{)"""
+)
+STREAM_MARK: Final = re.compile(r'"(?:num_replicas|max_msgs|duplicate_window|ack_policy)"\s*:|"subjects"\s*:\s*\[')
+SYNONYMS: Final = {
+    "max_conn": "max_connections",
+    "max_subs": "max_subscriptions",
+    "jetstream.sync": "sync_interval",
+    "jetstream.sync_interval": "sync_interval",
+    "jetstream.max_mem": "max_memory_store",
+    "jetstream.max_mem_store": "max_memory_store",
+    "jetstream.max_memory_store": "max_memory_store",
+    "jetstream.max_file": "max_file_store",
+    "jetstream.max_file_store": "max_file_store",
+    "jetstream.enable": "jetstream",
+    "jetstream.enabled": "jetstream",
+}
+SIZES: Final = re.compile(r"(jetstream\.)?max_\w+")
+SERVER_KEYS: Final = re.compile(
+    r"sync_interval|max_(memory_store|file_store|payload|pending|connections|control_line|subscriptions)"
+    r"|(cluster\.)?(ping_interval|ping_max|write_deadline)|lame_duck_(duration|grace_period)|no_fast_producer_stall"
+    r"|jetstream\.(max_outstanding_catchup|max_buffered_(msgs|size)|request_queue_limit|strict|meta_compact(_size)?"
+    r"|limits\.(max_ack_pending|max_ha_assets|max_request_batch|duplicate_window))"
+    r"|cluster\.(pool_size|connect_retries|connect_backoff|compression(\.mode)?)"
+)
+SERVER: Final = Rules(
+    replaced={
+        ADDRESSES: r"(cluster\.)?(listen|host|net|port|routes|(client_|cluster_|no_)?advertise)"
+        r"|(https?|monitor)(_\w+)?",
+        NAMES: r"server_name|cluster\.name|jetstream\.domain",
+        PATHS: r"(jetstream\.)?store(_?dir)?|ports_file_dir",
+        SECURITY: r"(cluster\.)?(tls|authorization|permissions)|operators?|resolver\w*|system(_account)?|no_auth_user"
+        r"|trusted\w*|ocsp\w*|no_sys_acc",
+        LOGGING: r"debug|trace\w*|log\w*|(remote_)?syslog|pid_?file|prof_\w+|max_traced_msg_len",
+    },
+    left_out={
+        OTHER_HOSTS: r"gateway|leaf(nodes)?",
+        "the lab's clients use one account without limits": r"(cluster\.)?accounts|mappings",
+        "the lab's clients speak NATS' own protocol": r"websocket|ws|mqtt",
+        "the lab does not encrypt the store": r"jetstream\.(key|ek|encryption_key|prev_\w+|cipher|tpm)",
+        "the lab places the replicas itself, each on another host": r"server_tags|jetstream\.unique_tag",
+    },
+    matters=r"sync_interval|max_(memory|file)_store|cluster\.(ping_\w+|write_deadline)",
+    defaults={"sync_interval": "2m"},
+    is_known=lambda name: SERVER_KEYS.fullmatch(name) is not None,
+    unknown="the lab does not know this key of NATS",
+)
+STREAM_KEYS: Final = re.compile(
+    r"num_replicas|storage|retention|discard(_new_per_subject)?|duplicate_window|compression|persist_mode"
+    r"|max_(consumers|msgs|bytes|age|msgs_per_subject|msg_size)|deny_(delete|purge)|subject_delete_marker_ttl"
+    r"|allow_(rollup_hdrs|direct|msg_ttl|atomic|msg_schedules)"
+)
+STREAM: Final = Rules(
+    replaced={NAMES: r"name|subjects|description|metadata|template_owner"},
+    left_out={
+        "the lab's stream gets messages from its producers only, and passes none on": r"sources|republish"
+        r"|subject_transform|mirror_direct",
+        "the lab places the replicas itself, each on another host": r"placement",
+    },
+    defaults={"num_replicas": "1"},
+    is_known=lambda name: STREAM_KEYS.fullmatch(name) is not None,
+    unknown="the lab does not apply this key of a stream",
+)
+UNBUILT_STREAMS: Final = {
+    "mirror": "a mirror, which takes no messages from producers",
+    "sealed": "a sealed stream, which takes no messages",
+    "no_ack": "a stream with no_ack, which acknowledges nothing",
+    "allow_msg_counter": "a stream of counters",
+}
+CONSUMER: Final = Rules(
+    replaced={NAMES: r"name|durable_name|description|metadata|filter_subjects?"},
+    defaults={"ack_policy": "explicit", "deliver_policy": "all", "ack_wait": "30000000000", "max_deliver": "-1"},
+    is_known=lambda name: name in ("ack_policy", "deliver_policy", "ack_wait", "max_deliver", "max_ack_pending"),
+    unknown="the lab's consumer is a durable pull consumer without this key",
+)
+OPAQUE: Final = re.compile("|".join([*SERVER.replaced.values(), *SERVER.left_out.values()]))
+"""The blocks that are not applied as a whole. Their keys may be names of users, and are not shown."""
+
+
+def _is_server(file: TextFile) -> bool:
+    is_other = file.name.lower().endswith((".yml", ".yaml", ".properties", ".ini"))
+    is_json = file.name.lower().endswith(".json")
+    found = None if is_other else SERVER_MARK.search("\n".join(file.lines))
+    return found is not None and (not is_json or '"jetstream"' in file.text) and not _is_stream(file)
+
+
+def _is_stream(file: TextFile) -> bool:
+    return file.text.lstrip().startswith(("{", "[")) and STREAM_MARK.search(file.text) is not None
+
+
+def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
+    return [file for file in candidates(files) if _is_server(file) or _is_stream(file)]
+
+
+def _read(reading: Reading) -> None:
+    streams, consumers = _streams_and_consumers(reading)
+    servers = _servers(reading)
+    has_option = streams or any(re.search(r"(?<![\w-])--?(js|jetstream)\b", file.text) for file in reading.files)
+    for server in servers:
+        switch = server.value("jetstream").lower()
+        if switch in ("false", "off", "no", "disable", "disabled") or not (switch or has_option):
+            hint = "" if switch else "; if an option enables it, add the JSON of a stream"
+            reading.refuse(server.where("jetstream"), f"JetStream is off, and Core NATS stores no message{hint}")
+        elif not switch:
+            reading.assumed.append("An option of the command line enables JetStream where a file does not.")
+    _set_nodes(reading, servers)
+    parts = [reading.applicable(without(server, ("jetstream",)), SERVER) for server in servers]
+    reading.apply("broker", parts, SERVER)
+    reading.belongs("sync_interval", parts, spelled="jetstream.sync_interval")
+    name = reading.chosen([stream.value("name", stream.file.path.stem) for stream in streams], "stream")
+    _apply_stream(reading, [stream for stream in streams if stream.value("name", stream.file.path.stem) == name])
+    _apply_consumers(reading, [consumer for stream, consumer in consumers if stream in ("", name)])
+
+
+# --- servers
+
+
+def _servers(reading: Reading) -> list[Part]:
+    """Return the settings of each file that no other one includes."""
+    files = candidates(reading.files)
+    including = [file for file in files if re.search(r"(?im)^\s*include\s", file.text) and file.name.endswith(".conf")]
+    parsed = {file: _parsed(reading, file) for file in files if _is_server(file) or file in including}
+    included = {other for file, (_, others, _) in parsed.items() for other in others if other != file}
+    servers = []
+    for file, (part, others, problems) in parsed.items():
+        if (file not in included or parsed.keys() <= included) and any(map(_is_server, others)):
+            reading.used |= {other.name for other in others}
+            reading.mistakes += problems
+            servers.append(part)
+    return servers
+
+
+def _parsed(reading: Reading, file: TextFile) -> tuple[Part, list[TextFile], list[str]]:
+    """Return the settings of a server's file, that file with all that it includes, and their mistakes."""
+    by_path = {file.path.name: file}
+
+    def text_of(path: str) -> str | None:
+        if (found := by_path.get(path) or included_file(reading, file, posixpath.normpath(path))) is None:
+            return None
+        by_path[path] = found
+        return "\n".join(found.lines)
+
+    def entries(block: Block, prefix: str) -> Iterator[tuple[str, Entry]]:
+        for key, value in block.items():
+            (path, line), name = block.places[key], SYNONYMS.get(prefix + key, prefix + key)
+            is_setting = SERVER_KEYS.fullmatch(name) or OPAQUE.fullmatch(name) or name in ("jetstream", "cluster")
+            if key in parser.variables and not is_setting:
+                continue
+            if not isinstance(value, Block) or OPAQUE.fullmatch(name):
+                yield name, Entry(prefix + key, _text(name, value), by_path[path], line)
+                continue
+            if name == "jetstream":
+                yield name, Entry(key, "enabled", by_path[path], line)
+            yield from entries(value, f"{name}.")
+
+    parser = Parser(text_of, {})
+    part = Part(file, dict(entries(parser.file(file.path.name), "")))
+    problems = [f"{by_path[path].name}:{line}: {words}" for path, line, words in parser.problems]
+    return part, [*by_path.values()], problems
+
+
+def _text(name: str, value: Any) -> str:
+    """Return a value as text, a size in bytes, and a list with blanks between its items."""
+    text = " ".join(map(str, value)) if isinstance(value, list) else str(value)
+    if SIZES.fullmatch(name) and (size := re.fullmatch(r"(\d{1,18})([kmgt])(i?b?)", text.lower())):
+        return str(int(size[1]) * (1024 if size[3] else 1000) ** ("kmgt".index(size[2]) + 1))
+    return text.lower() if text.lower() in ("true", "false", "always") else text
+
+
+def _set_nodes(reading: Reading, servers: Sequence[Part]) -> None:
+    """Count the servers. A file may stand for all of them, and its routes may or may not name itself."""
+    clustered = [server for server in servers if any(name.startswith("cluster.") for name in server.entries)]
+    names = {server.value("cluster.name") for server in clustered if "$" not in server.value("cluster.name")} - {""}
+    if len(names) > 1 or (len(servers) > 1 and len(clustered) < len(servers)):
+        files = places_text(server.file.name for server in servers)
+        reading.refuse(files, "these servers are not one cluster, and the lab builds one: name a folder with its files")
+    routes = {
+        route.rpartition("@")[2].rpartition("//")[2]
+        for server in servers
+        for route in server.value("cluster.routes").split()
+    }
+    if servers and not clustered:
+        count, why = 1, "since the file has no block cluster"
+    elif len(clustered) > 1:
+        count, why = max(len(clustered), len(routes)), "as the files and their routes show"
+    elif len(routes) > 1:
+        names_itself = any(route.startswith(f"{clustered[0].value('server_name')}:") for route in routes)
+        count, why = len(routes) if names_itself else len(routes) | 1, "as the routes suggest"
+    else:
+        count, why = USUAL_NODES, "since the files do not tell their number"
+    reading.set_nodes(count, f"The cluster has {counted(count, 'server')}, {why}.")
+
+
+# --- streams and consumers
+
+
+def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str, Part]]]:
+    """Return the streams, and the consumers with the names of their streams. A file has the configuration of one, a
+    list of them, or what `nats stream info --json` and `nats consumer info --json` print."""
+    streams, consumers = [], []
+    for file in filter(_is_stream, candidates(reading.files)):
+        reading.used.add(file.name)
+        try:
+            value = json_of(file)
+        except ValueError as error:
+            reading.refuse(file.name, str(error))
+            continue
+        is_listing = isinstance(value, JsonObject) and {"streams", "consumers"} & value.keys() and "config" not in value
+        items = [*objects_in(value.get("streams")), *objects_in(value.get("consumers"))] if is_listing else value
+        for item in objects_in(items):
+            (config,) = objects_in(item.get("config"))[:1] or [item]
+            if config.keys() & {"ack_policy", "durable_name", "deliver_policy"}:
+                consumers.append((str(item.get("stream_name", "")), config.part(file)))
+            elif config.keys() & {"subjects", "num_replicas", "storage", "retention", "mirror"}:
+                streams.append(config.part(file))
+            else:
+                reading.refuse(file.name, "it has JSON that is neither the configuration of a stream nor of a consumer")
+    return streams, consumers
+
+
+def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
+    parts = []
+    for stream in streams:
+        for key, what in UNBUILT_STREAMS.items():
+            if stream.value(key, "false") != "false":
+                reading.refuse(stream.where(key), f"the lab cannot assess {what}; --topic picks another stream")
+        unset = [key for key, entry in stream.entries.items() if entry.value in ("false", "0")]  # as in Go
+        parts.append(reading.applicable(without(stream, [*unset, *UNBUILT_STREAMS]), STREAM))
+    reading.apply("topic", parts, STREAM)
+    for name in ("num_replicas", "storage", "persist_mode"):
+        reading.belongs(f"topic.{name}", streams, name)
+    nodes = reading.tables["cluster"]["replicas"]
+    if not reading.value("topic.num_replicas"):
+        reading.put("topic", "num_replicas", "1")
+        subject = "The stream has" if streams else "No file describes a stream, so it has file storage and"
+        more = f"; --set topic.num_replicas={min(nodes, 3)} gives it more" if nodes > 1 else ""
+        reading.assumed.append(f"{subject} one replica, as is NATS' default{more}.")
+    with contextlib.suppress(ValueError):
+        if (replicas := int(reading.value("topic.num_replicas"))) > nodes:
+            words = f"the stream has {replicas} replicas, and the files describe {counted(nodes, 'server')}"
+            reading.refuse(reading.where("topic.num_replicas"), words)
+    if not reading.value("max_file_store"):
+        reserved = reading.value("topic.max_bytes")
+        size = max(LAB_FILE_STORE, int(reserved) if re.fullmatch(r"\d{1,18}", reserved) else 0)
+        reading.put("broker", "max_file_store", str(size))
+        reading.assumed.append(f"max_file_store is {size:,} bytes; NATS' default depends on the disk.")
+
+
+def _apply_consumers(reading: Reading, consumers: Sequence[Part]) -> None:
+    parts = []
+    for consumer in consumers:
+        unset = [key for key, entry in consumer.entries.items() if entry.value in ("false", "0")]
+        parts.append(reading.applicable(without(consumer, unset), CONSUMER))
+    reading.apply("client", parts[:1], CONSUMER)
+    for name in ("ack_policy", "max_deliver", "deliver_policy"):
+        reading.belongs(f"client.{name}", parts[:1], name)
+    for other in parts[1:]:
+        reading.leave_out("another consumer", other.file.name, "the lab builds only the first consumer of the stream")
+    policy = reading.value("client.ack_policy", "explicit")
+    how = "acknowledge nothing" if policy == "none" else "acknowledge a message after they have handled it"
+    reading.assumed.append(f"Producers wait for JetStream's acknowledgement and do not send again; consumers {how}.")
+
+
+READER: Final = Reader(_recognized, _read)

@@ -1,0 +1,201 @@
+"""Reads the files of a user's RabbitMQ: rabbitmq.conf with its conf.d, and exported definitions."""
+
+import fnmatch
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Final
+
+from lab.errors import SetupError
+from lab.systems.file_reading import (
+    ADDRESSES,
+    LOGGING,
+    NAMES,
+    PATHS,
+    SECURITY,
+    Entry,
+    Part,
+    Reader,
+    Reading,
+    Rules,
+    candidates,
+    counted,
+)
+from lab.systems.rabbitmq.queues import DEFINITIONS_MARK, apply_queue, definitions_of
+from lab.systems.servers import server_folder
+from lab.systems.text_files import TextFile
+
+USUAL_NODES: Final = 3
+CONF_MARK: Final = re.compile(
+    r"(?m)^[ \t]*(loopback_users\S*|listeners\.(tcp|ssl)\S*|cluster_(formation\.\S+|partition_handling)|default_(vhost"
+    r"|user|pass|queue_type)|(management\.)?load_definitions|vm_memory_high_watermark\.\S+|disk_free_limit\.\S+"
+    r"|net_ticktime|consumer_timeout|(quorum|classic)_queue\.\S+)[ \t]*="
+)
+ERLANG_MARK: Final = re.compile(r"\{\s*(rabbit|ra)\s*,\s*\[")
+ERLANG_SETTINGS: Final = re.compile(
+    r"\{\s*(cluster_partition_handling|cluster_nodes|net_ticktime|ra|quorum_\w+|classic_queue_\w+|msg_store_\w+"
+    r"|queue_index_\w+|consumer_timeout|default_queue_type)\s*,"
+)
+"""What bears on durability or failover in a file of Erlang terms."""
+APPLIED: Final = re.compile(
+    r"net_ticktime|cluster_(partition_handling|keepalive_interval)|heartbeat|consumer_timeout|handshake_timeout"
+    r"|(raft|quorum_queue|classic_queue|vm_memory_high_watermark|tcp_listen_options)\..+|queue_\w+|msg_store_\w+"
+    r"|mnesia_table_loading_\w+|vm_memory_\w+|(channel|connection|frame|initial_frame)_max|max_message_size"
+    r"|background_gc_\w+|channel_operation_timeout|delegate_count|credit_flow_\w+"
+)
+RULES: Final = Rules(
+    replaced={
+        ADDRESSES: r"(listeners|num_acceptors|distribution|cluster_formation)\..+|proxy_protocol|reverse_dns_lookups",
+        NAMES: r"cluster_name|default_vhost|(cluster|node)_tags\..+",
+        PATHS: r"(management\.)?load_definitions|definitions\..+|raft\.(wal_)?data_dir",
+        SECURITY: r"(ssl|auth|anonymous_login|credential|password|loopback_users|default_(user|pass|permissions)).*",
+        LOGGING: r"log\..+|collect_statistics.*|hipe_compile|sysmon_handler\..+",
+    },
+    left_out={
+        "the lab enables no plugins": r"(?!.*load_def)"
+        r"(management|prometheus|mqtt|stomp|stream|web|amqp1_0|trust_store)[._].+",
+        "it is meant for the disk and the memory of your machines; RabbitMQ's default counts": r"disk_free_limit\..+"
+        r"|total_memory_available_override_value",
+    },
+    matters=r"net_ticktime|cluster_partition_handling|consumer_timeout|(raft|quorum_queue|classic_queue)\..+",
+    defaults={"net_ticktime": "60", "cluster_partition_handling": "ignore", "consumer_timeout": "1800000"},
+)
+
+
+def _is_conf(file: TextFile) -> bool:
+    name = file.path.name.lower()
+    if name.endswith((".json", ".yml", ".yaml", ".properties")) or name == "rabbitmq-env.conf":
+        return False
+    is_named = name.endswith(".conf") and name.startswith("rabbitmq")
+    return (is_named or CONF_MARK.search("\n".join(file.lines)) is not None) and not ERLANG_MARK.search(file.text)
+
+
+def _is_erlang(file: TextFile) -> bool:
+    is_advanced = file.path.name == "advanced.config" and "{kernel" in file.text.replace(" ", "")
+    return is_advanced or (file.name.endswith((".config", ".conf")) and ERLANG_MARK.search(file.text) is not None)
+
+
+def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
+    own = candidates(files)
+    return [file for file in own if _is_conf(file) or _is_erlang(file) or DEFINITIONS_MARK.match(file.text)]
+
+
+def _read(reading: Reading) -> None:
+    files = candidates(reading.files)
+    definitions = definitions_of(reading, [file for file in files if DEFINITIONS_MARK.match(file.text)])
+    _take_version(reading, definitions.version)
+    for file in filter(_is_erlang, files):
+        _note_erlang_terms(reading, file)
+    nodes = _nodes(reading, files)
+    _set_nodes(reading, nodes)
+    unknown = f"the lab does not apply this setting to RabbitMQ {reading.version}"
+    rules = replace(RULES, is_known=_known_by(reading.version), unknown=unknown)
+    parts = []
+    for node in nodes:
+        if node.value("cluster_partition_handling") == "pause_if_all_down":
+            reading.refuse(node.where("cluster_partition_handling"), "the lab cannot build pause_if_all_down")
+        for name, entry in node.entries.items():
+            if name.startswith("default_policies."):
+                reading.refuse(entry.where, "the lab does not read default policies; export the definitions")
+        others = {name: entry for name, entry in node.entries.items() if name != "default_queue_type"}
+        parts.append(reading.applicable(Part(node.file, others), rules))
+    reading.apply("broker", parts, rules)
+    reading.belongs("cluster_partition_handling", parts)
+    apply_queue(reading, definitions, nodes)
+    client = {name: reading.value(f"client.{name}", "true") for name in ("confirms", "mandatory")}
+    reading.assumed.append(
+        f"Producers send with confirms={client['confirms']}, mandatory={client['mandatory']} and delivery_mode="
+        f"{reading.value('client.delivery_mode', '2')}, and consumers have auto_ack="
+        f"{reading.value('client.auto_ack', 'false')}. Most libraries use no confirms unless told to: "
+        "--set client.confirms=false tries that."
+    )
+
+
+def _take_version(reading: Reading, exported: Entry | None) -> None:
+    """Take the version that exported the definitions if it is on this machine, and else say how to get it."""
+    if exported is None or reading.has_version or not re.fullmatch(r"\d{1,2}\.\d{1,2}\.\d{1,3}", exported.value):
+        return
+    try:
+        server_folder("rabbitmq", exported.value)
+    except SetupError:
+        if exported.value != reading.version:
+            reading.assumed.append(
+                f"The definitions come from {exported.value} ({exported.where}), which is not on this machine and may "
+                f"sync and fail over in another way; after `lab fetch rabbitmq {exported.value}` that version runs."
+            )
+    else:
+        reading.set_version(exported.value, f"The version is {exported.value}, as {exported.where} says.")
+
+
+def _note_erlang_terms(reading: Reading, file: TextFile) -> None:
+    reading.used.add(file.name)
+    reading.leave_out("Erlang terms", file.name, "the lab reads the format of rabbitmq.conf only")
+    for number, line in enumerate(file.lines, 1):
+        for key in ERLANG_SETTINGS.findall(line.partition("%")[0]):
+            words = f"{key} bears on the result, and the lab reads no Erlang terms; write it as in rabbitmq.conf"
+            reading.refuse(f"{file.name}:{number}", words)
+
+
+def _nodes(reading: Reading, files: Sequence[TextFile]) -> list[Part]:
+    """Return the settings of each node. The files of a folder conf.d complete those beside it, in their order."""
+    marked = [file for file in files if _is_conf(file)]
+    folders = {file.path.parent for file in marked} | {file.path.parent / "conf.d" for file in marked}
+    fragments = [
+        file
+        for file in files
+        if file.path.parent in folders
+        and file.name.endswith(".conf")
+        and (file.path.parent.name == "conf.d" or re.match(r"\d+-", file.path.name))
+    ]
+    whole = [file for file in marked if file not in fragments]
+    groups = [
+        [file, *(one for one in fragments if one.path.parent in (file.path.parent, file.path.parent / "conf.d"))]
+        for file in whole
+    ]
+    alone = [file for file in fragments if not any(file in group for group in groups)]
+    parents = dict.fromkeys(file.path.parent for file in alone)
+    groups += [[file for file in alone if file.path.parent == parent] for parent in parents]
+    return [Part(group[0], {key: one for file in group for key, one in _entries(reading, file)}) for group in groups]
+
+
+def _entries(reading: Reading, file: TextFile) -> list[tuple[str, Entry]]:
+    reading.used.add(file.name)
+    entries = []
+    for number, line in enumerate(file.lines, 1):
+        if found := re.fullmatch(r"([^\s=#]+)\s*=\s*(?:'([^']*)'.*|([^#]*).*)", line.strip()):
+            entries.append((found[1], Entry(found[1], (found[2] or found[3] or "").strip(), file, number)))
+        elif line.strip() and not line.lstrip().startswith("#"):
+            reading.refuse(f"{file.name}:{number}", "this line is not of the form key = value")
+    return entries
+
+
+def _set_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
+    prefix = "cluster_formation."
+    listed = {
+        one.value for node in nodes for key, one in node.entries.items() if f"{prefix}classic_config.nodes" in key
+    }
+    hints = [node.value(f"{prefix}target_cluster_size_hint") for node in nodes]
+    told = max([len(listed), *(int(hint) for hint in hints if re.fullmatch(r"\d{1,4}", hint))])
+    if told > 1 or len(nodes) > 1:
+        count, why = max(told, len(nodes)), "as the files show"
+    elif (
+        any(key.startswith("cluster_") and key != "cluster_name" for node in nodes for key in node.entries) and not told
+    ):
+        count, why = USUAL_NODES, "since the files are those of a cluster and do not tell its size"
+    else:
+        count, why = 1, "since no file names other nodes"
+    reading.set_nodes(count, f"The cluster has {counted(count, 'node')}, {why}.")
+
+
+def _known_by(version: str) -> Callable[[str], bool]:
+    """Return whether a setting is one that the lab applies, and that the schema of this version has, if it is here."""
+    try:
+        schemas = [*server_folder("rabbitmq", version).glob("lib/rabbitmq/plugins/rabbit-*/priv/schema/rabbit.schema")]
+    except SetupError:
+        schemas = []
+    keys = [key for path in schemas for key in re.findall(r'(?m)^\s*\{mapping,\s*"([^"]+)"', path.read_text("utf-8"))]
+    patterns = [re.sub(r"\$\w+", "*", key) for key in keys] or ["*"]
+    return lambda name: bool(APPLIED.fullmatch(name)) and any(fnmatch.fnmatchcase(name, one) for one in patterns)
+
+
+READER: Final = Reader(_recognized, _read)

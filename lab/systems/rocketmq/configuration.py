@@ -1,0 +1,265 @@
+"""Builds a user's RocketMQ cluster on Apache's release, from the files as `lab audit` reads them."""
+
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Final
+
+from lab.errors import PlanError, SetupError
+from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
+from lab.plans.plan import Cluster as PlannedCluster
+from lab.systems.file_reading import (
+    ADDRESSES,
+    NAMES,
+    OTHER_HOSTS,
+    PATHS,
+    RUNS_CODE,
+    SECURITY,
+    Entry,
+    Part,
+    Reader,
+    Reading,
+    Rules,
+    candidates,
+    counted,
+    without,
+)
+from lab.systems.rocketmq.apache.property_keys import keys_of
+from lab.systems.rocketmq.apache.release import release_of
+from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, TRIMS_SINCE
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers
+from lab.systems.rocketmq.deployment.configuration_files import broker_texts, cluster_of_files, refuse_examples
+from lab.systems.rocketmq.deployment.lab_clusters import LabCluster, lab_clusters
+from lab.systems.text_files import TextFile, places_text
+from nodes.config.properties import parse_properties
+from nodes.config.rocketmq_keys import ROCKETMQ_TYPES, value_in_rocketmq
+
+GROUPS_MAX: Final = 2
+"""Groups do not depend on each other. A second one shows whether clients turn to it, and a third adds only JVMs."""
+RULES: Final = Rules(
+    replaced={
+        ADDRESSES: r"brokerIP\d|.*(Addr|Address|Port|Peers)|fetch\w+AddrBy\w+",
+        NAMES: r"broker(Name|ClusterName|Id)|dLeger(Group|SelfId)|preferredLeaderIds?|\w+TopicName|regionId"
+        r"|controllerDLeger(Group|SelfId)|jRaft(GroupId|ServerId|InitConf)",
+        PATHS: r"storePath\w+|\w+Path|abortFile|storeCheckpoint|rocketmqHome",
+        SECURITY: r"aclEnable|(authentication|authorization|initAuth|innerClientAuth|migrateAuth|tls|useTLS)\w*",
+        "The mode of replication": r"enable(DLegerCommitLog|ControllerMode|ControllerInNamesrv)",
+    },
+    left_out={
+        RUNS_CODE: r"messageStorePlugIn|\w+(Provider|Strategy|ClassName)|filterServerNums",
+        OTHER_HOSTS: r"metrics\w+",
+    },
+    matters=r"brokerRole|.*([fF]lush|[sS]ync|[sS]lave|[eE]lect|[hH]eartbeat|Replica|transientStore|NotActive).*"
+    r"|ha[A-Z]\w+|storeType|fileReservedTime|duplicationEnable",
+    defaults={
+        "brokerRole": "ASYNC_MASTER",
+        "flushDiskType": "ASYNC_FLUSH",
+        "allAckInSyncStateSet": "false",
+        "enableAutoInSyncReplicas": "false",
+        "enableElectUncleanMaster": "false",
+        "enableSlaveActingMaster": "false",
+        "fileReservedTime": "72",
+        "inSyncReplicas": "1",
+        "minInSyncReplicas": "1",
+        "slaveReadEnable": "false",
+        "transientStorePoolEnable": "false",
+    },
+)
+ADVISED: Final = (
+    "brokerRole", "flushDiskType", "inSyncReplicas", "minInSyncReplicas", "allAckInSyncStateSet",
+    "transientStorePoolEnable", "enableAutoInSyncReplicas", "enableSlaveActingMaster", "fileReservedTime",
+)  # fmt: skip
+OF_MASTERS: Final = ("brokerRole", "inSyncReplicas", "minInSyncReplicas", "allAckInSyncStateSet")
+NAME_SERVER_KEYS: Final = re.compile(
+    r"(?m)^\s*(enableControllerInNamesrv|controllerDLeger\w+|jRaft\w+|kvConfigPath|scanNotActiveBrokerInterval"
+    r"|enableElectUncleanMaster|supportActingMaster)\s*[=:]"
+)
+MODE_NAMES: Final = {MASTER_SLAVE: "master and slave", DLEDGER: "DLedger", CONTROLLER: "controllers"}
+
+
+def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
+    return [file for file in candidates(files) if any(broker_texts(file))]
+
+
+def _read(reading: Reading) -> None:
+    for file in _recognized(reading.files):
+        if file.encoding == "utf-16":
+            reading.assumed.append(f"The broker gets {file.name} as UTF-8; as UTF-16, RocketMQ would ignore all of it.")
+    reading.files = [replace(file, encoding="utf-8") if file.encoding == "utf-16" else file for file in reading.files]
+    refuse_examples(file.path for file in reading.files)
+    cluster = cluster_of_files(reading.source, reading.files, release_numbers(reading.version))
+    versions = {".".join(map(str, broker.release)) for broker in cluster.broker if len(broker.release) == 3}
+    if len(versions) > 1 and not reading.has_version:
+        reading.refuse(str(reading.source), f"the brokers run {' and '.join(sorted(versions))}; choose with --version")
+    elif versions and not reading.has_version:
+        (version,) = versions
+        reading.set_version(version, f"The version is {version}, as the image of the brokers says.")
+        cluster = cluster_of_files(reading.source, reading.files, release_numbers(reading.version))
+    _note_unread(reading, cluster)
+    built = _built(reading, cluster)
+    if built is not None:
+        _set_shape(reading, cluster, built)
+        _apply_brokers(reading, [broker for name in built.groups for broker in cluster.groups[name]], built)
+        _apply_name_servers(reading, built)
+
+
+def _note_unread(reading: Reading, cluster: Cluster) -> None:
+    """A broker whose settings are unknown may differ from the others, so it is a mistake."""
+    for remark in cluster.unread:
+        if remark.advice:
+            reading.refuse(remark.where, f"{remark.what}; name a folder with the file that each broker starts with")
+    reading.mistakes += cluster.silent
+    reading.used |= {broker.container.partition(":")[0] for broker in cluster.broker}
+    about_containers = tuple(f"{broker.container}: " for broker in cluster.broker if broker.container)
+    reading.assumed += [f"{doubt}." for doubt in cluster.doubts if doubt.startswith(about_containers)]
+
+
+def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:
+    """Return the lab's cluster for the groups, or for the one that --topic names. All must replicate alike."""
+    if reading.topic in cluster.groups:
+        cluster = Cluster(name_server=cluster.name_server, broker=tuple(cluster.groups[reading.topic]))
+    clusters, notes = lab_clusters(cluster, ROCKETMQ)
+    known = len(reading.mistakes)
+    for note in notes:
+        if "is not built" in note:
+            name = note.partition(" is not built")[0]
+            reading.refuse(places_text(broker.file for broker in cluster.groups[name]), f"the group {note}")
+    shapes = {(_mode(members), members[0].members or len(members)): name for name, members in cluster.groups.items()}
+    if len(shapes) > 1 and len(reading.mistakes) == known:
+        told = ", ".join(f"{name}: {mode}, {counted(size, 'node')}" for (mode, size), name in shapes.items())
+        reading.refuse(str(reading.source), f"the groups differ ({told}); --topic GROUP assesses one of them")
+    if len(shapes) > 1 or not clusters:
+        return None
+    return replace(clusters[0], groups=tuple(cluster.groups))
+
+
+def _mode(members: Sequence[Broker]) -> str:
+    return MODE_NAMES[CONTROLLER if members[0].appointed else DLEDGER if members[0].members else MASTER_SLAVE]
+
+
+def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
+    groups, size = min(len(built.groups), GROUPS_MAX), built.sizes[0]
+    name_servers = built.name_servers
+    brokers = [broker for name in built.groups for broker in cluster.groups[name]]
+    if built.mode == CONTROLLER:
+        addresses = {one for broker in brokers for one in broker.settings.get("controllerAddr", "").split(";") if one}
+        name_servers = len(addresses) or name_servers
+        reading.assumed.append(f"Of {counted(name_servers, 'controller')} each runs in a name server.")
+    reading.tables["cluster"] |= {"mode": built.mode, "groups": groups, "namesrvs": name_servers}
+    reading.set_nodes(
+        size,
+        f"The cluster has {counted(groups, 'group')} of {counted(size, 'broker')} ({MODE_NAMES[built.mode]}) and "
+        f"{counted(name_servers, 'name server')}, each on a host of its own.",
+    )
+    if len(built.groups) > groups:
+        reading.assumed.append(f"Of the {len(built.groups)} groups, which replicate alike, {groups} are built.")
+    if built.mode == MASTER_SLAVE and size > 1:
+        reading.tables["cluster"] |= {"promote_by": "restart", "promote_as": SAME}
+        reading.assumed.append("An operator promotes a slave by starting it again with the settings of its master.")
+    if built.mode == CONTROLLER and size == 1:
+        reading.assumed.append("A group has as many brokers as files; add the file of each replica.")
+    reading.assumed.append(
+        "The topic has queues in every group. Producers send synchronously and count only SEND_OK as confirmed; "
+        "consumers commit after they have handled a message."
+    )
+
+
+def _apply_brokers(reading: Reading, brokers: Sequence[Broker], built: LabCluster) -> None:
+    """Put what masters and slaves have in common into [broker], and the rest into [master] and [slave]."""
+    rules = _rules(reading, "broker")
+    parts = [(broker, reading.applicable(_part(reading, broker), rules)) for broker in brokers]
+    for _, part in parts:
+        if part.value("storeType", "default") != "default":
+            reading.refuse(part.where("storeType"), "the lab cannot build a store with RocksDB")
+    if built.mode != MASTER_SLAVE:
+        for _, part in parts:
+            if "brokerRole" in part.entries:
+                reading.leave_out("brokerRole", part.where("brokerRole"), "the group chooses its master itself")
+        masters, slaves = [without(part, ("brokerRole",)) for _, part in parts], []
+        reading.apply("broker", masters, rules)
+    else:
+        masters = [part for broker, part in parts if broker.master]
+        slaves = [without(part, ("brokerRole",)) for broker, part in parts if not broker.master]
+        reading.apply("master", masters, rules)
+        reading.apply("slave", slaves, rules)
+        of_masters, of_slaves = reading.tables.get("master", {}), reading.tables.get("slave", {})
+        for name, value in [*of_masters.items()]:
+            if name != "brokerRole" and (not slaves or of_slaves.get(name) == value):
+                reading.put("broker", name, of_masters.pop(name))
+                of_slaves.pop(name, None)
+    for name in ADVISED:
+        reading.belongs(name, masters if name in OF_MASTERS else [*masters, *slaves])
+    if not any("registerNameServerPeriod" in part.entries for _, part in parts):
+        reading.put("broker", "registerNameServerPeriod", "30000")  # the lab prefers 10 s
+    if not any("autoCreateTopicEnable" in part.entries for _, part in parts):
+        reading.assumed.append("The lab creates the topic, and sets autoCreateTopicEnable=false.")
+
+
+def _part(reading: Reading, broker: Broker) -> Part:
+    """Return the settings of a broker's file that are in force in RocketMQ, and note those that it cannot read."""
+    file = next((file for file in reading.files if file.name == broker.file), None)
+    if file is None:  # a container that starts without a file
+        name = broker.container.partition(":")[0]
+        return Part(next(file for file in reading.files if file.name == name), {})
+    first_line = min(broker.lines.values(), default=1)
+    texts = [*broker_texts(file)]
+    text = next((text for text in reversed(texts) if text.line <= first_line), texts[0])
+    entries: dict[str, Entry] = {}
+    for number, (key, value, line) in enumerate(parse_properties(text.text, inline_comments=False)):
+        entry = Entry(key, value.strip(), file, text.line + (0 if text.in_one_line else line - 1))
+        if text.encoding == "utf-8-sig" and (number, line) == (0, 1) and key != "brokerClusterName":
+            reading.leave_out(key, entry.where, "RocketMQ ignores a key behind a byte-order mark")
+            continue
+        if key in ROCKETMQ_TYPES and not PLACEHOLDER.search(value):
+            trims = not release_numbers(reading.version) or release_numbers(reading.version) >= TRIMS_SINCE
+            in_force = value_in_rocketmq(key, value, trims=trims)
+            if in_force is None or (ROCKETMQ_TYPES[key] is bool and in_force != value.lower()):
+                taken = "takes the default" if in_force is None else "takes it for false"
+                reading.leave_out(key, entry.where, f"RocketMQ cannot read the value with all behind it, and {taken}")
+            if in_force is None:
+                entries.pop(key, None)
+                continue
+            entry = entry._replace(value=in_force.strip())
+        elif re.fullmatch(r"enable(DLegerCommitLog|ControllerMode)", key):
+            reading.refuse(entry.where, f"{key}: its value is a placeholder, so the mode of replication is unknown")
+        entries[key] = entry
+    return Part(file, entries)
+
+
+def _apply_name_servers(reading: Reading, built: LabCluster) -> None:
+    files = [file for file in candidates(reading.files) if NAME_SERVER_KEYS.search("\n".join(file.lines))]
+    files = [file for file in files if file.name not in reading.used and not file.name.endswith((".yml", ".yaml"))]
+    rules, parts = _rules(reading, "controller" if built.mode == CONTROLLER else "namesrv"), []
+    for file in files:
+        try:
+            settings = parse_properties(file.text, inline_comments=False)
+        except ValueError as error:
+            reading.refuse(file.name, str(error).partition(", not")[0])
+            continue
+        part = Part(file, {key: Entry(key, value.strip(), file, line) for key, value, line in settings})
+        if part.value("controllerType", "DLedger") != "DLedger":
+            reading.refuse(part.where("controllerType"), "the lab cannot build controllers with jRaft")
+        parts.append(reading.applicable(without(part, ("controllerType",)), rules))
+    reading.apply("namesrv", parts, rules)
+    if built.mode == CONTROLLER:
+        reading.belongs("enableElectUncleanMaster", parts)
+        if not parts:
+            reading.assumed.append("No file of a controller was found, so they have RocketMQ's defaults.")
+
+
+def _rules(reading: Reading, kind: str) -> Rules:
+    unknown = f"RocketMQ {reading.version} has no such key, and ignores it"
+    return replace(RULES, is_known=_known_by(reading.version, kind), unknown=unknown)
+
+
+def _known_by(version: str, kind: str) -> Callable[[str], bool]:
+    """Return whether a release has a key. Without it on this machine, the keys of brokers of all releases count."""
+    try:
+        release = release_of(Plan(cluster=PlannedCluster(system=ROCKETMQ, version=version)))
+        keys = keys_of(release, kind)
+    except (SetupError, PlanError):
+        return lambda name: name in ROCKETMQ_TYPES or kind != "broker"
+    return keys.__contains__
+
+
+READER: Final = Reader(_recognized, _read)

@@ -1,0 +1,268 @@
+"""Reads the files of a user's Valkey or Redis: those of the servers with their includes, and those of the Sentinels."""
+
+import fnmatch
+import functools
+import re
+import shlex
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from lab.errors import SetupError
+from lab.systems.file_reading import (
+    ADDRESSES,
+    LOGGING,
+    NAMES,
+    PATHS,
+    RUNS_CODE,
+    SECURITY,
+    Entry,
+    Part,
+    Reader,
+    Reading,
+    Rules,
+    candidates,
+    counted,
+    included_file,
+    without,
+)
+from lab.systems.servers import server_folder
+from lab.systems.text_files import TextFile
+
+USUAL_NODES: Final = 3
+INCLUDES_MAX: Final = 100
+SENTINEL_MARK: Final = re.compile(r"(?im)^[ \t]*sentinel[ \t]+(monitor|down-after-milliseconds)[ \t]")
+SERVER_MARK: Final = re.compile(
+    r"(?im)^[ \t]*(appendonly|appendfsync|replicaof|slaveof|maxmemory(-policy)?|dbfilename|requirepass|masterauth"
+    r"""|protected-mode|cluster-enabled|min-(replicas|slaves)-to-write|save(?=[ \t]+["'\d]))[ \t]+[^\s=:]"""
+)
+RULES: Final = Rules(
+    replaced={
+        ADDRESSES: r"bind(-source-addr)?|port|unixsocket\w*|replicaof|.*announce-.*|rdma-.*|known-\w+|.*-hostnames",
+        NAMES: r"myid|(config|leader|current)-epoch|availability-zone",
+        PATHS: r"dir|dbfilename|append(file|dir)name",
+        SECURITY: r"tls-.*|user|acl.*|(master|primary)(auth|user)|requirepass|protected-mode"
+        r"|(auth|sentinel)-(pass|user)"
+        r"|rename-command|enable-(protected-configs|debug-command|module-command)|deny-scripts-reconfig",
+        LOGGING: r"daemonize|supervised|pidfile|log(file|level|-.*)|syslog-.*|always-show-logo|.*proc-title.*"
+        r"|oom-score-adj.*|.*cpulist|locale-collate|crash-.*",
+    },
+    left_out={
+        RUNS_CODE: r"loadmodule|(notification|client-reconfig)-script",
+        "it has no effect without Redis Cluster": r"cluster-.*",
+    },
+    matters=r"append.*|save|no-appendfsync.*|aof-load-.*|min-replicas-.*|maxmemory(-policy)?|stop-writes-.*|quorum"
+    r"|replica-(priority|read-only|serve-stale-data)|repl-(timeout|diskless-load)|down-after-.*|failover-timeout",
+    defaults={
+        "appendonly": "no",
+        "appendfsync": "everysec",
+        "aof-load-truncated": "yes",
+        "no-appendfsync-on-rewrite": "no",
+        "save": "3600 1 300 100 60 10000",
+        "stop-writes-on-bgsave-error": "yes",
+        "maxmemory-policy": "noeviction",
+        "min-replicas-to-write": "0",
+        "min-replicas-max-lag": "10",
+        "replica-priority": "100",
+        "replica-read-only": "yes",
+        "replica-serve-stale-data": "yes",
+        "repl-diskless-load": "disabled",
+        "repl-diskless-sync-delay": "5",
+        "repl-timeout": "60",
+        "down-after-milliseconds": "30000",
+        "failover-timeout": "180000",
+    },
+)
+OF_A_MASTER: Final = (
+    "quorum", "down-after-milliseconds", "failover-timeout", "parallel-syncs", "master-reboot-down-after-period",
+)  # fmt: skip
+OF_THE_SENTINEL: Final = re.compile(r".*announce-.*|resolve-hostnames|myid|current-epoch|deny-scripts-.*|sentinel-\w+")
+"""The options behind the word "sentinel" that name no master."""
+REPEATED: Final = ("save", "client-output-buffer-limit")  # further lines add to the first
+NOT_THE_LABS: Final = ("appendonly", "save", "repl-diskless-sync-delay")
+"""Settings of servers for which the system file prefers another value than the vendor's default."""
+
+
+class Line(NamedTuple):
+    """The words of a line that is no comment."""
+
+    words: list[str]
+    file: TextFile
+    number: int
+
+
+def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
+    own = [file for file in candidates(files) if not file.name.lower().endswith((".yml", ".yaml", ".json"))]
+    return [file for file in own if _has(SENTINEL_MARK, file) or _has(SERVER_MARK, file) or _is_named(file)]
+
+
+def _has(mark: re.Pattern[str], file: TextFile) -> bool:
+    return mark.search("\n".join(file.lines)) is not None
+
+
+def _is_named(file: TextFile) -> bool:
+    return re.fullmatch(r"(redis|valkey)[\w.-]*\.conf", file.path.name) is not None and "{" not in file.text
+
+
+def _read(reading: Reading) -> None:
+    own = _recognized(reading.files)
+    including = [
+        file for file in candidates(reading.files) if re.search(r"(?im)^\s*include\s+\S+[^;\s]\s*$", file.text)
+    ]
+    problems: dict[TextFile, list[str]] = {file: [] for file in (*own, *including)}
+    lines = {file: [*_lines(reading, file, [file], found)] for file, found in problems.items()}
+    included = {line.file for file, its in lines.items() for line in its if line.file != file}
+    tops = [file for file in lines if file not in included or lines.keys() <= included]
+    tops = [file for file in tops if file in own or any(line.file in own for line in lines[file])]
+    reading.mistakes += [problem for file in tops for problem in problems[file]]
+    watching = [file for file in tops if any(line.words[0].lower() == "sentinel" for line in lines[file])]
+    servers = [_server(file, lines[file]) for file in tops if file not in watching]
+    monitors = [line.words[2] for file in watching for line in lines[file] if _option(line) == "monitor"]
+    master = reading.chosen(monitors, "master") if len(set(monitors)) > 1 else next(iter(monitors), None)
+    sentinels = [_sentinel(file, lines[file], master) for file in watching]
+    _set_nodes(reading, servers, sentinels, [line for file in watching for line in lines[file]], master)
+    _apply(reading, servers, sentinels)
+
+
+def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: list[str]) -> Iterator[Line]:
+    """Yield the lines of a file, and in place of an include those of the files that it names."""
+    for number, text in enumerate(file.lines, 1):
+        if not text.strip() or text.lstrip().startswith("#"):
+            continue
+        try:
+            words = shlex.split(text) if re.search("[\"']", text) else text.split()
+        except ValueError:
+            problems.append(f"{file.name}:{number}: a quote is not closed")
+            continue
+        if words[0].lower() != "include" or len(words) != 2:
+            yield Line(words, file, number)
+            continue
+        if re.search(r"[*?]", words[1]):
+            pattern = "*/" + "/".join(words[1].split("/")[-2:])
+            others = [other for other in reading.files if fnmatch.fnmatchcase(f"/{other.name}", pattern)]
+            others = [other for other in others if other != file]
+        else:
+            others = [*filter(None, [included_file(reading, file, words[1])])]
+        if not others:
+            problems.append(f"{file.name}:{number}: it includes {words[1].rpartition('/')[2]}, which is not here")
+        for other in others:
+            if seen.count(other) > 1 or len(seen) > INCLUDES_MAX:
+                problems.append(f"{file.name}:{number}: files include each other, or more than {INCLUDES_MAX} others")
+            else:
+                seen.append(other)
+                yield from _lines(reading, other, seen, problems)
+
+
+def _name(key: str) -> str:
+    """Return the name of a setting in today's spelling."""
+    return key.lower().replace("slave", "replica").replace("primary-reboot", "master-reboot")
+
+
+def _value(words: Sequence[str]) -> str:
+    return " ".join(word.lower() if word.lower() in ("yes", "no", "always", "everysec") else word for word in words)
+
+
+def _server(file: TextFile, lines: Sequence[Line]) -> Part:
+    entries: dict[str, Entry] = {}
+    for (key, *words), line_file, number in lines:
+        name, value = _name(key), _value(words)
+        if name in REPEATED and name in entries and value:
+            value = f"{entries[name].value} {value}".strip()
+        entries[name] = Entry(key, value, line_file, number)
+    if entries.get("replicaof") and entries["replicaof"].value.lower() == "no one":
+        del entries["replicaof"]
+    return Part(file, entries)
+
+
+def _option(line: Line) -> str:
+    """Return the option of a line that begins with "sentinel" and has a value."""
+    return _name(line.words[1]) if len(line.words) > 2 and line.words[0].lower() == "sentinel" else ""
+
+
+def _sentinel(file: TextFile, lines: Sequence[Line], master: str | None) -> Part:
+    """Return the settings of a Sentinel for one master. Its other lines are those of a server."""
+    entries = _server(file, [line for line in lines if not _option(line)]).entries
+    for line in lines:
+        option, key = _option(line), " ".join(line.words[:2])
+        if OF_THE_SENTINEL.fullmatch(option):
+            entries[option] = Entry(key, "", line.file, line.number)
+        elif option and master in (None, line.words[2]):
+            name, words = ("quorum", line.words[5:]) if option == "monitor" else (option, line.words[3:])
+            entries[name] = Entry(key, _value(words), line.file, line.number)
+    return Part(file, entries)
+
+
+def _set_nodes(
+    reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part], lines: Sequence[Line], master: str | None
+) -> None:
+    """Count servers and Sentinels. One file may stand for several; a Sentinel that has run lists the others."""
+    for server in servers:
+        if server.value("cluster-enabled") == "yes":
+            reading.refuse(server.where("cluster-enabled"), "the lab cannot build Redis Cluster, only Sentinel")
+    replicas = [server for server in servers if "replicaof" in server.entries]
+    if not sentinels:
+        if replicas:
+            words = "the lab cannot build replicas without Sentinels; add sentinel.conf if you have one"
+            reading.refuse(replicas[0].where("replicaof"), words)
+        reading.set_nodes(1, "There is one server, since no file of a Sentinel was found.")
+        return
+
+    def known(option: str) -> int:
+        return len({tuple(line.words[3:5]) for line in lines if _option(line) == option and line.words[2] == master})
+
+    told = max(len(servers), 1 + len(replicas), 1 + known("known-replica"))
+    is_told = told > 2 or known("known-replica") > 0
+    count = told if is_told or len(servers) == 2 else USUAL_NODES
+    why = "as the files show" if count == told else "since the files do not tell their number"
+    reading.set_nodes(count, f"There are a master and {counted(count - 1, 'replica')}, {why}.")
+    quorum = reading.overruled.get("quorum") or sentinels[0].value("quorum")
+    majority_of = 2 * int(quorum) - 1 if re.fullmatch(r"\d{1,2}", quorum) else 0
+    others = known("known-sentinel")
+    watchers = max(len(sentinels), others + (len(sentinels) == 1))
+    if watchers == 1:
+        watchers = 1 if majority_of == 1 else max(USUAL_NODES, majority_of)
+    why = "as the files show" if len(sentinels) > 1 or others else "as the quorum suggests"
+    place = "one beside each server" if watchers == count else "each on a host of its own"
+    reading.assumed.append(f"{counted(watchers, 'Sentinel')} watch{'es' * (watchers == 1)} them, {why}: {place}.")
+    if watchers != count:
+        reading.tables["cluster"]["roles"] = {"sentinel": watchers}
+
+
+def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part]) -> None:
+    unknown = f"Valkey {reading.version} has no such setting"
+    rules = replace(RULES, is_known=_known_by(reading.version), unknown=unknown)
+    parts = [reading.applicable(without(server, ("cluster-enabled",)), rules) for server in servers]
+    reading.apply("broker", parts, rules)
+    for name in ("appendonly", "appendfsync", "no-appendfsync-on-rewrite", "min-replicas-to-write"):
+        reading.belongs(name, parts)
+    rules = replace(RULES, is_known=OF_A_MASTER.__contains__, unknown="the lab's Sentinels do not take this setting")
+    reading.apply("broker", [reading.applicable(sentinel, rules) for sentinel in sentinels], rules)
+    for name in (*NOT_THE_LABS, *(("down-after-milliseconds", "failover-timeout") if sentinels else ())):
+        reading.put("broker", name, RULES.defaults[name])
+    if not servers:
+        reading.assumed.append("No file of a server was found, so the servers have the defaults, with appendonly no.")
+    if not any("valkey" in part.file.name.lower() for part in (*servers, *sentinels)):
+        reading.assumed.append("The servers are Valkey, which continues Redis 7.2 and reads the same files.")
+    waits = reading.overruled.get("wait") or reading.value("client.wait", "0")
+    how = "without WAIT (--set wait=1 adds it)" if waits == "0" else f"with WAIT {waits}"
+    reading.assumed.append(
+        f"The topic is a stream. Producers call XADD {how}; consumers call XACK after they have handled a message."
+    )
+
+
+def _known_by(version: str) -> Callable[[str], bool]:
+    """Return whether a version has a setting, as its program shows. Without it on this machine every name counts."""
+    try:
+        program = (server_folder("valkey", version) / "bin" / "valkey-server").read_bytes()
+    except (SetupError, OSError):
+        program = b""
+
+    @functools.cache
+    def is_known(name: str) -> bool:
+        is_name = re.fullmatch(r"[a-z][a-z\d_-]+", name) is not None and name not in OF_A_MASTER
+        return is_name and (not program or name in RULES.defaults or f"{name}\0".encode() in program)
+
+    return is_known
+
+
+READER: Final = Reader(_recognized, _read)
