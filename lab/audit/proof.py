@@ -1,29 +1,32 @@
 """Proves the findings: each failure domain fails once under load in the lab, and the result is one row of a table, the
 worst first."""
 
+import hashlib
 import shlex
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
-from checkers.safe_files import replace_file
+from checkers.safe_files import read_regular, replace_file
 from lab.audit.failure_domains import FailureDomain, file_name, plan_tables_of
-from lab.batch.result_file import ResultFile
-from lab.errors import InterruptedJudgingError, LabError
+from lab.batch.suite import Execution, TableRuns
+from lab.batch.suite_cells import Cell, worst_run
+from lab.batch.suite_table import render_outcome
+from lab.errors import InterruptedJudgingError
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, Plan
 from lab.plans.planfile import build_plan, tables_text
+from lab.recording.rundir import RunDir
 from lab.show import Show
+from lab.stored.outcome import RECOVERY, Outcome
 from lab.systems.rocketmq.send_ok import in_sync_copies
 
-if TYPE_CHECKING:
-    from checkers.verdict import Verdict
-
-CarryOut = Callable[[Plan], "Verdict"]
+FAULT: Final = "gone"
+"""The id of the domain's failure in its plan."""
 FILE: Final = "proof.jsonl"
-"""The file with the finished rows, next to the plans."""
+"""The file with the finished runs, next to the plans."""
 HEAD: Final = (
     "what fails",
     "lost",
@@ -57,6 +60,7 @@ class Row:
     helps: str
     command: str
     problem: str = ""
+    report: str = ""
 
     @property
     def rank(self) -> tuple[float, ...]:
@@ -77,74 +81,78 @@ class Row:
         return {name: getattr(self, name) for name in self.__slots__}
 
 
-class ProvenPlan(msgspec.Struct, frozen=True):
-    """A stored row, with the text of the plan that it comes from."""
-
-    plan: str
-    row: Row
-
-
 def prove(
-    domains: Sequence[FailureDomain], folder: Path, carry_out: CarryOut, show: Show, **plan_options: Any
-) -> Iterator[Row]:
-    """Write the plan of each failure domain into ``folder``, carry it out, and yield its row. For a run that could not
-    be carried out, the row says why.
+    domains: Sequence[FailureDomain], folder: Path, out: Path, execution: Execution, show: Show, **plan_options: Any
+) -> list[Row]:
+    """Write the plan of each failure domain into ``folder``, carry it out below ``out``, and return the rows. For a run
+    that could not be carried out, the row says why.
 
-    Domains whose plan already has a row are not run again.
+    Domains whose plan already has a row are not run again. Raises InterruptedJudgingError after Ctrl-C.
     """
     if not (folder / FILE).exists() and any(folder.glob("*.json")):
         show.line(f"{folder} has rows of another release; the proof starts again from the beginning")
-    with ResultFile(folder / FILE, "proof", ProvenPlan, show) as results:
-        rows = {proven.plan: proven.row for proven in results.results}
-        for number, domain in enumerate(domains, 1):
-            path = folder / file_name(domain)
-            plan = tables_text(plan_tables_of(domain, **plan_options))
-            command = shlex.join(["lab", "run", str(path)])
-            replace_file(path, plan.encode())
-            if (row := rows.get(plan)) is not None:
-                yield replace(row, thing=domain.title, command=command)
-                continue
-            show.line(f"{number} of {len(domains)}: {domain.title}")
-            try:
-                verdict = carry_out(build_plan(plan_tables_of(domain, **plan_options), str(path)))
-            except LabError as error:
-                why = str(error).splitlines()[0]
-                yield Row(domain.title, domain.nodes, "", 0, 0, "", None, 0, 0, "", "", command, why)
-                continue
-            from checkers.judgement import INTERRUPTED  # imported late, since it loads numpy
+    tables = {file_name(domain): plan_tables_of(domain, **plan_options) for domain in domains}
+    cells = [_cell(domain, tables[file_name(domain)]) for domain in domains]
 
-            if INTERRUPTED in verdict.why:
-                raise InterruptedJudgingError(
-                    f"{domain.title} was interrupted and has no row; run the same command again to continue from here"
-                )
-            row = row_of(domain, verdict, command)
-            results.add(ProvenPlan(plan, row))
-            yield row
+    def plan_of_cell(cell: Cell, seed: int, rate: int) -> Plan:
+        return build_plan(tables[cell.scenario], str(folder / cell.scenario))
+
+    def described(cell: Cell, outcome: Outcome) -> str:
+        return f"{cell.text}: {render_outcome(outcome)}"
+
+    with TableRuns(folder / FILE, "failure domains", out, execution, show, with_queue_counts) as runs:
+        for name, plan in tables.items():
+            replace_file(folder / name, tables_text(plan).encode())
+        runs.carry_out(cells, plan_of_cell, describe=described)
+    if runs.interrupted:
+        raise InterruptedJudgingError("the proof was interrupted; run the same command again to continue from here")
+    return [
+        row_of(domain, worst_run(runs.of(cell)).outcome, shlex.join(["lab", "run", str(folder / cell.scenario)]))
+        for domain, cell in zip(domains, cells, strict=True)
+    ]
 
 
-def row_of(domain: FailureDomain, verdict: "Verdict", command: str) -> Row:
-    """Return the row for a verdict: what the failure of this domain cost."""
-    summary = verdict.summary
-    recovery = next((fault["rto"] for fault in verdict.faults if fault["id"] == "gone"), None) or {}
-    record = next((record for record in verdict.records if record.checker == "C14"), None)
-    scopes = [] if record is None else record.details.get("recoveries", ())
-    queues = [scope for scope in scopes if scope["fault"] == "gone" and scope["scope"].count("/") >= 2]
+def _cell(domain: FailureDomain, tables: dict[str, Any]) -> Cell:
+    fingerprint = hashlib.sha256(tables_text(tables).encode()).hexdigest()
+    seed, rate = tables["seed"], tables["load"]["rate"]
+    return Cell(file_name(domain), domain.title, "", None, seed, rate, more_runs=0, fingerprint=fingerprint)
+
+
+def with_queue_counts(outcome: Outcome) -> Outcome:
+    """Add to an outcome how many queues the failure affected, and when it was noticed. Only its folder has that."""
+    if outcome.folder is None:
+        return outcome
+    verdict = msgspec.json.decode(read_regular(RunDir(Path(outcome.folder)).verdict))
+    details = next((record.get("details", {}) for record in verdict["records"] if record["checker"] == RECOVERY), {})
+    scopes = details.get("recoveries", ())
+    queues = [scope for scope in scopes if scope["fault"] == FAULT and scope["scope"].count("/") >= 2]
     affected = [scope for scope in queues if scope["state"] not in ("none visible", "no data")]
-    outage, outage_s = outage_of(recovery)
-    lost = summary.lost or 0
+    noticed = next((fault.get("noticed") for fault in verdict["faults"] if fault["id"] == FAULT), None)
+    return replace(outcome, examined={"affected": len(affected), "queues": len(queues), "noticed": noticed})
+
+
+def row_of(domain: FailureDomain, outcome: Outcome, command: str) -> Row:
+    """Return the row for the outcome of a run: what the failure of this domain cost."""
+    if not outcome.ran:
+        return Row(
+            domain.title, domain.nodes, "", 0, 0, "", None, 0, 0, "", "", command, outcome.reason.splitlines()[0]
+        )
+    outage, outage_s = outage_of(next((fault.rto for fault in outcome.faults if fault.id == FAULT), None) or {})
+    lost = outcome.lost or 0
     return Row(
         domain.title,
         domain.nodes,
-        summary.verdict,
+        outcome.verdict,
         lost,
-        summary.acknowledged or 0,
+        outcome.acknowledged or 0,
         outage,
         outage_s,
-        len(affected),
-        len(queues),
-        _noticed_text(next((fault.get("noticed") for fault in verdict.faults if fault["id"] == "gone"), None)),
+        outcome.examined.get("affected", 0),
+        outcome.examined.get("queues", 0),
+        _noticed_text(outcome.examined.get("noticed")),
         remedy_for(domain, lost=lost > 0, stays=outage_s is None),
         command,
+        report=outcome.report or "",
     )
 
 

@@ -1,8 +1,8 @@
 """Renders findings and proof for a terminal, as Markdown and as an HTML page. Names from the audited cluster cannot add
 markup to any of them."""
 
+import os
 from collections.abc import Iterator, Sequence
-from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
@@ -12,7 +12,7 @@ from lab.audit.proof import HEAD, Row
 from lab.systems.rocketmq.deployment.cluster import SHARED, Cluster
 from lab.systems.text_files import places_text
 
-TEMPLATE: Final = "audit.html.j2"
+TEMPLATE: Final = "audit/audit.html.j2"
 MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#"})
 
 
@@ -78,29 +78,17 @@ def render_markdown_page(
     return "\n".join(parts).rstrip() + "\n"
 
 
-def render_html(cluster: Cluster, findings: Sequence[Finding], rows: Sequence[Row], notes: Sequence[str]) -> str:
-    """Return the report as one HTML file, which loads nothing from a network."""
-    from checkers.report.assets import assets
+def render_html(
+    cluster: Cluster, findings: Sequence[Finding], rows: Sequence[Row], notes: Sequence[str], folder: Path = Path()
+) -> str:
+    """Return the report as one HTML file, which loads nothing from a network. Its links are relative to `folder`."""
+    from lab.stored.html_pages import render_page
 
+    links = {
+        row.report: os.path.relpath(row.report, folder) for row in rows if row.report and Path(row.report).exists()
+    }
     values: dict[str, Any] = {"overview": [*overview(cluster)], "findings": findings, "rows": rows, "notes": notes}
-    return str(_template().render(style=assets().style, head=HEAD, severity_text=SEVERITY_TEXT, **values))
-
-
-@cache
-def _template() -> Any:
-    import jinja2
-
-    from checkers.report.escaping import template_text
-
-    environment = jinja2.Environment(
-        loader=jinja2.FileSystemLoader(Path(__file__).parent),
-        autoescape=True,
-        undefined=jinja2.StrictUndefined,
-        finalize=template_text,
-        trim_blocks=True,
-        lstrip_blocks=True,
-    )
-    return environment.get_template(TEMPLATE)
+    return render_page(TEMPLATE, head=HEAD, severity_text=SEVERITY_TEXT, links=links, **values).decode()
 
 
 def _marked(text: str) -> str:

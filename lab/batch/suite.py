@@ -93,6 +93,8 @@ class TableRuns:
         self._executor: Executor | None = None
         self._resources = ExitStack()
         self._results = self._resources.enter_context(ResultFile(path, batch, CellRun, show, fresh=execution.fresh))
+        # what the machine refused or Ctrl-C ended in an earlier call says nothing about its cell, and is tried again
+        self._results.results = [run for run in self._results.results if run.outcome.ran]
         if earlier := len(self._results.results):
             show.line(f"continuing an earlier call with {earlier} finished runs (--fresh starts over)")
 
@@ -201,7 +203,9 @@ def _started(executor: Executor, plan_of_cell: CellPlan, cell: Cell, seed: int, 
 
 def _ended(running: Mapping["Future[Outcome]", tuple[Cell, int, int]], show: Show) -> "list[Future[Outcome]]":
     """Wait until runs have ended and return them; meanwhile show which ones go on."""
-    names = ", ".join(f"{cell.scenario} {cell.configuration}".strip() for cell, _, _ in running.values())
+    names = ", ".join(
+        f"{cell.scenario} {cell.configuration}" if cell.configuration else cell.text for cell, _, _ in running.values()
+    )
     every_s = LIVE_PROGRESS_S if isinstance(show, Live) else LOGGED_PROGRESS_S
     while not (ended := wait(running, every_s, FIRST_COMPLETED).done):
         show.progress(f"running: {names}")

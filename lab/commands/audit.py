@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,9 +16,7 @@ from lab.commands.console import RUNS, end, enter_namespace
 from lab.errors import ExitCode, PlanError, SetupError
 
 if TYPE_CHECKING:
-    from checkers.verdict import Verdict
     from lab.audit.proof import Row
-    from lab.plans.plan import Plan
     from lab.systems.rocketmq.deployment.cluster import Cluster
 
 
@@ -34,6 +33,9 @@ if TYPE_CHECKING:
 @click.option(
     "--to", type=click.Path(path_type=Path), default="audit", show_default=True, help="With --prove: folder of results."
 )
+@click.option("--jobs", type=click.IntRange(1), default=1, metavar="N", help="With --prove: number of parallel runs.")
+@click.option("--scheduler", metavar="ADDRESS", help="With --prove: run on the machines of a Dask cluster.")
+@click.option("--fresh", is_flag=True, help="With --prove: run again what an earlier call has finished.")
 @click.option("--json", "as_json", is_flag=True, help="The result as JSON on stdout.")
 def audit(
     source: Path | None,
@@ -47,6 +49,7 @@ def audit(
     system: str | None,
     to: Path,
     as_json: bool,
+    **execution: Any,
 ) -> None:
     """Find the single points of failure of your own cluster.
 
@@ -71,16 +74,18 @@ def audit(
     notes: list[str] = []
     if prove:
         proof_options = {"system": system or "", "release": version or "", **({"monitor": monitor} if monitor else {})}
-        rows, notes = _prove(cluster, only, to, proof_options, quick=quick)
+        rows, notes = _prove(cluster, only, to, proof_options, execution, quick=quick)
         for name, content in (
             ("report.md", render_markdown_page(cluster, problems, rows, notes)),
-            ("report.html", render_html(cluster, problems, rows, notes)),
+            ("report.html", render_html(cluster, problems, rows, notes, to)),
             ("topology.toml", write_cluster(cluster)),
         ):
             with _report_write_errors(to / name):
                 replace_file(to / name, content.encode())
         notes.append(f"page: {to / 'report.html'}")
     code = ExitCode.INVALID if problems or any(row.lost for row in rows) else ExitCode.VALID
+    if code is ExitCode.VALID and any(row.problem or row.verdict == "unknown" for row in rows):
+        code = ExitCode.UNKNOWN
     if as_json:
         value: dict[str, Any] = {
             "findings": [problem.to_json() for problem in problems],
@@ -107,9 +112,17 @@ def _cluster(source: Path | None, name_servers: str | None, version: str | None)
         assert source is not None
         if not source.exists():
             raise PlanError(f"{source} does not exist")
-        cluster = (
-            read_cluster(source) if is_topology(source) else read_configurations(source, release_numbers(version or ""))
-        )
+        if is_topology(source):
+            cluster = read_cluster(source)
+        else:
+            release = release_numbers(version or "")
+            try:
+                cluster = read_configurations(source, release)
+            except PlanError as error:
+                raise PlanError(
+                    f"{error}\n`lab audit` reads the files of RocketMQ; for those of another system: "
+                    f"lab assess {shlex.quote(str(source))}"
+                ) from None
     if version is None:
         return cluster
     version_name = f"V{version.replace('.', '_')}"
@@ -118,15 +131,22 @@ def _cluster(source: Path | None, name_servers: str | None, version: str | None)
 
 
 def _prove(
-    cluster: "Cluster", only: tuple[str, ...], to: Path, options: dict[str, str], *, quick: bool
+    cluster: "Cluster",
+    only: tuple[str, ...],
+    to: Path,
+    options: dict[str, str],
+    execution_options: dict[str, Any],
+    *,
+    quick: bool,
 ) -> "tuple[list[Row], list[str]]":
     from lab.audit.failure_domains import all_failure_domains, one_of_each_kind
     from lab.audit.proof import prove
-    from lab.commands.run_and_judge import carry_out
-    from lab.show import Plain, show_for
+    from lab.batch.suite import Execution
+    from lab.show import show_for
     from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
-    show = Plain()
+    execution = Execution(**execution_options)
+    execution.refuse_shared_cores()
     clusters, notes = lab_clusters(cluster, options["system"])
     domains = [*all_failure_domains(cluster, clusters)]
     domains = [*one_of_each_kind(domains)] if quick else domains
@@ -141,10 +161,7 @@ def _prove(
     if not power:
         notes.append("without root and loop devices no power can be cut: hosts and data centres are killed instead")
 
-    def run(plan: "Plan") -> "Verdict":
-        return carry_out(plan, Path(RUNS), show=show_for()).verdict
-
-    rows = list(prove(domains, to / "plans", run, show, power=power, **options))
+    rows = prove(domains, to / "plans", Path(RUNS), execution, show_for(), power=power, **options)
     return sorted(rows, key=lambda row: row.rank), notes
 
 

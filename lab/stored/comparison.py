@@ -12,6 +12,7 @@ from checkers.summary import worst_recovery
 from lab.errors import PlanError
 from lab.recording.rundir import RunDir
 from lab.stored.formatting import cell
+from lab.stored.latency_comparison import LatencyComparison, compare_latency
 from lab.stored.listing import StoredRun, read_run
 from lab.stored.outcome import LATENCY, SURVIVAL, Fault, Outcome, decode_outcome
 from lab.stored.settings import differences, read_tables, stored_plan
@@ -50,7 +51,7 @@ class Figure:
 class Comparison:
     """Two runs with their folders, the settings that differ with both values, and the results.
 
-    `notes` are sentences about data that one of the runs lacks.
+    `notes` are sentences about data that one of the runs lacks. `latency` says whether their times really differ.
     """
 
     runs: tuple[StoredRun, StoredRun]
@@ -58,6 +59,7 @@ class Comparison:
     settings: dict[str, tuple[str, str]]
     figures: tuple[Figure, ...]
     notes: tuple[str, ...]
+    latency: LatencyComparison | None = None
 
     def to_json(self) -> dict[str, Any]:
         """Return plain JSON values; a pair becomes a list of two values."""
@@ -66,6 +68,7 @@ class Comparison:
             "settings": {name: list(values) for name, values in self.settings.items()},
             "figures": {figure.key: list(figure.values) for figure in self.figures},
             "notes": list(self.notes),
+            "latency": None if self.latency is None else self.latency.to_json(),
         }
 
 
@@ -83,7 +86,8 @@ def compare(first: Path, second: Path) -> Comparison:
         if not run.outcome.ran:
             notes.append(f"{run.name} has no readable verdict: {run.state}")
     settings = differences(*plans) if len(plans) == len(folders) else {}
-    return Comparison(runs, folders, settings, tuple(_figures(runs[0].outcome, runs[1].outcome)), tuple(notes))
+    figures = tuple(_figures(runs[0].outcome, runs[1].outcome))
+    return Comparison(runs, folders, settings, figures, tuple(notes), compare_latency(folders, runs))
 
 
 def _read_judged(folder: RunDir, notes: list[str]) -> StoredRun:

@@ -61,6 +61,12 @@ def comparison_text(comparison: Comparison, width: int | None = None) -> str:
         lines += ["", "both runs have the same settings and the same seed"]
     for title, rows in parts:
         lines += ["", *_columns([(title, "A", "B"), *rows], width)] if rows else []
+    if (latency := comparison.latency) is not None:
+        spreads = [(each.label, str(each.first), str(each.second), each.finding_text) for each in latency.differences]
+        lines += (
+            ["", *render_columns([("time to acknowledge", "like A", "like B", "B is"), *spreads])] if spreads else [""]
+        )
+        lines += textwrap.wrap(latency.text, width or 120)
     return "\n".join(lines)
 
 

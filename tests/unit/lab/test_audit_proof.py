@@ -4,13 +4,17 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
-from checkers.judgement import INTERRUPTED
-from checkers.verdict import Validity, Verdict
 from lab.audit.failure_domains import failure_domains, one_of_each_kind, plan_tables_of
 from lab.audit.proof import Row, outage_of, prove, remedy_for
-from lab.errors import InterruptedJudgingError, SetupError
+from lab.batch.executors import LocalExecutor
+from lab.batch.suite import Execution
+from lab.commands.audit import audit
+from lab.commands.cli import main
+from lab.errors import InterruptedJudgingError, PlanError
 from lab.show import Silent
+from lab.stored.outcome import NOT_RUN, Outcome
 from lab.systems.rocketmq.deployment.cluster import read_cluster
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
@@ -35,44 +39,67 @@ def test_a_broker_that_returns_without_its_topics_is_not_back() -> None:
     assert outage_of({"state": "never", "rto": [65.8, None]}) == ("longer than it was gone", None)
 
 
-def test_what_could_not_run_says_so_and_is_tried_again(tmp_path: Path) -> None:
+def proven(domains, folder, *, power=True):
+    return prove(domains, folder, folder / "runs", Execution(), Silent(), power=power)
+
+
+def test_what_could_not_run_says_so_and_is_tried_again(tmp_path: Path, monkeypatch) -> None:
     """The command in each row names its plan."""
     cluster = read_cluster(AUDITED / "one-room.toml")
     domains = [*one_of_each_kind(failure_domains(cluster, lab_clusters(cluster)[0][0]))]
     tried: list[str] = []
 
-    def refuse(plan):
+    def refuse(_, plan):
         tried.append(plan.text)
-        raise SetupError("no namespaces here")
+        return Outcome(why=("no namespaces here",))
 
+    monkeypatch.setattr(LocalExecutor, "_carry_out", refuse)
     for turn in (1, 2):
-        rows = [*prove(domains, tmp_path, refuse, Silent(), power=True)]
+        rows = proven(domains, tmp_path)
         assert len(tried) == turn * len(domains)
         assert {row.problem for row in rows} == {"no namespaces here"}
         assert all(Path(row.command.split()[-1]).exists() for row in rows)
 
 
-def test_an_interrupted_proof_goes_on_where_it_was(tmp_path: Path) -> None:
+def test_a_proof_without_results_does_not_pass(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("lab.commands.audit.enter_namespace", lambda: None)
+    monkeypatch.setattr("lab.audit.findings.findings", lambda _: [])
+    for verdict, code in (("valid", 0), ("unknown", 3), (NOT_RUN, 3)):
+        monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *_, verdict=verdict: Outcome(verdict=verdict))
+        arguments = ["audit", str(AUDITED / "one-room.toml"), "--prove", "--only", "room", "--fresh"]
+        assert CliRunner().invoke(main, arguments).exit_code == code
+
+
+def test_files_of_another_system_are_sent_to_the_assessment(tmp_path: Path) -> None:
+    (tmp_path / "server.properties").write_text("process.roles=broker\n")
+    with pytest.raises(PlanError, match=f"lab assess {tmp_path}$"):
+        audit.main([str(tmp_path)], standalone_mode=False)
+
+
+def test_an_interrupted_proof_goes_on_where_it_was(tmp_path: Path, monkeypatch) -> None:
     """A row is kept as long as its plan stays the same, and its command names that plan."""
     cluster = read_cluster(AUDITED / "one-room.toml")
     domains = [*one_of_each_kind(failure_domains(cluster, lab_clusters(cluster)[0][0]))]
     ran: list[str] = []
 
-    def carry_out(plan):
+    def carry_out(_, plan):
         ran.append(plan.text)
-        why = (INTERRUPTED,) if len(ran) == 2 else ()
-        return Verdict(Validity.VALID, why, (), "", (), 7, "", "")
+        if len(ran) == 2:
+            raise KeyboardInterrupt
+        return Outcome(verdict="valid")
 
-    with pytest.raises(InterruptedJudgingError, match="has no row"):
-        [*prove(domains, tmp_path, carry_out, Silent(), power=True)]
-    rows = [*prove(domains, tmp_path, carry_out, Silent(), power=True)]
+    monkeypatch.setattr(LocalExecutor, "_carry_out", carry_out)
+    with pytest.raises(InterruptedJudgingError, match="continue from here"):
+        proven(domains, tmp_path)
+    rows = proven(domains, tmp_path)
     assert [row.thing for row in rows] == [thing.title for thing in domains]
     assert ran[1] == ran[2]
     assert len(ran) == len(domains) + 1
-    assert [*prove(domains, tmp_path, carry_out, Silent(), power=True)] == rows
+    assert proven(domains, tmp_path) == rows
     assert len(ran) == len(domains) + 1
     host = next(thing for thing in domains if thing.kind == "host")
-    [*prove([host], tmp_path, carry_out, Silent(), power=False)]
+    proven([host], tmp_path, power=False)
     assert len(ran) == len(domains) + 2, "another plan of the same thing has no row yet"
 
 

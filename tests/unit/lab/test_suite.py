@@ -274,20 +274,25 @@ def test_a_cell_that_cannot_be_tried_gets_no_run_and_is_never_green(tmp_path):
     )
 
 
-def test_a_table_continues_after_an_interruption_with_the_cells_whose_plans_are_the_same(tmp_path):
-    cells = [replace(QUESTION, scenario=name, more_runs=0) for name in "abc"]
+def test_a_table_continues_after_an_interruption_with_the_cells_that_have_no_verdict_for_their_plan(
+    tmp_path, monkeypatch
+):
+    cells = [replace(QUESTION, scenario=name, more_runs=0) for name in ("kept", "changed", "refused", "interrupted")]
     asked = []
 
-    def refused(cell, seed, rate):
+    def planned(cell, seed, rate):
         asked.append(cell.scenario)
-        raise KeyboardInterrupt if asked == ["a", "b", "c"] else PlanError("no such plan")
+        if len(asked) in (3, 4):
+            raise PlanError("no such plan") if len(asked) == 3 else KeyboardInterrupt
+        return Plan()
 
+    monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *_: Outcome(verdict="valid"))
     with TableRuns(tmp_path / FILE, "batch", tmp_path, Execution(), Silent()) as runs:
-        runs.carry_out(cells, refused)
+        runs.carry_out(cells, planned)
         runs.finish()
-    assert (runs.interrupted, [len(runs.of(cell)) for cell in cells]) == (True, [1, 1, 0])
-    assert runs.of(cells[0])[0].outcome.reason == "no such plan"
-    cells[1] = replace(cells[1], fingerprint="changed")
+    assert (runs.interrupted, [len(runs.of(cell)) for cell in cells]) == (True, [1, 1, 1, 0])
+    assert runs.of(cells[2])[0].outcome.reason == "no such plan"
+    cells[1] = replace(cells[1], fingerprint="other")
     with TableRuns(tmp_path / FILE, "batch", tmp_path, Execution(), Silent()) as runs:
-        runs.carry_out(cells, refused)
-    assert (runs.interrupted, asked[3:]) == (False, ["b", "c"])
+        runs.carry_out(cells, planned)
+    assert (runs.interrupted, asked[4:]) == (False, ["changed", "refused", "interrupted"])
