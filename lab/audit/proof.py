@@ -123,7 +123,9 @@ def with_queue_counts(outcome: Outcome) -> Outcome:
     if outcome.folder is None:
         return outcome
     verdict = msgspec.json.decode(read_regular(RunDir(Path(outcome.folder)).verdict))
-    details = next((record.get("details", {}) for record in verdict["records"] if record["checker"] == RECOVERY), {})
+    details: dict[str, Any] = next(
+        (record.get("details", {}) for record in verdict["records"] if record["checker"] == RECOVERY), {}
+    )
     scopes = details.get("recoveries", ())
     queues = [scope for scope in scopes if scope["fault"] == FAULT and scope["scope"].count("/") >= 2]
     affected = [scope for scope in queues if scope["state"] not in ("none visible", "no data")]
@@ -137,7 +139,7 @@ def row_of(domain: FailureDomain, outcome: Outcome, command: str) -> Row:
         return Row(
             domain.title, domain.nodes, "", 0, 0, "", None, 0, 0, "", "", command, outcome.reason.splitlines()[0]
         )
-    outage, outage_s = outage_of(next((fault.rto for fault in outcome.faults if fault.id == FAULT), None) or {})
+    outage, outage_s = outage_of(next((fault.rto or {} for fault in outcome.faults if fault.id == FAULT), {}))
     lost = outcome.lost or 0
     return Row(
         domain.title,
