@@ -33,6 +33,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from nemesis import vocabulary
+from nemesis.block import Block
 from nemesis.clock import Clock
 from nemesis.corrupt import Corrupt
 from nemesis.degraded_link import DegradedLink, Direction, parse_impairment
@@ -317,6 +318,13 @@ def _parse_degraded_link(request: _Request) -> FaultSpec:
     )
 
 
+def _parse_block(request: _Request) -> FaultSpec:
+    port = request.options.get("port", "")
+    if not (port.isascii() and port.isdecimal() and len(port) <= 5 and 0 < int(port) < 2**16):
+        raise CatalogueError(f"{request.text}: name a port from 1 to 65535, as in {BY_WORD['block'].example}")
+    return request.spec(lambda asked: Block(asked, int(port), word=request.word))
+
+
 def _parse_partition(request: _Request) -> FaultSpec:
     text, options = request.text, request.options
     shape, word, components = _parse_shape(text, request.asked)
@@ -362,6 +370,7 @@ _PARSERS: Final[Mapping[str, Callable[[_Request], FaultSpec]]] = {
     "partition": _parse_partition,
     "blackhole": lambda request: _on_targets(request, Partition, shape=Shape.ISOLATE, kind=request.kind),
     "line": _parse_degraded_link,
+    "block": _parse_block,
     "unplug": lambda request: _on_targets(request, Unplug),
     "promote": lambda request: request.spec(Promote),
     "transfer": lambda request: request.spec(Transfer),

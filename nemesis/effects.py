@@ -59,6 +59,8 @@ class Need(StrEnum):
     """The lab can fail or delay the writes and syncs of these file systems."""
     SLOW_LINKS = "slow-links"
     SECOND_LINK = "second-link"
+    PORT_FILTER = "port-filter"
+    """The network can drop the packets of single ports."""
     OWN_CLOCK = "own-clock"
     """The nodes read a wall clock that the lab can set."""
     RESOURCE_LIMITS = "resource-limits"

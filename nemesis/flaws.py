@@ -102,6 +102,17 @@ class _FlawedNetwork(_FlawedLever):
         return str(await self._real.restore(fault_id))
 
 
+class _FlawedPortFilter(_FlawedLever):
+    async def block(self, fault_id: str, pairs: frozenset[Pair], port: int) -> str:
+        if LeverFlaw.NO_CUT in self._flaws:
+            return f"blocked {len(pairs)} pairs"
+        pairs = _one_direction(pairs) if LeverFlaw.HALF_CUT in self._flaws else pairs
+        return str(await self._real.block(fault_id, pairs, port))
+
+    async def unblock(self, fault_id: str) -> str:
+        return "unblocked" if LeverFlaw.NO_RESTORE in self._flaws else str(await self._real.unblock(fault_id))
+
+
 class _FlawedLinks(_FlawedLever):
     async def worsen(self, fault_id: str, lines: Mapping[Pair, Impairment]) -> str:
         if LeverFlaw.NO_WORSEN in self._flaws:
@@ -254,6 +265,7 @@ def with_flawed_levers(world: World, flaws: Collection[LeverFlaw]) -> World:
         limits=None if world.limits is None else _FlawedLimits(world.limits, flaws),
         corruption=None if world.corruption is None else _FlawedCorruption(world.corruption, flaws),
         failing=None if world.failing is None else _FlawedFailingDisks(world.failing, flaws),
+        ports=None if world.ports is None else _FlawedPortFilter(world.ports, flaws),
         cables=None if world.cables is None else _FlawedInterfaces(world.cables, flaws),
         endings=None if world.endings is None else _FlawedTermination(world.endings, flaws, world.processes),
         members=None if world.members is None else _FlawedMembers(world.members, flaws),

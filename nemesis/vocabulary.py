@@ -283,6 +283,16 @@ KINDS: Final = (
         drawn=Drawn(8, "slow links", with_restarts=True),
     ),
     Kind(
+        "block",
+        "the targets cannot reach one TCP port of each other; all other packets pass",
+        "lets those packets pass again",
+        "attempts to connect get no answer, while datagrams pass between the same hosts",
+        "block:brokers,port=9092",
+        target="brokers",
+        options=(Option("port", "the port; it must be named", "block:brokers,port=9092"),),
+        effects=Effects.of(Effect.DEGRADES_NETWORK, Need.PORT_FILTER),
+    ),
+    Kind(
         "unplug",
         "the network interface that a host uses is unplugged, and its second one takes over (cluster.lines = 2)",
         "plugs it in again",

@@ -202,6 +202,26 @@ class NetworkInterfaces(Protocol):
         ...
 
 
+class PortFilter(Protocol):
+    """Drops the packets of TCP connections to single ports. Levers raise LeverError."""
+
+    async def block(self, fault_id: str, pairs: frozenset[Pair], port: int) -> str:
+        """Block the connections from the first host of each pair to this port of the second; return what was done."""
+        ...
+
+    async def unblock(self, fault_id: str) -> str:
+        """End this fault's block."""
+        ...
+
+    def listens(self, host: str, port: int) -> bool:
+        """Whether a program of the host accepts connections at this port."""
+        ...
+
+    async def is_answered(self, source: str, destination: str, port: int) -> bool:
+        """Whether an attempt to connect is accepted or refused, and not left without an answer."""
+        ...
+
+
 class Processes(Protocol):
     """The nodes' processes. Levers act on one node; one that cannot act (kill of a dead node) raises LeverError."""
 
@@ -550,6 +570,7 @@ class World:
     cables: NetworkInterfaces | None = None  # None: hosts have no network interfaces that could be unplugged
     endings: GracefulTermination | None = None  # None: nodes here cannot be asked to end
     watch: Watch | None = None  # None: faults can wait for nothing but ``elections``
+    ports: PortFilter | None = None  # None: single ports cannot be blocked
 
 
 # Names of earlier releases, by which other programs import these classes.

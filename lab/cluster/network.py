@@ -19,6 +19,7 @@ from lab.cluster.iptables import IptablesLever
 from lab.cluster.links import LabLinks, without_lines
 from lab.cluster.netns import inside
 from lab.cluster.nft import Nft, NftError, NftLever, rules
+from lab.cluster.port_filter import LabPortFilter
 from lab.cluster.reachability import ReachabilityProber
 from nemesis.world import LeverError, Matrix, Pair
 
@@ -51,6 +52,7 @@ class LabNetwork:
         self._hosts = hosts
         self._lever: Lever = NftLever(hosts.switch_fd) if lever is LeverName.NFT else IptablesLever(hosts)
         self.lines = LabLinks(hosts)
+        self.ports = LabPortFilter(hosts)
         self._prober = ReachabilityProber(hosts)
         self._listings: list[tuple[str, int, Nft | None]] = []
         self._at_start: list[str] = []
@@ -139,7 +141,8 @@ class LabNetwork:
         for name, fd, nft in self._listings:
             if nft is not None:
                 with inside(fd), contextlib.suppress(NftError):
-                    filter_rules += [f"{name}: {rule}" for rule in rules(without_lines(nft.run("list ruleset")))]
+                    listing = self.ports.without_active(without_lines(nft.run("list ruleset")))
+                    filter_rules += [f"{name}: {rule}" for rule in rules(listing)]
             filter_rules += [f"{name}: {rule}" for rule in _legacy_rules(fd)]
         return filter_rules
 

@@ -20,7 +20,10 @@ NOT_JUDGED: Final[Mapping[str, str]] = {
 """The checks that have nothing to look at in a simulated run, with the reason."""
 NO_PROGRAMS: Final = "only brokerlab's own nodes and clients run in virtual time"
 REAL_RUNS: Final = "it needs a real run, as `lab run` makes by default and `lab search` with --real-nodes"
-UNMET_NEEDS: Final[Mapping[Need, str]] = {Need.RESOURCE_LIMITS: "simulated nodes share no processor and no memory"}
+UNMET_NEEDS: Final[Mapping[Need, str]] = {
+    Need.RESOURCE_LIMITS: "simulated nodes share no processor and no memory",
+    Need.PORT_FILTER: "the simulated network cuts whole hosts only",
+}
 """The needs of faults that a simulation cannot meet, with the reason."""
 REAL_FLAWS: Final = frozenset(flaw.value for flaw in (*DEGRADING_FLAWS, Flaw.KEEP_CLOSED))
 """Planted flaws that only the check nodes-stay-steady finds."""

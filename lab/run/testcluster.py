@@ -132,6 +132,7 @@ class TestCluster:
             members=self._membership,
             disks=infrastructure.power,
             lines=self.network.lines,
+            ports=getattr(self.network, "ports", None),
             corruption=infrastructure.corruption,
             clocks=infrastructure.clocks,
             limits=infrastructure.limits,

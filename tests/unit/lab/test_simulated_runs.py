@@ -189,7 +189,7 @@ EVERY_FAULT = [
 
 
 def test_every_kind_of_fault_is_tried_or_refused():
-    assert {fault.split(":")[0].split(",")[0] for fault in EVERY_FAULT} | {"starve"} == set(KINDS)
+    assert {fault.split(":")[0].split(",")[0] for fault in EVERY_FAULT} | {"starve", "block"} == set(KINDS)
 
 
 @pytest.mark.thorough

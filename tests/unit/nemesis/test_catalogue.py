@@ -11,7 +11,8 @@ GROUPS = ("broker-a", "broker-b")
 @pytest.mark.parametrize(
     "text",
     [
-        *(kind for kind in KINDS if kind != "partition"),
+        *(kind for kind in KINDS if kind not in ("partition", "block")),
+        "block:brokers,port=9092",
         *(f"partition:{shape}" for shape in SHAPES),
         "kill:master",
         "kill:namesrvs",
@@ -101,7 +102,8 @@ def test_unknown_names_are_refused_before_the_run(text: str, message: str) -> No
 
 
 def test_destroy_and_promote_last_and_the_others_heal() -> None:
-    lasting = [kind for kind in KINDS if parse(f"{kind}:{'halves' if kind == 'partition' else 'one'}").permanent]
+    words = {"partition": "halves", "block": "brokers,port=9092"}
+    lasting = [kind for kind in KINDS if parse(f"{kind}:{words.get(kind, 'one')}").permanent]
     assert lasting == ["destroy", "promote", "transfer", "add", "remove"]
     assert not parse("add:one,back=yes").permanent
     assert not parse("remove:one,back=yes").permanent

@@ -1,0 +1,85 @@
+"""The fault ``block:``: the targets cannot reach one TCP port of each other, and everything else passes.
+
+With it followers fall behind although their nodes still vote, as where one process copies messages through one port
+and elects through another.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from itertools import permutations
+
+from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.targets import resolve
+from nemesis.waiting import poll, roles_for
+from nemesis.world import Pair, PortFilter, World
+
+
+class Block:
+    """Drops the packets of connections among the targets to one port; healed by letting them pass."""
+
+    kind = "block"
+    permanent = False
+
+    def __init__(self, asked: str, port: int, *, word: str) -> None:
+        self.asked = asked
+        self._port = port
+        self._word = word
+        self._fault_id = ""
+        self._pairs: frozenset[Pair] = frozenset()
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """Block the port. Raises FaultError for fewer than two targets, and if none of them listens at it."""
+        ports, roles = _filter(world), await roles_for(self._word, world)
+        hosts = tuple(dict.fromkeys(roles[node].host for node in resolve(self._word, roles, world.rng)))
+        if len(hosts) < 2:
+            raise FaultError(f"{self._word} is one node, and a port is blocked between several")
+        if not any(ports.listens(host, self._port) for host in hosts):
+            raise FaultError(f"none of {', '.join(hosts)} listens at port {self._port}")
+        self._fault_id, self._pairs = fault_id, frozenset(permutations(hosts, 2))
+        begun_ns = world.now_ns()
+        lever = await ports.block(fault_id, self._pairs, self._port)
+        what = f"{', '.join(hosts)} do not reach port {self._port} of each other"
+        return Done(hosts, what, world.now_ns(), {"lever": lever}, t_begun_ns=begun_ns)
+
+    async def prove_injected(self, world: World) -> Proof:
+        """No attempt to connect is answered, although datagrams pass between the same hosts."""
+        pairs = self._uncut_pairs(world)
+        answered = await self._answered(world, pairs)
+        silent = [pair for pair in pairs if not await world.network.reachable(*pair)]
+        return Proof.of(not answered and not silent, answered=_texts(answered), unreachable=_texts(silent))
+
+    async def heal(self, world: World) -> Done:
+        """Let the packets pass again."""
+        lever = await _filter(world).unblock(self._fault_id)
+        return Done((), f"port {self._port} is reachable again", world.now_ns(), {"lever": lever})
+
+    async def prove_healed(self, world: World) -> Proof:
+        """Every attempt to connect is accepted or refused, unless another fault cuts the pair."""
+        silent: list[Pair] = []
+
+        async def shows() -> bool:
+            pairs = self._uncut_pairs(world)
+            answered = await self._answered(world, pairs)
+            silent[:] = [pair for pair in pairs if pair not in answered]
+            return not silent
+
+        return Proof.of(await poll(world, shows, world.patience.matrix_s), silent=_texts(silent))
+
+    def _uncut_pairs(self, world: World) -> list[Pair]:
+        cut = world.ledger.intended()
+        return [(a, b) for a, b in sorted(self._pairs) if (a, b) not in cut and (b, a) not in cut]
+
+    async def _answered(self, world: World, pairs: list[Pair]) -> list[Pair]:
+        answers = await asyncio.gather(*(_filter(world).is_answered(*pair, self._port) for pair in pairs))
+        return [pair for pair, is_answered in zip(pairs, answers, strict=True) if is_answered]
+
+
+def _texts(pairs: list[Pair]) -> list[str]:
+    return [f"{a} -> {b}" for a, b in pairs]
+
+
+def _filter(world: World) -> PortFilter:
+    if world.ports is None:
+        raise UnsupportedError("block: this network cannot filter single ports")
+    return world.ports
