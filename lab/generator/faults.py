@@ -8,6 +8,7 @@ from typing import Final
 
 from lab.errors import PlanError
 from lab.plans.duration import Duration
+from lab.plans.fault_tables import REACTIONS
 from lab.plans.fault_tables import spec_of as spec_of
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.synonyms import nearest
@@ -30,7 +31,7 @@ class FaultPlan:
     """One fault with its times since the load began; ``heal_ns`` is None if the drain heals it.
 
     A fault with ``after`` or ``during`` begins ``delay_ns`` after the healing or the beginning of the fault with that
-    id. Its other times are the earliest possible ones.
+    id. Its other times are the earliest possible ones, but with ``until`` it is healed at ``heal_ns`` at the latest.
     """
 
     id: str
@@ -40,6 +41,8 @@ class FaultPlan:
     after: str = ""
     during: str = ""
     delay_ns: int = 0
+    until: str = ""
+    await_service_ns: int | None = None
 
     @property
     def kind(self) -> str:
@@ -67,19 +70,46 @@ def written_fault(plan: Plan, number: int, earlier: dict[str, FaultPlan]) -> lis
     awaited = _awaited(step, earlier)
     at_ns = step.at.ns
     if awaited is not None:
-        at_ns += awaited.heal_ns if step.after and awaited.heal_ns is not None else awaited.at_ns
+        is_timed = step.after and not awaited.until
+        at_ns += awaited.heal_ns if is_timed and awaited.heal_ns is not None else awaited.at_ns
     first = FaultPlan(
         id=step.id or f"f{number + 1}",
         spec=spec_of(step),
         at_ns=at_ns,
         heal_ns=None if step.lasting is None else at_ns + step.lasting.ns,
+        until=step.until,
+        await_service_ns=None if step.await_service is None else step.await_service.ns,
     )
     turns = again(first, None if step.every is None else step.every.ns)
+    if step.until:
+        _check_until(plan, number, first, is_repeated=turns != [first])
     if awaited is not None:
         after, during = (awaited.id, "") if step.after else ("", awaited.id)
         turns = [replace(turn, after=after, during=during, delay_ns=step.at.ns + turn.at_ns - at_ns) for turn in turns]
     earlier |= {first.id: turns[-1], **{turn.id: turn for turn in turns}}
     return turns
+
+
+def _check_until(plan: Plan, number: int, fault: FaultPlan, *, is_repeated: bool) -> None:
+    """Raise PlanError unless the fault can end as its key ``until`` says."""
+    written = f"until = {fault.until!r}"
+    if is_repeated or _is_permanent_kind(fault.spec):
+        raise PlanError(f"{written}: {fault.spec} is {'repeated' if is_repeated else 'never healed'}")
+    if fault.until in REACTIONS:
+        if fault.heal_ns is None:
+            raise PlanError(f"{written} needs for, which is how long the fault lasts if the cluster does not react")
+        return
+    later = [step.id or f"f{place + 1}" for place, step in enumerate(plan.fault) if step.during == fault.id]
+    if fault.until not in later:
+        hint = nearest(fault.until, [*REACTIONS, *later])
+        raise PlanError(f"{written}: no fault with that id has during = {fault.id!r}{hint}")
+
+
+def _is_permanent_kind(spec: str) -> bool:
+    try:
+        return parse(spec).permanent
+    except CatalogueError:  # the check of the fault's words reports it
+        return False
 
 
 def _awaited(step: FaultStep, earlier: Mapping[str, FaultPlan]) -> FaultPlan | None:
@@ -93,7 +123,7 @@ def _awaited(step: FaultStep, earlier: Mapping[str, FaultPlan]) -> FaultPlan | N
         hint = nearest(name, list(earlier)) if earlier else ""
         raise PlanError(f"{key} = {name!r}: no fault above this one has that id{hint}")
     awaited = earlier[name] if step.after else earlier.get(f"{name}.1", earlier[name])
-    if step.after and awaited.heal_ns is None and not _is_permanent(awaited.spec):
+    if step.after and awaited.heal_ns is None and not awaited.until and not _is_permanent(awaited.spec):
         raise PlanError(f"after = {name!r}: that fault lasts until the load is over; give it for, or write during")
     return awaited
 

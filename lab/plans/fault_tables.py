@@ -1,11 +1,18 @@
 """The tables of a plan that describe its faults: [[fault]] and [nemesis]."""
 
-from typing import Annotated
+from typing import Annotated, Final
 
 from msgspec import Meta, Struct, field
 
 from lab.plans.duration import Duration
 from lab.plans.key_doc import Setting, key_doc
+
+FAILOVER: Final = "failover"
+SERVICE: Final = "service"
+REACTIONS: Final = (FAILOVER, SERVICE)
+"""What a fault can last until, apart from the beginning of another fault."""
+SERVING: Final = Duration.seconds(3)
+"""A cluster serves when every group has acknowledged sends for so long."""
 
 
 class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -42,6 +49,24 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     during: Annotated[
         str, key_doc("the id of an earlier fault: at counts from its beginning, and may be left out", "f1")
     ] = ""
+    until: Annotated[
+        str,
+        key_doc(
+            f"ends it before for has passed: {SERVICE} (every group has acknowledged for {SERVING}, and consumers get "
+            f"messages), {FAILOVER} (the same, after other nodes have taken over what its targets led), or the id of "
+            "a later fault that begins during this one",
+            FAILOVER,
+        ),
+    ] = ""
+    await_service: Annotated[
+        Duration | None,
+        key_doc(
+            f"when it is due, it waits at most so long until every group has acknowledged for {SERVING}; with this key "
+            "or until, the load goes on until the cluster serves again after the last fault",
+            "60s",
+            without="it does not wait",
+        ),
+    ] = None
 
 
 class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

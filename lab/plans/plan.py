@@ -556,7 +556,12 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     @property
     def is_open_ended(self) -> bool:
         """Whether the times of the faults depend on the cluster, so that the load waits for the last one."""
-        return self.nemesis.adaptive or any(step.after or step.during for step in self.fault)
+        return self.nemesis.adaptive or self.awaits_service or any(step.after or step.during for step in self.fault)
+
+    @property
+    def awaits_service(self) -> bool:
+        """Whether faults wait for the cluster, and so does the end of the load."""
+        return any(step.until or step.await_service is not None for step in self.fault)
 
     def with_system_in(self, folder: Path) -> "Plan":
         """Return the plan with the absolute path of its system file, if it names one relative to this folder."""

@@ -54,7 +54,8 @@ def plan_tables(plan: Plan) -> dict[str, Any]:
 def write_plan(plan: Plan) -> str:
     """Return the plan as TOML text. For a system with a system file, RocketMQ's unset keys are left out."""
     tables = plan_tables(plan)
-    tables["fault"] = [step | {key: step[key] or None for key in ("after", "during")} for step in tables["fault"]]
+    optional = ("after", "during", "until")
+    tables["fault"] = [step | {key: step[key] or None for key in optional} for step in tables["fault"]]
     if plan.cluster.has_system_file:
         defaults = plan_tables(Plan())["cluster"]
         tables["cluster"] |= {key: None for key in _ROCKETMQ_KEYS if tables["cluster"][key] == defaults[key]}

@@ -1,11 +1,14 @@
 """Injects the faults of a plan at their times, proves each of them, and heals at the end what is still active."""
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Protocol
 
 from lab.generator.faults import FaultPlan
+from lab.plans.fault_tables import REACTIONS
 from lab.recording.event import NEMESIS, encode_line
 from lab.recording.journal import Journal
 from lab.workloads.load_clock import LoadClock
@@ -16,6 +19,24 @@ from nemesis.world import World
 
 MakeFault = Callable[[FaultPlan], Fault]
 Permanent = Callable[[Record], Awaitable[None]]
+
+
+class Service(Protocol):
+    """The waits of faults for the cluster. Those with a result return what they saw, for the fault's evidence."""
+
+    async def before_fault(self, clock: LoadClock, longest_ns: int, *, is_first: bool) -> Mapping[str, object]:
+        """Wait until the cluster serves. If no other fault is open (``is_first``), wait for consumers, too."""
+
+    def leaders(self) -> frozenset[tuple[str, str]]:
+        """Return each group and role with the nodes that lead it."""
+
+    async def reaction(
+        self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
+    ) -> Mapping[str, object]:
+        """Wait until the cluster has reacted to a fault; ``leaders`` are those from before it."""
+
+    async def after_fault(self, record: Record) -> None:
+        """Take note that the fault with this record of its injection is healed."""
 
 
 def restarts_nodes(effects: Effects) -> bool:
@@ -100,8 +121,10 @@ class FaultScheduler:
         after_permanent: Permanent | None = None,
         say: Callable[[str], None] | None = None,
         after_healing: Callable[[Record], None] = lambda _: None,
+        service: Service | None = None,
     ) -> None:
         self._faults = faults
+        self._service = service
         self._world = world
         self._recorder = recorder
         self._make = make or make_fault
@@ -160,13 +183,13 @@ class FaultScheduler:
                 await self._after_permanent(record)
         return record
 
-    async def heal_now(self, fault_id: str) -> Record | None:
-        """Heal one active fault; return None if there is none with this id."""
+    async def heal_now(self, fault_id: str, notes: Mapping[str, object] | None = None) -> Record | None:
+        """Heal one active fault, with ``notes`` in its evidence; return None if there is none with this id."""
         incident = next((incident for incident in self._open if incident.id == fault_id), None)
         if incident is None:
             return None
         self._open.remove(incident)
-        record = await self._recorder.half(incident, Action.HEAL)
+        record = await self._recorder.half(incident, Action.HEAL, notes)
         self._after_healing(record)
         spec = f"{incident.fault.kind}:{incident.fault.asked}"
         self._say(f"{fault_id} {spec} healed at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
@@ -237,14 +260,44 @@ class FaultScheduler:
         return overdue
 
     async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
-        record = await self.inject_now(fault)
+        service, notes = self._service, None
+        if service is not None and fault.await_service_ns is not None:
+            notes = {"service": await service.before_fault(load_clock, fault.await_service_ns, is_first=not self._open)}
+            if load_clock.stopped.is_set():
+                return
+        leaders = service.leaders() if service is not None and fault.until else frozenset()
+        record = await self.inject_now(fault, notes)
         since_ns = self.done_ns(record, load_clock)
         self._courses[fault.id].begun.reach(since_ns)
-        # A fault that had to wait for its condition lasts as long as planned, too; a shorter one would show nothing.
-        if fault.heal_ns is None or fault.id not in self.open:
+        if fault.id not in self.open or (fault.heal_ns is None and not fault.until):
             return
-        if await load_clock.until(since_ns + fault.heal_ns - fault.at_ns):
-            await self.heal_now(fault.id)
+        # A fault that had to wait for its condition lasts as long as planned, too; a shorter one would show nothing.
+        end_ns = None if fault.heal_ns is None else since_ns + fault.heal_ns - fault.at_ns
+        seen = await self._await_end(fault, record, leaders, end_ns, load_clock)
+        if not load_clock.stopped.is_set():
+            await self.heal_now(fault.id, seen)
+            if service is not None:
+                await service.after_fault(record)
+
+    async def _await_end(
+        self,
+        fault: FaultPlan,
+        record: Record,
+        leaders: frozenset[tuple[str, str]],
+        end_ns: int | None,
+        load_clock: LoadClock,
+    ) -> Mapping[str, object] | None:
+        """Wait until a fault is to be healed, at the latest until ``end_ns``; return the notes for its healing."""
+        if fault.until and fault.until not in REACTIONS:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(None if end_ns is None else (end_ns - load_clock.now()) / 1e9):
+                    await self._courses[fault.until].begun.reached.wait()
+            return None
+        assert end_ns is not None, "a plan is refused if a fault awaits a reaction without a limit"
+        if fault.until and self._service is not None:
+            return {"reaction": await self._service.reaction(load_clock, fault.until, record, leaders, end_ns)}
+        await load_clock.until(end_ns)
+        return None
 
 
 def make_fault(fault: FaultPlan) -> Fault:

@@ -124,7 +124,8 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
     for fault in faults:
         is_permanent = parse(fault.spec).permanent
         end = "for good" if is_permanent else "to the end" if fault.heal_ns is None else f"to {_seconds(fault.heal_ns)}"
-        yield f"{_seconds(fault.at_ns):>8} {end:<9} {fault.spec} ({fault.id}){_render_wait(fault)}"
+        waits = _render_wait(fault) + _render_service_waits(fault)
+        yield f"{_seconds(fault.at_ns):>8} {end:<9} {fault.spec} ({fault.id}){waits}"
     if plan.nemesis.adaptive:
         yield f"{'':>18} adaptive faults: {', '.join(plan.nemesis.faults) or 'one to three kinds, by the seed'}"
     yield f"{_seconds(plan.time_limit.ns):>8}           load ends; then healing, reading back, and judging"
@@ -135,6 +136,11 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
 def _render_wait(fault: FaultPlan) -> str:
     event = f"{fault.after} is healed" if fault.after else f"{fault.during} has begun"
     return f", at the earliest: {_seconds(fault.delay_ns)} after {event}" if fault.after or fault.during else ""
+
+
+def _render_service_waits(fault: FaultPlan) -> str:
+    begins = "" if fault.await_service_ns is None else f", waits up to {_seconds(fault.await_service_ns)} for service"
+    return begins + (f", ends earlier with {fault.until}" if fault.until else "")
 
 
 def _seconds(ns: int) -> str:

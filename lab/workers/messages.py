@@ -147,6 +147,8 @@ class Progress:
     polled: int
     skipped: int
     first_ack_ns: int | None
+    acknowledged: dict[str, int] = field(default_factory=dict)  # by queue
+    received: dict[str, int] = field(default_factory=dict)  # by queue, in the consumer group
 
 
 @dataclass(frozen=True, slots=True)

@@ -321,6 +321,8 @@ class Worker:
                     tally.polled,
                     tally.skipped,
                     tally.first_ack_ns,
+                    dict(tally.acknowledged),
+                    dict(tally.received),
                 )
             )
             await asyncio.sleep(PROGRESS_S)

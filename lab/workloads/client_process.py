@@ -31,6 +31,8 @@ class Tally:
     polled: int = 0
     skipped: int = 0
     first_ack_ns: int | None = None
+    acknowledged: dict[str, int] = field(default_factory=dict)  # by queue, without weak answers
+    received: dict[str, int] = field(default_factory=dict)  # by queue: what members of the consumer group have got
 
 
 @dataclass(slots=True)
@@ -129,6 +131,10 @@ class ClientProcess(ABC):
     def complete(self, f: str, value: object, completion: Completion, **extras: object) -> None:
         """Record how the operation ended, and retire the process if the outcome is unknown."""
         self.context.journal.write(self.number, completion.kind, f, value, **{**extras, **completion.extras})
+        if f == "poll" and isinstance(value, dict):
+            received = self.context.tally.received
+            for queue, entries in value.items():
+                received[queue] = received.get(queue, 0) + len(entries)
         if completion.unknown:
             self.retire()
 

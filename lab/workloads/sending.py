@@ -59,16 +59,19 @@ async def send_one(process: ClientProcess, f: str, queue: Queue, value: str, **e
             1 + load.retries
         )  # the largest possible number, because not all attempts may be known
     process.complete(f, value, completion, **queue_extras, **completion_extras)
-    count_send(context, completion)
+    count_send(context, completion, queue)
     return completion
 
 
-def count_send(context: WorkerContext, completion: Completion) -> None:
-    """Add the result of a send to the counts of the status line."""
+def count_send(context: WorkerContext, completion: Completion, queue: Queue) -> None:
+    """Add the result of a send to the worker's counts. The answer may name another queue than the planned one."""
     tally = context.tally
     setattr(tally, completion.kind, getattr(tally, completion.kind) + 1)
     if completion.kind == "ok":
         if completion.extras["ack"] == "weak":
             tally.weak += 1
-        elif tally.first_ack_ns is None:
+            return
+        name = str(completion.extras.get("queue", queue))
+        tally.acknowledged[name] = tally.acknowledged.get(name, 0) + 1
+        if tally.first_ack_ns is None:
             tally.first_ack_ns = context.journal.now()

@@ -108,7 +108,7 @@ class PopProducing(ABC):
                     completion = await self._send(value, process.thread)
             process.complete(f, value, completion, queue=str(op.queue), attempts=self.attempts)
             if f == "send":
-                count_send(context, completion)
+                count_send(context, completion, op.queue)
 
     async def _send(self, value: str, thread: int) -> Completion:
         message_group, due_s = f"sender-{thread}" if self._load.workload == ORDERED else "", None

@@ -1,0 +1,175 @@
+"""Waits for what the cluster does under load: until it serves, has reacted to a fault, or has recovered.
+
+All of it follows from the counts that the client workers report and from the answers to the status polls. The waits
+only decide how long faults and load last; the checks judge the history without them.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Final
+
+from lab.plans.fault_tables import FAILOVER, SERVING
+from lab.plans.topology import Queue
+from lab.run.overtime import COUNT_LAG_S, LONGEST_S
+from lab.run.present_state import PresentState
+from lab.run.testcluster import TestCluster
+from lab.workers.messages import Progress
+from lab.workloads.load_clock import LoadClock
+from nemesis.fault import Record, Verified
+from nemesis.world import Lag
+
+POLL_S: Final = 0.1
+STRAGGLERS_NS: Final = 30_000_000_000
+"""So long consumers and returning replicas are waited for after sends work again. Some take minutes."""
+SENDS_PER_ROUND: Final = 4
+"""Each group may have to wait for so many of its sends, because clients choose the queues at random."""
+
+Counts = Callable[[], Mapping[str, int]]
+
+
+class SteadyCounts:
+    """Tells for how long the count of every group has kept growing.
+
+    A round ends when all counts have grown since the last round. A round that takes more than ``longest_round_ns`` is
+    an interruption. Counts from before ``from_ns`` are ignored, since workers report them late.
+    """
+
+    def __init__(self, counts: Counts, from_ns: int, longest_round_ns: int) -> None:
+        self._counts = counts
+        self._from_ns = from_ns
+        self._longest_round_ns = longest_round_ns
+        self._marks = counts()
+        self._first_ns: int | None = None  # the end of the first round since the last interruption
+        self._last_ns = 0
+
+    def have_grown_for(self, length_ns: int, now_ns: int) -> bool:
+        """Take in the present counts, and return whether rounds have followed each other for so long, until now."""
+        counts = self._counts()
+        if now_ns - self._last_ns > self._longest_round_ns:
+            self._first_ns = None
+        if now_ns < self._from_ns:
+            self._marks = counts
+        elif all(count > self._marks[group] for group, count in counts.items()):
+            self._marks, self._last_ns = counts, now_ns
+            self._first_ns = now_ns if self._first_ns is None else self._first_ns
+        return self._first_ns is not None and self._last_ns - self._first_ns >= length_ns
+
+
+class ServiceWatch:
+    """Implements `lab.run.fault_scheduler.Service`. ``progress`` returns the newest report of each worker, and
+    ``report`` records and shows what the lab has done as an operator."""
+
+    def __init__(
+        self, cluster: TestCluster, progress: Callable[[], Iterable[Progress]], report: Callable[[str], None]
+    ) -> None:
+        self._cluster = cluster
+        self._progress = progress
+        self._report = report
+        self._state = PresentState(cluster)
+        groups = cluster.topology.groups
+        self._longest_round_ns = SERVING.ns + int(1e9 * SENDS_PER_ROUND * len(groups) / cluster.plan.load.rate)
+        self._has_hit_clients = False
+        self._has_consumers = cluster.plan.load.consumes and not cluster.plan.load.pops
+
+    async def before_fault(self, clock: LoadClock, longest_ns: int, *, is_first: bool) -> Mapping[str, object]:
+        """See `Service`."""
+        deadline_ns = clock.now() + longest_ns
+        sends, deliveries = self._sends(clock), self._deliveries(clock)
+
+        def serves() -> bool:
+            return all([sends(), deliveries() or not is_first])  # a list, so that both take in the counts
+
+        await _await(clock, serves, deadline_ns)
+        acknowledged = sum(self._by_group(worker.acknowledged for worker in self._progress()).values())
+        return {"producers": sends(), "consumers": deliveries(), "acknowledged": acknowledged, "behind": self._behind()}
+
+    def leaders(self) -> frozenset[tuple[str, str]]:
+        """See `Service`."""
+        answers = self._cluster.roles.last
+        return frozenset((name, node) for node, views in answers.items() for name, view in views.items() if view.leads)
+
+    async def reaction(
+        self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
+    ) -> Mapping[str, object]:
+        """See `Service`. If the targets led nothing, no failover can be seen, and the fault lasts to its deadline."""
+        if record.verified is not Verified.TRUE:
+            return {}
+        led = {name for name, node in leaders if node in record.targets}
+
+        def has_failed_over() -> bool:
+            successors = {name for name, node in self.leaders() - leaders if node not in record.targets}
+            return bool(led) and led <= successors
+
+        seen = {"failover": await _await(clock, has_failed_over, deadline_ns)} if until == FAILOVER else {}
+        if not all(seen.values()):
+            return seen
+        sends, deliveries = self._sends(clock), self._deliveries(clock)
+        if await _await(clock, lambda: [sends(), deliveries()][0], deadline_ns):
+            if until == FAILOVER:
+                deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
+            return seen | {"producers": True, "consumers": await _await(clock, deliveries, deadline_ns)}
+        return seen | {"producers": False}
+
+    async def after_fault(self, record: Record) -> None:
+        """See `Service`. An operator who has promoted a follower makes a follower of the leader that returns."""
+        self._state.forget_answers(record.targets)
+        self._has_hit_clients |= not set(record.targets).isdisjoint(self._cluster.topology.clients)
+        for done in await self._cluster.operator.demote_strays():
+            self._report(done)
+
+    async def recovery(self, clock: LoadClock) -> None:
+        """Wait after the last fault until the cluster serves, consumers get messages, and all replicas are level."""
+        cluster = self._cluster
+        longest_s = min(max(cluster.system.declaration.recover_s, cluster.plan.drain.recover_within.s), LONGEST_S)
+        sends, deliveries = self._sends(clock), self._deliveries(clock)
+        if await _await(clock, lambda: [sends(), deliveries()][0], clock.now() + int(longest_s * 1e9)):
+            deadline_ns = clock.now() + STRAGGLERS_NS + int(self._redelivery_s() * 1e9)
+            await _await(clock, lambda: all([sends(), deliveries(), self._state.is_level()]), deadline_ns)
+
+    def _redelivery_s(self) -> float:
+        """Return for how long the group may wait for a consumer that a fault has hit; 0 if none was hit."""
+        cluster = self._cluster
+        replicas = {group.name: cluster.roles.replicas(group) for group in cluster.topology.groups}
+        return (cluster.system.claims(replicas).redelivery_s or 0.0) if self._has_hit_clients else 0.0
+
+    def _sends(self, clock: LoadClock) -> Callable[[], bool]:
+        """Return a test of whether every group has acknowledged sends for long enough, counted from now."""
+        counts = self._steady(clock, lambda worker: worker.acknowledged)
+        return lambda: counts.have_grown_for(SERVING.ns, clock.now())
+
+    def _deliveries(self, clock: LoadClock) -> Callable[[], bool]:
+        """Return a test of whether consumers have got messages of every group from now on. They may take them in large
+        batches, so pauses mean nothing."""
+        counts = self._steady(clock, lambda worker: worker.received, has_pauses=True)
+        return lambda: not self._has_consumers or counts.have_grown_for(1, clock.now())
+
+    def _steady(
+        self, clock: LoadClock, of_worker: Callable[[Progress], Mapping[str, int]], *, has_pauses: bool = False
+    ) -> SteadyCounts:
+        return SteadyCounts(
+            lambda: self._by_group(map(of_worker, self._progress())),
+            clock.now() + int(COUNT_LAG_S * 1e9),
+            2**62 if has_pauses else self._longest_round_ns,
+        )
+
+    def _by_group(self, by_queue: Iterable[Mapping[str, int]]) -> dict[str, int]:
+        totals = dict.fromkeys((group.name for group in self._cluster.topology.groups), 0)
+        for counts in by_queue:
+            for name, count in counts.items():
+                if (group := Queue.parse(name).group) in totals:
+                    totals[group] += count
+        return totals
+
+    def _behind(self) -> Collection[str]:
+        """Return the replicas that hold less than their leader held a second ago."""
+        cluster, now_s = self._cluster, self._cluster.clock.monotonic()
+        return [
+            node for node in cluster.topology.brokers if cluster.roles.progress.lag_of(node, Lag.BEHIND, now_s, now_s)
+        ]
+
+
+async def _await(clock: LoadClock, holds: Callable[[], bool], deadline_ns: int) -> bool:
+    """Return True as soon as something holds; False at the deadline, or when the load is stopped."""
+    while not holds():
+        if clock.now() >= deadline_ns or not await clock.rest(POLL_S):
+            return False
+    return True
