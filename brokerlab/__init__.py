@@ -8,6 +8,7 @@ r"""Do messages survive a failover? A lab of RocketMQ brokers with injected faul
             app.wait_for("200 orders placed")
         assert cluster.messages("orders").lost(app.acknowledged) == []
 
+    assert brokerlab.assess("conf/")                           # your settings lose nothing in any event
     assert brokerlab.run("demo").valid                         # a plan, carried out and judged
     assert brokerlab.check("queue.jsonl", "fifo-queue").valid  # a history of any system, judged
 
@@ -22,6 +23,8 @@ from brokerlab.neighbours import check_not_shadowed
 if TYPE_CHECKING:
     from checkers import History, Model, check
     from checkers.verdict import Verdict
+    from lab.assessment.assess import assess
+    from lab.assessment.result import Assessment
     from lab.background.cluster import Cluster, Fault, cluster
     from lab.background.differences import CompatibilityWarning
     from lab.background.messages import Lost, Messages
@@ -40,6 +43,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "AdminClient",
+    "Assessment",
     "Client",
     "ClientConfig",
     "Cluster",
@@ -66,6 +70,7 @@ __all__ = [
     "StartFrom",
     "UnprovenError",
     "Verdict",
+    "assess",
     "check",
     "cluster",
     "run",
@@ -74,6 +79,8 @@ __all__ = [
 _MODULES: Final = {
     "checkers": "History Model check",
     "checkers.verdict": "Verdict",
+    "lab.assessment.assess": "assess",
+    "lab.assessment.result": "Assessment",
     "lab.batch.process": "run",
     "lab.errors": "LabError PlanError ProgramError SetupError UnprovenError",
     "lab.background.cluster": "Cluster Fault cluster",

@@ -109,12 +109,16 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """A replica that was killed may not lead before it has caught up with a leader, which may still be away."""
     resends: bool = False
     """The client library may send a message again within one send, which the history does not show."""
+    replication_port: int | None = None
+    """The port through which followers copy, if the same nodes elect through another one."""
 
     # --- Times, in seconds.
     election_s: float = 0.0
     """How long a failover may take."""
     recovery_s: float = 0.0
     """For how long after a fault or a restart operations may stay without an answer."""
+    lag_s: float = 0.0
+    """How long a leader may wait for a silent follower before it counts that as out of sync."""
     redelivery_s: float | None = None
     """The longest time until another consumer gets what a dead one held."""
 
@@ -145,6 +149,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """The settings with which a node that lacks memory refuses messages instead of dropping stored ones."""
     edits: dict[str, str] = msgspec.field(default_factory=dict)
     """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
+    vendor_advice: dict[str, str] = msgspec.field(default_factory=dict)
+    """For each advised setting against which the vendor advises, a sentence with what the vendor recommends."""
 
     # --- Limits.
     untried_faults: dict[str, str] = msgspec.field(default_factory=dict)

@@ -90,15 +90,15 @@ class Row:
     notes: tuple[str, ...] = ()
     exceeds_downtime: bool = False  # producers or consumers stood still for longer than --downtime
     is_accepted: bool = False  # by --accept, so the row does not count for the exit code
+    is_applicable: bool = True  # False: no machine can try the event on this cluster, so the row does not count either
     advice: Advice | None = None  # only of a row that lost messages, and only if advice was asked for
     report: Path | None = None  # the page of its run
     command: str = ""  # repeats its run
-    duration_s: float | None = None  # of its run, with start and judging
 
     @property
     def gate(self) -> str:
         """What the row means for the exit code: valid, invalid or unknown."""
-        if self.is_accepted:
+        if self.is_accepted or not self.is_applicable:
             return VALID
         if self.verdict == INVALID or self.exceeds_downtime:
             return INVALID
@@ -124,10 +124,10 @@ class Row:
             "notes": list(self.notes),
             "exceeds_downtime": self.exceeds_downtime,
             "accepted": self.is_accepted,
+            "applicable": self.is_applicable,
             "advice": None if self.advice is None else self.advice.to_json(),
             "report": _text(self.report),
             "command": self.command or None,
-            "duration_s": self.duration_s,
         }
 
 
@@ -151,7 +151,7 @@ class Candidate:
     @property
     def verdict(self) -> str:
         """Valid, invalid or unknown, for the user's settings and never for the advised ones."""
-        return _worst(row.gate for row in self.rows)
+        return _worst(row.gate for row in self.rows if row.is_applicable)
 
     def to_json(self) -> dict[str, Any]:
         """Return the candidate as plain JSON values."""

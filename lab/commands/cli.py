@@ -8,6 +8,7 @@ import click
 from lab.commands.console import LazyCommands, Overview
 
 MODULES: Final = {
+    "assess": "assess",
     "audit": "audit",
     "audit_log": "audit-log",
     "cluster_commands": "up status hurt heal promote exec down serve admin",
@@ -26,6 +27,7 @@ MODULES: Final = {
 
 SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     "Test a cluster": {
+        "assess": "What can lose your messages, and what to change",
         "run": "Run a plan: load, faults, and a verdict",
         "new": "Write a commented plan to begin with",
         "faults": "What can be broken, with an example each",

@@ -15,6 +15,7 @@ from lab.systems.product import RELEASE_TIME_LIMIT, Choices
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from checkers.claims import Claims
     from lab.infrastructure import Hosts
     from lab.plans.mistakes import Mistake, Source
     from lab.plans.plan import Plan
@@ -71,6 +72,16 @@ class ComposeProduct(FileProduct):
 
     def foreign_programs(self, plan: Plan) -> list[str]:
         return [f"the containers of {plan.cluster.system}"]
+
+    def claims(self, plan: Plan) -> Claims:
+        """Advice for the servers needs an edit of the compose file."""
+        from lab.systems.compose.compose_file import ComposeFile
+
+        claims, file = super().claims(plan), self.system_file(plan)
+        assert isinstance(file, ComposeFile)
+        promise = file.promise(plan)
+        advice = (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress)
+        return replace(claims, edits=file.edits(advice), caveats=[*claims.caveats, *file.caveats(plan)])
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         from lab.systems.compose.system import SystemOfServices

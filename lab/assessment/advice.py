@@ -1,0 +1,177 @@
+"""The search for the smallest change with which an event loses nothing. It chooses what to try, and runs nothing.
+
+One run without a loss may be luck. So the search aims at the fewest settings with which the claims promise to survive
+the event. It tries a single setting first only after a large loss, whose absence is no luck.
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from checkers.claims import Claims
+from checkers.explanation.formatting import joined
+from lab.assessment.events import Event
+from lab.assessment.result import INVALID, VALID, Advice, Change
+from lab.assessment.rows import lost_in
+from lab.assessment.variant import Changes, Variant
+from lab.errors import PlanError
+from lab.stored.outcome import Outcome
+
+LARGE_LOSS: Final = 10
+MOST_TRIALS: Final = 4
+REMEDY_ROUNDS: Final = 3
+"""A remedy may show only once another is applied."""
+
+Describe = Callable[[str, str], Change]
+"""Returns a setting with its new value as a change of the user's files."""
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """The run of an event with changed settings."""
+
+    changes: Changes
+    outcome: Outcome
+    command: str
+
+    @property
+    def avoids_loss(self) -> bool:
+        """Whether the run was decided, and no message is missing."""
+        outcome = self.outcome
+        return outcome.verdict in (VALID, INVALID) and not lost_in(outcome) and not outcome.undecided
+
+
+class AdviceSearch:
+    """The search for one event, which has lost messages in the `users` cluster with this `outcome`."""
+
+    def __init__(self, event: Event, users: Variant, outcome: Outcome) -> None:
+        self.event = event
+        self._users = users
+        self._outcome = outcome
+        self._trials: list[Trial] = []
+        self._blamed = users.lacking(_settings_of_causes(outcome))
+        self._remedies = {**self._blamed, **self._all_remedies()}
+        self._promising = self._fewest_promising()
+
+    def next_variant(self) -> Variant | None:
+        """Return the cluster to try next; None if the search is over. Pass its run to `note`."""
+        if len(self._trials) >= MOST_TRIALS or (self._trials and not lost_in(self._trials[-1].outcome)):
+            return None
+        tried = [trial.changes for trial in self._trials]
+        untried = (changes for changes in self._candidates() if changes and changes not in tried)
+        return next(filter(None, map(self._variant, untried)), None)
+
+    def note(self, trial: Trial) -> None:
+        """Take in the run of the last variant."""
+        self._trials.append(trial)
+
+    @property
+    def changes(self) -> dict[str, str]:
+        """What the table with all the advice gets: the last change unless it failed, and what the promise needs."""
+        if not self._trials or lost_in(self._trials[-1].outcome) or not self._trials[-1].outcome.ran:
+            return {}
+        return {**self._promising, **self._trials[-1].changes}
+
+    def advice(self, describe: Describe) -> Advice:
+        """Return the result of the search so far."""
+        last = self._trials[-1] if self._trials else None
+        if last is None or lost_in(last.outcome):
+            return self._without_change(describe)
+        sentences = [self._failures_text()]
+        if not last.avoids_loss:
+            sentences.append(f"The run with this change has no result: {last.outcome.reason}")
+        elif further := {key: value for key, value in self._promising.items() if key not in last.changes}:
+            sentences.append(f"The settings promise this only with {_listed(further)} as well.")
+        elif not self.event.is_promised(self._users.changed(last.changes).claims):
+            sentences.append("No known setting makes the system promise this, so a loss may only be rarer.")
+        if last.avoids_loss and last.outcome.verdict == INVALID:
+            sentences.append(f"That run failed another check: {' '.join(last.outcome.why[1:2])}")
+        changes = tuple(describe(key, value) for key, value in last.changes.items())
+        return Advice(changes, " ".join(filter(None, sentences)), last.avoids_loss, False, *_run_of(last))
+
+    def _without_change(self, describe: Describe) -> Advice:
+        needed = self._promising or self._blamed
+        if edits := [key for key in needed if key in self._users.claims.edits]:
+            changes = tuple(describe(key, value) for key, value in needed.items())
+            text = f"The lab runs your file as it is, so it could not try {joined(edits)}. Edit it and assess it again."
+            return Advice(changes, text)
+        if self.next_variant() is not None:
+            return Advice(text="The search for a change was interrupted.")
+        if self._trials:
+            text = f"No known setting avoids this loss. {self._failures_text()}"
+            return Advice((), text, False, True, *_run_of(self._trials[-1]))
+        if self.event.is_promised(self._users.claims):
+            text = "The settings already promise to survive this, so the loss is a defect of the system."
+        elif self._users.claims.replicas == 1:
+            text = "No known setting avoids this loss: each message is on one node only."
+        else:
+            text = "No known setting avoids this loss."
+        return Advice(text=text, is_unavoidable=True)
+
+    def _failures_text(self) -> str:
+        failures = [(trial.changes, lost) for trial in self._trials if (lost := lost_in(trial.outcome))]
+        return " ".join(f"With {_listed(changes)} alone it still lost {lost:,}." for changes, lost in failures)
+
+    def _candidates(self) -> Iterator[Changes]:
+        """Yield the changes to try, the smallest first. Each run that loses messages may blame further settings."""
+        goal = self._promising or self._blamed
+        if lost_in(self._outcome) >= LARGE_LOSS:
+            yield dict(list(goal.items())[:1])
+        yield goal
+        for trial in self._trials:
+            yield {**goal, **trial.changes, **self._users.lacking(_settings_of_causes(trial.outcome))}
+        if not self._blamed and not self.event.is_promised(self._users.claims):
+            yield self._remedies
+
+    def _variant(self, changes: Changes) -> Variant | None:
+        """Return the cluster with these changes; None if the system refuses them, or only an edit can make them."""
+        try:
+            return self._users.changed(changes)
+        except PlanError:
+            return None
+
+    def _all_remedies(self) -> dict[str, str]:
+        remedies: dict[str, str] = {}
+        variant: Variant | None = self._users
+        for _ in range(REMEDY_ROUNDS):
+            if variant is None or not (further := variant.lacking(_remedies_of(variant.claims))):
+                break
+            remedies |= further
+            variant = self._variant(remedies)
+        return remedies
+
+    def _fewest_promising(self) -> dict[str, str]:
+        """Return remedies with which the claims promise the event, and without any one of which they do not. Those that
+        the loss blames are kept rather than others. Empty if the promise holds already, or with no remedy."""
+
+        def promises(changes: Changes) -> bool:
+            variant = self._variant(changes)
+            return variant is not None and self.event.is_promised(variant.claims)
+
+        kept = dict(self._remedies)
+        if self.event.is_promised(self._users.claims) or not promises(kept):
+            return {}
+        for key in reversed(self._remedies):
+            fewer = {other: value for other, value in kept.items() if other != key}
+            kept = fewer if promises(fewer) else kept
+        return kept
+
+
+def _settings_of_causes(outcome: Outcome) -> dict[str, str]:
+    """Return the settings that the run blames, those of the largest loss first."""
+    causes = sorted(outcome.causes, key=lambda cause: -cause.messages)
+    return {key: value for cause in causes for key, value in cause.settings.items()}
+
+
+def _remedies_of(claims: Claims) -> dict[str, str]:
+    of_brokers = (remedy.settings for remedy in (claims.to_copy, claims.to_write, claims.to_sync) if remedy)
+    return {key: value for settings in (*of_brokers, claims.to_acknowledge_late) for key, value in settings.items()}
+
+
+def _listed(changes: Changes) -> str:
+    return joined([f"`{key}={value}`" for key, value in changes.items()], len(changes))
+
+
+def _run_of(trial: Trial) -> tuple[Path | None, str]:
+    return None if trial.outcome.report is None else Path(trial.outcome.report), trial.command

@@ -1,0 +1,205 @@
+"""The runs of one candidate: its cells in the table of runs, their plan files, and the `Candidate` that follows."""
+
+import hashlib
+import os
+import shlex
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from checkers.safe_files import replace_file
+from lab.assessment.advice import AdviceSearch, Trial
+from lab.assessment.events import Event, NotApplicableError, events_of
+from lab.assessment.result import Candidate, Change, Row
+from lab.assessment.rows import lost_in, row_of, stalls_with_fault, untried_row, what_got_worse
+from lab.assessment.variant import SEED, Changes, Variant, users_variant
+from lab.batch.suite import TableRuns
+from lab.batch.suite_cells import Cell, worst_run
+from lab.errors import PlanError, SetupError
+from lab.plan_checks.machine import refuse_lacking
+from lab.plans.plan import Plan
+from lab.plans.planfile import write_plan, write_short_plan
+from lab.stored.outcome import Outcome
+from lab.systems.configuration import Configuration
+from lab.systems.registry import product_of
+
+REPEATS: Final = 1
+"""How often a run without a result is repeated."""
+INTERRUPTED: Final = "The assessment ended before this event."
+
+
+@dataclass(frozen=True, slots=True)
+class Gate:
+    """What decides the exit code besides the verdicts: the longest allowed standstill, and the excused events."""
+
+    downtime_s: float | None = None
+    accepted: Collection[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class EventCell:
+    """An event with one variant of a cluster. Without a plan the cell's obstacle says why it cannot be tried."""
+
+    event: Event
+    variant: Variant
+    cell: Cell
+    plan: Plan | None = None
+    file: Path | None = None
+    is_applicable: bool = True
+
+    def command(self, seed: int) -> str:
+        """Return the command that repeats the run with this seed."""
+        return shlex.join(["lab", "run", str(self.file), *(() if seed == SEED else ("--seed", str(seed)))])
+
+    def write_plan(self) -> None:
+        """Store the plan that `command` names. Raises SetupError."""
+        if self.plan is None or self.file is None:
+            return
+        try:
+            self.file.parent.mkdir(parents=True, exist_ok=True)
+            replace_file(self.file, write_short_plan(self.plan).encode())
+        except OSError as error:
+            raise SetupError(f"cannot write {self.file}: {error.strerror}") from None
+
+
+class CandidateRuns:
+    """One candidate while it is assessed. Its plans go into `folder`; with `is_local` this machine carries them out.
+
+    Raises PlanError and SetupError.
+    """
+
+    def __init__(
+        self, configuration: Configuration, name: str, load: dict[str, Any], folder: Path, gate: Gate, *, is_local: bool
+    ) -> None:
+        self.name = name
+        self.users, assumed = users_variant(configuration, load)
+        self.configuration = replace(configuration, assumed=(*configuration.assumed, *assumed))
+        self.events: Sequence[Event] = events_of(self.users.target)
+        self.searches: dict[str, AdviceSearch] = {}
+        self.advised: Variant | None = None
+        self.latency_cost: Any = None
+        self._folder = folder
+        self._gate = gate
+        self._is_local = is_local
+        self._notes: list[str] = []
+        self._cells: dict[tuple[str, frozenset[tuple[str, str]]], EventCell] = {}
+
+    def cells(self, variant: Variant) -> list[EventCell]:
+        """Return the cells of all events."""
+        return [self.cell(event, variant) for event in self.events]
+
+    def cell(self, event: Event, variant: Variant) -> EventCell:
+        """Return the cell of an event. Equal changes have the same cell, so that no plan runs twice."""
+        key = (event.name, frozenset(variant.changes.items()))
+        if key not in self._cells:
+            self._cells[key] = self._new_cell(event, variant)
+        return self._cells[key]
+
+    def begin_searches(self, runs: TableRuns) -> None:
+        """Begin a search for each event that has lost messages with the user's settings."""
+        for cell in self.cells(self.users):
+            if (trial := trial_of(cell, runs)) is not None and lost_in(trial.outcome):
+                self.searches[cell.event.name] = AdviceSearch(cell.event, self.users, trial.outcome)
+
+    def combine_advice(self) -> None:
+        """Make `advised` the cluster with the advice of all rows, if there is any."""
+        changes = {key: value for search in self.searches.values() for key, value in search.changes.items()}
+        try:
+            self.advised = self.users.changed(changes) if changes else None
+        except PlanError as error:
+            self._notes.append(f"The advice of the rows cannot be combined: {error}")
+
+    def row(self, cell: EventCell, outcome: Outcome, command: str = "") -> Row:
+        """Return the row of one run of a cell."""
+        row = row_of(cell.event, cell.variant.claims, outcome, command, self._gate.downtime_s)
+        return replace(row, is_accepted=cell.event.name in self._gate.accepted)
+
+    def result(self, runs: TableRuns) -> Candidate:
+        """Return the candidate with all runs that have ended."""
+        users, plan = self.users, self.users.plan
+        rows = [self._row_with_advice(cell, runs) for cell in self.cells(users)]
+        advised = [] if self.advised is None else self.cells(self.advised)
+        advised_rows = [self._final_row(cell, runs) for cell in advised]
+        worse = {
+            before.event: what_got_worse(before, after, newly_stalls=_stalls(cell, runs) and not _stalls(own, runs))
+            for before, after, own, cell in zip(rows, advised_rows, self.cells(users), advised, strict=False)
+        }
+        changes: Changes = {} if self.advised is None else self.advised.changes
+        title, version = _title_and_version(plan)
+        return Candidate(
+            self.configuration,
+            self.name,
+            plan.cluster.system,
+            title,
+            version,
+            ", ".join(filter(None, (plan.cluster.mode, users.checked.topology.size_text()))),
+            tuple(rows),
+            tuple(self._change(key, value) for key, value in changes.items()),
+            tuple(advised_rows),
+            {event: text for event, text in worse.items() if text},
+            self.latency_cost,
+            (*users.claims.caveats, *self._notes),
+        )
+
+    def _new_cell(self, event: Event, variant: Variant) -> EventCell:
+        settings = ", ".join(f"{key}={value}" for key, value in sorted(variant.changes.items()))
+        column = f"{self.name} with {settings}" if settings else self.name
+        cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=REPEATS)
+        try:
+            plan = variant.plan_of(event)
+            if self._is_local:
+                refuse_lacking(plan)
+        except NotApplicableError as error:
+            return EventCell(event, variant, replace(cell, obstacle=str(error)), is_applicable=False)
+        except SetupError as error:
+            return EventCell(event, variant, replace(cell, obstacle=str(error)))
+        suffix = f"-{_digest(settings)[:6]}" if settings else ""
+        file = self._folder / f"{event.name}{suffix}.toml"
+        return EventCell(event, variant, replace(cell, fingerprint=_digest(write_plan(plan))), plan, file)
+
+    def _final_row(self, cell: EventCell, runs: TableRuns) -> Row:
+        if (trial := trial_of(cell, runs)) is not None:
+            return self.row(cell, trial.outcome, trial.command)
+        row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
+        return replace(row, is_accepted=cell.event.name in self._gate.accepted)
+
+    def _row_with_advice(self, cell: EventCell, runs: TableRuns) -> Row:
+        search = self.searches.get(cell.event.name)
+        return replace(self._final_row(cell, runs), advice=None if search is None else search.advice(self._change))
+
+    def _change(self, setting: str, value: str) -> Change:
+        claims, places = self.users.claims, tuple(self.configuration.origins.get(setting, ()))
+        edit, vendor = claims.edits.get(setting, ""), claims.vendor_advice.get(setting, "")
+        return Change(setting, value, self.users.given_value(setting), places, edit, vendor)
+
+
+def trial_of(cell: EventCell, runs: TableRuns) -> Trial | None:
+    """Return the run that stands for a cell; None if it has none."""
+    if not (own := runs.of(cell.cell)):
+        return None
+    run = worst_run([run for run in own if run.outcome.ran] or own)
+    return Trial(cell.variant.changes, run.outcome, cell.command(run.seed))
+
+
+def seeded_plan(cell: EventCell, seed: int) -> Plan:
+    """Return the plan of a cell that can be tried, with another seed."""
+    assert cell.plan is not None, "a cell with an obstacle gets no run"
+    return msgspec.structs.replace(cell.plan, seed=seed)
+
+
+def _stalls(cell: EventCell, runs: TableRuns) -> bool:
+    return (trial := trial_of(cell, runs)) is not None and stalls_with_fault(trial.outcome)
+
+
+def _title_and_version(plan: Plan) -> tuple[str, str]:
+    product = product_of(plan)
+    file = product.system_file(plan)
+    title = product.title(plan) if file is None else file.title or os.path.basename(plan.cluster.system)
+    return title, plan.versions.get(plan.cluster.system, plan.cluster.version)
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:16]

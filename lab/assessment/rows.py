@@ -1,0 +1,182 @@
+"""Makes the row of an event from the outcome of its run, and tells which rows got worse with the advice."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final, cast
+
+import msgspec
+
+from checkers.claims import Claims
+from checkers.safe_files import read_regular
+from checkers.summary import Interval, outage_text
+from lab.assessment.events import CONSUMER, LAG, LEADER, OPERATOR, Event, promise_text
+from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Row, RowVerdict
+from lab.recording.rundir import RunDir
+from lab.stored.outcome import Outcome
+
+REASONS: Final = 3
+"""So many sentences of a verdict are shown in its row."""
+NEARLY_ALL: Final = 0.9
+WORSE_FACTOR: Final = 2.0
+WORSE_MARGIN_S: Final = 2.0
+"""A standstill is worse only if it is longer by this factor and this margin; elections alone vary twofold."""
+AFTER_HEAL: Final = "after heal"
+NO_OUTAGE: Final = (None, "none visible", "no data")
+
+Faults = Mapping[str, Mapping[str, Any]]
+"""By the id of each fault: what `examined` keeps of it."""
+
+
+def examined(outcome: Outcome) -> Outcome:
+    """Return the outcome with what its faults saw of the cluster. A valid run becomes unknown if its event put nothing
+    at risk, so that it is repeated and never counts as survived."""
+    if not outcome.ran or outcome.folder is None:
+        return outcome
+    folder = RunDir(Path(outcome.folder))
+    stored = msgspec.json.decode(read_regular(folder.verdict, folder.path))
+    faults = {fault["id"]: _kept(fault) for fault in stored["faults"]}
+    outcome = replace(outcome, examined={"faults": faults})
+    if outcome.verdict == VALID and (reason := why_nothing_at_risk(outcome, faults)):
+        return replace(outcome, verdict=UNKNOWN, passed=False, why=(reason, *outcome.why))
+    return outcome
+
+
+def _kept(fault: Mapping[str, Any]) -> dict[str, Any]:
+    evidence = fault["evidence"]
+    return {
+        "targets": fault["targets"],
+        "lasted_s": fault["to"][0] - fault["from"][1],
+        "before": (evidence.get("inject") or {}).get("service"),
+        "reaction": (evidence.get("heal") or {}).get("reaction") or {},
+        "producers": (fault["rto"] or {}).get("state"),
+        "consumers": (fault["consumer rto"] or {}).get("state"),
+    }
+
+
+def why_nothing_at_risk(outcome: Outcome, faults: Faults) -> str:
+    """Return why the faults of a run without a loss could not have cost a message; empty if they could."""
+    first = next(iter(faults.values()), None)
+    if first is None or not (first["before"] or {}).get("producers"):
+        return "The cluster did not acknowledge steadily when the event began, so no fresh message was at risk."
+    leader = faults.get(LEADER)
+    if leader is not None and LAG in faults and leader["before"]["producers"] and not leader["before"]["behind"]:
+        return "No follower was seen to fall behind, and sends went on, so the event did not take place."
+    if leader is not None and leader["reaction"].get("failover") is False and leader["producers"] in NO_OUTAGE:
+        return f"In {leader['lasted_s']:.0f} s no other node took over and no send failed, so nothing was at risk."
+    if CONSUMER in faults and not outcome.redelivered:
+        return "The consumer held no message when it was killed, so nothing was at risk."
+    return ""
+
+
+def untried_row(event: Event, reason: str, *, is_applicable: bool = True) -> Row:
+    """Return the row of an event without a run."""
+    return Row(event.name, event.title, NOT_TRIED, reason, is_applicable=is_applicable)
+
+
+def lost_in(outcome: Outcome) -> int:
+    """Return how many acknowledged messages are gone or were never handled."""
+    return (outcome.lost or 0) + (outcome.never_handled or 0)
+
+
+def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtime_s: float | None) -> Row:
+    """Return the row of an event's run with a cluster that has these claims. `downtime_s` is the allowed standstill."""
+    if not outcome.ran:
+        return replace(untried_row(event, outcome.reason), command=command)
+    faults: Faults = outcome.examined.get("faults", {})
+    is_valid, lost = outcome.verdict == VALID, lost_in(outcome)
+    reasons = outcome.why[1:] if lost and outcome.why[1:] else outcome.why  # the first one only counts the loss
+    ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s is not None]
+    row = Row(
+        event.name,
+        event.title,
+        cast(RowVerdict, outcome.verdict),
+        reason="" if is_valid else " ".join(reasons[:REASONS]),
+        acknowledged=outcome.acknowledged,
+        lost=None if outcome.lost is None else lost,
+        lost_age_s=(max(ages), max(ages)) if ages else outcome.rpo_s,
+        second_copies=outcome.second_copies,
+        redelivered=outcome.redelivered,
+        producers_down_s=outcome.rto_s,
+        consumers_down_s=outcome.consumer_rto_s,
+        is_promised=event.is_promised(claims) if is_valid else None,
+        promise=promise_text(event, claims) if is_valid else "",
+        operator=_operator_text(faults),
+        notes=tuple(_notes(outcome, faults)),
+        report=None if outcome.report is None else Path(outcome.report),
+        command=command,
+    )
+    return row if downtime_s is None else _with_downtime(row, faults, downtime_s)
+
+
+def _operator_text(faults: Faults) -> str:
+    if not (promoted := faults.get(OPERATOR, {}).get("targets")):
+        return ""
+    return (
+        f"No node takes over by itself, so the lab promoted {promoted[0]} after a few seconds, as an operator would. "
+        "Add your operator's time to the standstill."
+    )
+
+
+def _notes(outcome: Outcome, faults: Faults) -> Iterator[str]:
+    """Yield what limits the figures of a row."""
+    for fault in (fault for fault_id, fault in faults.items() if fault_id != LAG):  # that one ends with the leader
+        reaction, lasted = fault["reaction"], f"{fault['lasted_s']:.0f} s"
+        if reaction.get("failover") is False:
+            yield f"No other node took over in the {lasted} that the fault lasted."
+        if fault["producers"] == AFTER_HEAL and not reaction.get("producers"):
+            yield f"Producers stood still until the fault was healed after {lasted}; a longer fault stops them longer."
+        elif reaction.get("consumers") is False:
+            yield f"Consumers still waited when the fault was healed after {lasted}; they might have waited longer."
+    before = next((fault["before"]["acknowledged"] for fault in faults.values() if fault["before"]), 0)
+    older = sum(cause.messages - cause.during_fault for cause in outcome.causes)
+    if before and older >= NEARLY_ALL * before:
+        yield "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."
+
+
+def stalls_with_fault(outcome: Outcome) -> bool:
+    """Return whether the lab waited in vain for sends to work during a fault, so that no timer ends the standstill."""
+    return _has_endless_stall(outcome.examined.get("faults", {}))
+
+
+def _has_endless_stall(faults: Faults) -> bool:
+    awaited = (fault for fault in faults.values() if fault["reaction"])
+    return any(fault["producers"] == AFTER_HEAL and not fault["reaction"].get("producers") for fault in awaited)
+
+
+def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
+    """Judge the standstills of a row. One that may be too long makes a valid row unknown."""
+    standstills = [interval for interval in (row.producers_down_s, row.consumers_down_s) if interval is not None]
+    if _has_endless_stall(faults) or any(lower > allowed_s for lower, _ in standstills):
+        return replace(row, exceeds_downtime=True)
+    doubtful = [interval for interval in standstills if interval[1] is None or interval[1] > allowed_s]
+    if row.verdict != VALID or not doubtful:
+        return row
+    reason = f"Clients stood still for {outage_text(doubtful[0], 1)}, which may be more than --downtime allows."
+    return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")
+
+
+def what_got_worse(before: Row, after: Row, *, newly_stalls: bool) -> str:
+    """Return a sentence if the row with the advice is worse than the user's, else an empty text. `newly_stalls` says
+    that only with the advice sends wait for the end of the fault."""
+    if NOT_TRIED in (before.verdict, after.verdict):
+        return ""
+    if after.lost and not before.lost:
+        return f"With the advice it lost {after.lost:,} messages, and none without it."
+    if after.verdict == INVALID and before.verdict == VALID:
+        return f"With the advice a check fails: {after.reason}"
+    if newly_stalls:
+        return "With the advice, sends stop for as long as the fault lasts."
+    for who, first, second in (
+        ("producers", before.producers_down_s, after.producers_down_s),
+        ("consumers", before.consumers_down_s, after.consumers_down_s),
+    ):
+        if first is not None and second is not None and _is_much_longer(second, first):
+            return (
+                f"With the advice, {who} stood still for {outage_text(second, 1)} instead of {outage_text(first, 1)}."
+            )
+    return ""
+
+
+def _is_much_longer(standstill: Interval, other: Interval) -> bool:
+    return other[1] is not None and standstill[0] > WORSE_FACTOR * other[1] + WORSE_MARGIN_S

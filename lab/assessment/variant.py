@@ -1,0 +1,137 @@
+"""A user's cluster with or without changed settings: its claims, and its plan for each event. Nothing runs here."""
+
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from checkers.claims import Claims
+from lab.assessment.events import Event, NotApplicableError, Step, Target
+from lab.errors import PlanError
+from lab.plan_checks.checked_plan import NOWHERE, CheckedPlan, check_tables
+from lab.plan_checks.options import RunOptions, apply_options
+from lab.plans.plan import MIN_TIME_LIMIT, SAME, Drain, Plan
+from lab.plans.topology import property_text
+from lab.systems.configuration import Configuration
+from lab.systems.registry import product_of
+
+Changes = Mapping[str, str]
+"""Settings by the names under which --set takes them."""
+
+SEED: Final = 1
+COMMON_LOAD: Final = {"rate": 50, "clients": 16, "hosts": 2, "message_bytes": 300}
+"""The same for all candidates. A cluster that syncs every message keeps up with this rate on a slow disk."""
+OWN_LOAD: Final = {"operation_timeout": "3s"}  # a JVM that has just started needs more than a second
+CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
+BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart"}
+"""An operator gives the promoted node the settings of the old leader."""
+_SETTING_TABLES: Final = ("master", "broker", "slave", "namesrv", "proxy")
+
+
+def common_load(configurations: Sequence[Configuration]) -> dict[str, Any]:
+    """Return the load for all candidates: the first one that sets a key decides it."""
+    load: dict[str, Any] = dict(COMMON_LOAD)
+    for configuration in reversed(configurations):
+        load |= {key: value for key, value in configuration.tables.get("load", {}).items() if key in COMMON_LOAD}
+    return load
+
+
+class Variant:
+    """The cluster of `tables`, which are those of a plan without faults. Raises PlanError and SetupError."""
+
+    def __init__(self, tables: Mapping[str, Any], changes: Changes | None = None, no_consumers: str = "") -> None:
+        self.changes = dict(changes or {})
+        self._unchanged = tables
+        self._tables = _with_settings(tables, self.changes)
+        self._no_consumers = no_consumers
+        self.checked: CheckedPlan = check_tables({"seed": SEED, **self._tables}, NOWHERE)
+        self.claims: Claims = product_of(self.plan).claims(self.plan)
+
+    @property
+    def plan(self) -> Plan:
+        """The checked plan without faults."""
+        return self.checked.plan
+
+    def changed(self, changes: Changes) -> "Variant":
+        """Return the user's cluster with just these changes. Raises PlanError if the system refuses them."""
+        return Variant(self._unchanged, changes, self._no_consumers)
+
+    @cached_property
+    def target(self) -> Target:
+        """What the events need to know."""
+        plan, product = self.plan, product_of(self.plan)
+        file = product.system_file(plan)
+        has_leading_roles = file is not None and file.has("leads")
+        return Target(
+            product.claims(replace(plan, load=replace(plan.load, consumers=0))),
+            self.checked.topology,
+            plan.load.route_poll.s,
+            self._no_consumers,
+            frozenset(self.checked.topology.others if has_leading_roles else ()),
+        )
+
+    def plan_of(self, event: Event) -> Plan:
+        """Return the checked plan of an event. Raises NotApplicableError."""
+        steps = event.faults(self.target)
+        # The consumer catches up with what was sent while the group waited for its dead member.
+        consume_within = Drain().consume_within.s + (self.claims.redelivery_s or 0.0) * bool(event.load)
+        drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
+        try:
+            return self._checked_plan(event.name, f"{event.title}.", steps, event.load, drain=drain)
+        except PlanError as error:
+            raise NotApplicableError(f"The lab cannot do this to this cluster: {error}") from None
+
+    def calm_plan(self, seed: int) -> Plan:
+        """Return a short plan without faults, which measures latencies."""
+        return self._checked_plan("latency", "Load without faults.", (), {}, seed=seed)
+
+    def given_value(self, setting: str) -> str | None:
+        """Return the value that the user's files or options give a setting; None if they leave its default."""
+        table, _, key = setting.partition(".")
+        places = [*((name, setting) for name in _SETTING_TABLES), (table, key), ("client", setting)]
+        values = (self._tables.get(table, {}).get(key) for table, key in places if table in _ALL_TABLES)
+        return next((property_text(value) for value in values if value is not None), None)
+
+    def lacking(self, settings: Changes) -> dict[str, str]:
+        """Return those of these settings that the cluster does not have yet, not even by default."""
+        file = product_of(self.plan).system_file(self.plan)
+        present: Mapping[str, str] = {} if file is None else file.settings(self.plan)
+        return {key: value for key, value in settings.items() if present.get(key, self.given_value(key)) != value}
+
+    def _checked_plan(self, name: str, text: str, steps: Sequence[Step], load: Mapping[str, Any], **keys: Any) -> Plan:
+        tables = {**self._tables, "name": name, "text": text, "seed": SEED, "time_limit": str(MIN_TIME_LIMIT), **keys}
+        return check_tables(tables | {"load": {**tables["load"], **load}, "fault": list(steps)}, NOWHERE).plan
+
+
+_ALL_TABLES: Final = (*_SETTING_TABLES, "topic", "client")
+
+
+def users_variant(configuration: Configuration, load: Mapping[str, Any]) -> tuple[Variant, list[str]]:
+    """Return the user's cluster under the common load, and a sentence for each thing that the lab has assumed for it.
+
+    A compose file is started once to learn its nodes. Raises PlanError and SetupError.
+    """
+    tables = dict(configuration.tables)
+    tables["load"] = {**OWN_LOAD, **tables.get("load", {}), **load}
+    variant, assumed, no_consumers = Variant(tables), [], ""
+    if variant.target.needs_operator:
+        tables["cluster"] = {**BY_HAND, **tables["cluster"]}
+    try:
+        variant = Variant(tables | {"load": {**CONSUMERS, **tables["load"]}})
+        tables["load"] = {**CONSUMERS, **tables["load"]}
+        no_consumers = "" if variant.plan.load.consumes else "The load has no consumer group."
+    except PlanError as error:
+        no_consumers = f"The lab has no consumers for this cluster: {error}"
+    if from_start := variant.lacking(variant.claims.to_keep_progress):
+        tables = _with_settings(tables, from_start)
+        settings = ", ".join(f"{key}={value}" for key, value in from_start.items())
+        assumed.append(
+            f"Your consumer group exists and has stored its progress. The lab's is new, so it runs with {settings}; "
+            "otherwise it would skip what is sent before it has joined."
+        )
+    return Variant(tables, no_consumers=no_consumers), assumed
+
+
+def _with_settings(tables: Mapping[str, Any], settings: Changes) -> dict[str, Any]:
+    return apply_options(tables, RunOptions(settings=tuple(f"{key}={value}" for key, value in settings.items())))

@@ -1,0 +1,89 @@
+"""The command `assess`: what a cluster survives, and what to change."""
+
+import shlex
+import sys
+from pathlib import Path
+from typing import Any
+
+import click
+
+from lab.commands.console import end, enter_namespace, out_option
+from lab.errors import ExitCode, PlanError
+from lab.plans.system_names import names_text
+
+
+@click.command()
+@click.argument("sources", nargs=-1, type=click.Path(path_type=Path), metavar="[CANDIDATE]...")
+@click.option("--system", help=f"Without a candidate, or if its files do not tell: {names_text()}.")
+@click.option("--version", metavar="VERSION", help="The release of the system.")
+@click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Overrule a setting; repeatable.")
+@click.option("--topic", metavar="NAME", help="The topic, stream or queue, if the files have several.")
+@click.option("--only", multiple=True, metavar="EVENT,…", help="Only these events; repeatable.")
+@click.option("--accept", multiple=True, metavar="EVENT,…", help="These rows do not count for the exit code.")
+@click.option("--downtime", metavar="TIME", help="The longest allowed standstill of producers or consumers: 30s.")
+@click.option("--no-advice", is_flag=True, help="Try only your settings, and search for no changes.")
+@click.option("--no-latency", is_flag=True, help="Do not measure what the advice costs in latency.")
+@click.option("--dry-run", is_flag=True, help="Print what was read and assumed; start nothing.")
+@click.option("--jobs", type=click.IntRange(1), default=1, metavar="N", help="Number of parallel runs.")
+@click.option("--scheduler", metavar="ADDRESS", help="Run on the machines of a Dask cluster.")
+@click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted call.")
+@click.option("--markdown", "as_markdown", is_flag=True, help="Print the result as Markdown.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
+@out_option
+def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: bool, **asked: Any) -> None:
+    """Say what can lose the messages of your cluster, and what to change.
+
+    A CANDIDATE is a folder or file of settings, a compose file or a plan; several stand side by side. Each event is
+    tried by itself on a new cluster. The result is a table and one page.
+
+    \b
+    Events: kill-leader, pause-leader, isolate-leader, power-leader, power-all,
+    destroy-leader, disk-full, kill-consumer, lag-then-lose-leader, and
+    kill-ROLE for each further role, such as kill-controller.
+
+    Exits with 1 if a row with your settings is invalid or exceeds --downtime; else with 3 if one is unknown or this
+    machine could not try it; else with 0. Continues an interrupted call.
+    """
+    import msgspec
+
+    from lab.assessment.assess import Request, carry_out_assessment, event_names, preview_text, read_candidates
+    from lab.assessment.candidate_runs import Gate
+    from lab.assessment.rendering import render_markdown, render_text
+    from lab.batch.suite import Execution
+    from lab.batch.termination import sigterm_as_interrupt
+    from lab.show import show_for
+
+    if as_json and (as_markdown or asked["dry_run"]):
+        raise PlanError(f"--json and {'--markdown' if as_markdown else '--dry-run'} exclude each other")
+    request = Request(
+        event_names(asked["only"]),
+        Gate(_seconds(asked["downtime"]), event_names(asked["accept"])),
+        not asked["no_advice"],
+        not asked["no_latency"],
+        Execution(asked["jobs"], asked["scheduler"], asked["fresh"]),
+        out,
+        shlex.join(["lab", *sys.argv[1:]]),
+    )
+    configurations = read_candidates(sources, asked["system"], asked["version"], asked["settings"], asked["topic"])
+    if asked["dry_run"]:
+        end(ExitCode.VALID, preview_text(configurations, request))
+    if not all(configuration.tables.get("simulated") for configuration in configurations):
+        enter_namespace()
+    show = show_for()
+    try:
+        with sigterm_as_interrupt():
+            assessment = carry_out_assessment(configurations, request, show)
+    finally:
+        show.close()
+    if as_json:
+        end(assessment.exit_code, msgspec.json.encode(assessment.to_json()).decode())
+    end(assessment.exit_code, render_markdown(assessment) if as_markdown else render_text(assessment))
+
+
+def _seconds(text: str | None) -> float | None:
+    from lab.plans.duration import Duration
+
+    try:
+        return None if text is None else Duration.parse(text).s
+    except ValueError as error:
+        raise PlanError(f"--downtime: {error}") from None
