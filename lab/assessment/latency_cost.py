@@ -1,5 +1,6 @@
 """Measures what advice costs in latency: short runs without faults, in turns with and without the advice."""
 
+import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
@@ -7,6 +8,7 @@ from typing import Any, Final
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell
 from lab.plans.plan import Plan
+from lab.plans.planfile import write_plan
 from lab.stored.outcome import LATENCY, Outcome
 from lab.stored.spread import ENOUGH_RUNS, Difference, has_latency, milliseconds, send_differences
 
@@ -54,14 +56,17 @@ class LatencyCost:
 def measure_latency_cost(runs: TableRuns, name: str, plan_of: Callable[[bool, int], Plan]) -> LatencyCost:
     """Carry out the runs one at a time, whatever --jobs says, and return the cost of the advice.
 
-    `plan_of(is_advised, seed)` returns a plan without faults whose load lasts `LOAD_S`. `name` is the candidate's, and
-    must differ for other advice in the same table. An interrupted call continues like the other cells of `runs`.
+    `plan_of(is_advised, seed)` returns a plan without faults whose load lasts `LOAD_S`. `name` is the candidate's.
+    An interrupted call continues like the other cells of `runs`.
     """
     outcomes: dict[bool, list[Outcome]] = {False: [], True: []}
     for number, is_advised in enumerate(TURNS, 1):
         plan = plan_of(is_advised, len(outcomes[is_advised]) + 1)
         text = f"latency run {number} of {len(TURNS)}, {'with' if is_advised else 'without'} the advice"
-        cell = Cell(f"latency-{number}", text, name, None, plan.seed or 0, plan.load.rate, more_runs=0)
+        fingerprint = hashlib.sha256(write_plan(plan).encode()).hexdigest()  # the files may change between two calls
+        cell = Cell(
+            f"latency-{number}", text, name, None, plan.seed or 0, plan.load.rate, more_runs=0, fingerprint=fingerprint
+        )
         runs.carry_out([cell], lambda *_, plan=plan: plan, describe=_described)
         outcomes[is_advised] += [run.outcome for run in runs.of(cell)]
         if not all(map(has_latency, outcomes[is_advised])):

@@ -19,7 +19,11 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
     candidates = assessment.candidates
     is_alone = len(candidates) == 1
     title = f"What {phrases.heading(candidates[0])} survives" if is_alone else "Candidates side by side"
-    blocks = [f"# {markdown_cell(title)}", f"**{summary.verdict_text(assessment)}**", summary.interruption(assessment)]
+    blocks = [
+        f"# {markdown_cell(title)}",
+        f"**{summary.verdict_text(assessment)}**",
+        summary.incompleteness(assessment),
+    ]
     for candidate in candidates:
         blocks += [] if is_alone else [f"**{markdown_cell(f'{candidate.name}: {phrases.heading(candidate)}')}**"]
         blocks.append(_items(summary.three_sentences(candidate)))

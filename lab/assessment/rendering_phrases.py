@@ -15,8 +15,8 @@ Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]
 MARKS: Final[dict[Tone, str]] = {"valid": "✓", "unpromised": "~", "unknown": "?", "untried": "–", "invalid": "✗"}
 FIGURES: Final = ("lost", "oldest lost", "second copies", "producers stood still", "consumers stood still")
 LEGEND: Final = (
-    "Lost messages had been acknowledged to their producer. Their age is the time from the acknowledgement to the "
-    "event. Second copies are messages that are stored twice. Each figure is that of one run in the lab."
+    "Lost messages had been acknowledged to their producer. Second copies are messages that are stored twice. Each "
+    "figure is that of one run in the lab; a standstill that lasts as long as its fault is longer if the fault is."
 )
 
 
@@ -77,6 +77,8 @@ def _result(row: Row) -> tuple[Tone, str]:
         return "untried", "not tried"
     if row.verdict != VALID:
         return "unknown", "undecided"
+    if any(down is not None and down[1] is None for down in (row.producers_down_s, row.consumers_down_s)):
+        return "unknown", "no loss, no recovery"
     return ("valid", "no loss, as promised") if row.is_promised else ("unpromised", "no loss, may be luck")
 
 

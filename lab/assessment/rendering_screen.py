@@ -29,7 +29,7 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
     width = min(width or WIDTH, WIDTH)
     candidates = assessment.candidates
     is_alone = len(candidates) == 1
-    blocks = [_wrapped(summary.interruption(assessment), width)]
+    blocks = [_wrapped(summary.incompleteness(assessment), width)]
     for candidate in candidates:
         texts = (*summary.three_sentences(candidate), *summary.open_questions(candidate), *candidate.notes)
         blocks.append([f"{candidate.name}: {phrases.heading(candidate)}", *_items(texts, width)])

@@ -25,6 +25,8 @@ def verdict_text(assessment: Assessment) -> str:
         return "unknown: not every event has a result"
     if excused := sum(row.verdict != VALID or row.exceeds_downtime for row in assessment.rows if row.is_accepted):
         return f"valid, apart from {counted(excused, 'accepted event')}"
+    if untried := sum(row.verdict == NOT_TRIED for row in assessment.rows):
+        return f"valid: no message was lost, with {counted(untried, 'event')} not tried"
     return "valid: no message was lost"
 
 
@@ -45,9 +47,12 @@ def open_questions(candidate: Candidate) -> list[str]:
     return lines
 
 
-def interruption(assessment: Assessment) -> str:
-    """Return a sentence if the assessment is incomplete because it was interrupted."""
-    return "The assessment was interrupted; the same command continues it." if assessment.is_interrupted else ""
+def incompleteness(assessment: Assessment) -> str:
+    """Return sentences if the assessment was interrupted, or its command has picked some of the events."""
+    sentences = ["The assessment was interrupted; the same command continues it."] if assessment.is_interrupted else []
+    if any(word.partition("=")[0] == "--only" for word in assessment.command.split()):
+        sentences.append("The events were picked with --only. Others were not tried, and may lose messages.")
+    return " ".join(sentences)
 
 
 def _losses(rows: Sequence[Row]) -> str:
@@ -92,7 +97,7 @@ def _longest(who: str, rows: Sequence[Row], interval_of: Callable[[Row], Interva
         return ""
     (_, upper), row = max(measured, key=lambda pair: pair[0][1] or 0.0)
     return (
-        f"{who} stood still for up to {cell(float(upper), ' s')}, {_when(row)}" if upper else f"{who} never stood still"
+        f"{who} stood still longest ({cell(float(upper), ' s')}) {_when(row)}" if upper else f"{who} never stood still"
     )
 
 
@@ -103,12 +108,12 @@ def _what_to_do(candidate: Candidate) -> str:
     if losing and all(row.advice and row.advice.is_unavoidable for row in losing):
         return f"No known setting avoids {'this loss' if len(losing) == 1 else 'these losses'}."
     if losing:
-        has_tried = any(row.advice for row in losing)
-        return "The lab found no change that avoids the loss." if has_tried else "No change of settings was tried."
+        has_searched = any(row.advice for row in losing)
+        return "The lab has confirmed no change yet; the table says why." if has_searched else "No advice was sought."
     if any(row.verdict == INVALID or row.exceeds_downtime for row in candidate.rows):
         return "The lab advises changes only against losses; the table says what went wrong."
     if not candidate.rows or any(row.verdict != VALID for row in candidate.rows):
-        return "Try the events without a result before you rely on these settings."
+        return "These runs give no reason to change a setting, but they say nothing about the events without a result."
     return "These runs give no reason to change a setting."
 
 
@@ -130,7 +135,7 @@ def _effect_of_advice(candidate: Candidate) -> str:
     if unproven:
         clauses.append(f"the advice is not confirmed {_named(unproven)}")
     if worse := [row for row in candidate.rows if row.event in candidate.worse]:
-        clauses.append(f"the result got worse {_named(worse)}")
+        clauses.append(f"but the result got worse {_named(worse)}")
     if candidate.latency_cost is not None:
         clauses.append(candidate.latency_cost.summary)
     return f"{'; '.join(clauses)}."

@@ -63,9 +63,16 @@ def test_candidates_with_different_events_stand_side_by_side(render):
     assert "Known losses of NATS 2.15.4" in text
 
 
+@every_form
+def test_the_first_lines_say_that_only_some_events_were_picked(render):
+    assert "picked with --only" in render(assessment(candidate(SAFE), command="lab assess conf --only kill-consumer"))
+    assert "picked with --only" not in render(assessment(candidate(SAFE)))
+
+
 def test_only_a_valid_row_that_the_settings_promise_is_green():
     others = [LUCKY, LOSING, UNTRIED, UNDECIDED, replace(SAFE, is_promised=None), replace(SAFE, lost=1)]
     others += [replace(SAFE, exceeds_downtime=True), replace(UNTRIED, is_accepted=True, is_promised=True)]
+    others.append(replace(SAFE, producers_down_s=(30.0, None)))
     assert shown_row(SAFE).tone == "valid"
     assert "valid" not in {shown_row(row).tone for row in others}
     assert "tone-valid" not in page_text(assessment(candidate(*others)))
