@@ -117,7 +117,9 @@ class AdviceSearch:
         """Yield the changes to try, the smallest first. Each run that loses messages may blame further settings."""
         goal = self._promising or self._blamed
         if lost_in(self._outcome) >= LARGE_LOSS:
-            yield dict(list(goal.items())[:1])
+            to_sync = self._users.claims.to_sync  # if the goal needs it, copies alone cannot help
+            first = [key for key in goal if to_sync is not None and key in to_sync.settings] or list(goal)
+            yield {key: goal[key] for key in first[:1]}
         yield goal
         for trial in self._trials:
             yield {**goal, **trial.changes, **self._users.lacking(_settings_of_causes(trial.outcome))}

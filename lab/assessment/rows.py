@@ -86,7 +86,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
     faults: Faults = outcome.examined.get("faults", {})
     is_valid, lost = outcome.verdict == VALID, lost_in(outcome)
     reasons = outcome.why[1:] if lost and outcome.why[1:] else outcome.why  # the first one only counts the loss
-    ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s is not None]
+    ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s and cause.messages > cause.during_fault]
     row = Row(
         event.name,
         event.title,
@@ -94,7 +94,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         reason="" if is_valid else " ".join(reasons[:REASONS]),
         acknowledged=outcome.acknowledged,
         lost=None if outcome.lost is None else lost,
-        lost_age_s=(max(ages), max(ages)) if ages else outcome.rpo_s,
+        lost_age_s=(max(ages), max(ages)) if ages else None if outcome.causes else outcome.rpo_s,
         second_copies=outcome.second_copies,
         redelivered=outcome.redelivered,
         producers_down_s=outcome.rto_s,
@@ -128,6 +128,8 @@ def _notes(outcome: Outcome, faults: Faults) -> Iterator[str]:
             yield f"Producers stood still until the fault was healed after {lasted}; a longer fault stops them longer."
         elif reaction.get("consumers") is False:
             yield f"Consumers still waited when the fault was healed after {lasted}; they might have waited longer."
+    if during := sum(cause.during_fault for cause in outcome.causes if cause.outcome == "lost"):
+        yield f"{during:,} of the lost messages were acknowledged during the fault, so a longer one may lose more."
     before = next((fault["before"]["acknowledged"] for fault in faults.values() if fault["before"]), 0)
     older = sum(cause.messages - cause.during_fault for cause in outcome.causes)
     if before and older >= NEARLY_ALL * before:
@@ -150,9 +152,11 @@ def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
     if _has_endless_stall(faults) or any(lower > allowed_s for lower, _ in standstills):
         return replace(row, exceeds_downtime=True)
     doubtful = [interval for interval in standstills if interval[1] is None or interval[1] > allowed_s]
-    if row.verdict != VALID or not doubtful:
+    still_waited = any(fault["reaction"].get("consumers") is False for fault in faults.values())
+    if row.verdict != VALID or not (doubtful or still_waited):
         return row
-    reason = f"Clients stood still for {outage_text(doubtful[0], 1)}, which may be more than --downtime allows."
+    length = f"for {outage_text(doubtful[0], 1)}" if doubtful else "until the fault was healed"
+    reason = f"Clients stood still {length}, which may be more than --downtime allows."
     return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")
 
 

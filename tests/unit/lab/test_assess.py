@@ -63,7 +63,7 @@ def in_sync_system(plan):
     if plan.name == "lag-then-lose-leader" and (settings["acks"], settings["min"]) != ("all", "2"):
         return losing(150, TO_COPY)
     if plan.name == "power-all" and settings["flush"] == "false":
-        return losing(150, {"flush": "true"})
+        return losing(150, TO_COPY | {"flush": "true"})
     if plan.name == "lag-then-lose-leader":
         return replace(SURVIVED, rto_s=(40.0, 40.1))
     return SURVIVED
@@ -200,6 +200,12 @@ def test_sends_that_only_the_healing_brings_back_exceed_every_downtime(runs):
     stalled = FAULT | {"producers": "after heal", "reaction": {"failover": True, "producers": False}}
     runs.outcome_of = lambda plan: replace(SURVIVED, examined={"faults": {"leader": stalled}})
     assert exit_code("--only", "pause-leader", "--downtime", "1h") == 1
+
+
+def test_consumers_that_still_waited_at_the_healing_leave_the_downtime_open(runs):
+    waiting = FAULT | {"reaction": {"failover": True, "producers": True, "consumers": False}}
+    runs.outcome_of = lambda plan: replace(SURVIVED, examined={"faults": {"leader": waiting}})
+    assert exit_code("--only", "pause-leader", "--downtime", "1h") == 3
 
 
 def test_an_event_that_this_machine_cannot_try_is_unknown(runs, monkeypatch):
