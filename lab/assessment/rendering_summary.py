@@ -36,7 +36,7 @@ def three_sentences(candidate: Candidate) -> tuple[str, str, str]:
 
 
 def open_questions(candidate: Candidate) -> list[str]:
-    """Return sentences that name the events about which the table says nothing."""
+    """Return sentences that name the events about which the table says nothing, and say if its runs were simulated."""
     by_reason: dict[str, list[str]] = {}
     for row in candidate.rows:
         if row.verdict == NOT_TRIED:
@@ -44,6 +44,8 @@ def open_questions(candidate: Candidate) -> list[str]:
     lines = [f"Not tried: what happens {listed(events)}. {sentence(why)}".strip() for why, events in by_reason.items()]
     if undecided := [_when(row) for row in candidate.rows if row.verdict == UNKNOWN and not row.lost]:
         lines.append(f"Undecided: what happens {listed(undecided)}. The lab could neither prove nor exclude a loss.")
+    if candidate.configuration.tables.get("simulated"):
+        lines.append("These runs were simulated in virtual time; no real server, disk or network took part.")
     return lines
 
 

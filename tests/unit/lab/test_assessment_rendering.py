@@ -69,6 +69,13 @@ def test_the_first_lines_say_that_only_some_events_were_picked(render):
     assert "picked with --only" not in render(assessment(candidate(SAFE)))
 
 
+@every_form
+def test_the_first_lines_say_that_runs_were_simulated(render):
+    real = candidate(SAFE)
+    simulated = replace(real, configuration=replace(real.configuration, tables={"simulated": True}))
+    assert ["were simulated" in render(assessment(each)) for each in (real, simulated)] == [False, True]
+
+
 def test_only_a_valid_row_that_the_settings_promise_is_green():
     others = [LUCKY, LOSING, UNTRIED, UNDECIDED, replace(SAFE, is_promised=None), replace(SAFE, lost=1)]
     others += [replace(SAFE, exceeds_downtime=True), replace(UNTRIED, is_accepted=True, is_promised=True)]
