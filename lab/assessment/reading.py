@@ -45,8 +45,7 @@ def configuration_of(
     if source.is_dir() or (source.is_file() and source.suffix != ".toml" and not is_compose_file(source)):
         if (configuration := configuration_of_files(source, options, topic)) is not None:
             return _checked(_completed(configuration, options, Source(str(source)), None))
-        if source.is_dir():
-            source = compose_file_in(source)
+        source = compose_file_in(source)
     if stands_for_default_plan(source):
         if system:
             raise PlanError(f"{source} is a compose file, and so the system; leave out --system")

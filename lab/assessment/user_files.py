@@ -58,14 +58,15 @@ def is_compose_file(path: Path) -> bool:
     return file is not None and any(re.match(r"""["']?(services|include)["']?\s*:""", line) for line in file.lines)
 
 
-def compose_file_in(folder: Path) -> Path:
-    """Return the compose file of a folder in which no system has files of its own. Raises PlanError without one."""
+def compose_file_in(source: Path) -> Path:
+    """Return the compose file of a source in which no system has files of its own. Raises PlanError without one."""
     for name in COMPOSE_NAMES:
-        if (folder / name).is_file():
-            return folder / name
+        if (source / name).is_file():
+            return source / name
     raise PlanError(
-        f"{folder} has no file that the lab recognizes: Kafka's server.properties, the file of a RocketMQ broker, "
-        "that of a NATS server or stream, redis.conf or sentinel.conf, rabbitmq.conf or definitions, or a compose file"
+        f"{source} {'has' if source.is_dir() else 'is'} no file that the lab recognizes: Kafka's server.properties, "
+        "the file of a RocketMQ broker, that of a NATS server or stream, redis.conf or sentinel.conf, rabbitmq.conf "
+        "or definitions, a compose file, or a plan (NAME.toml)"
     )
 
 

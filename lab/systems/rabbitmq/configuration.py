@@ -66,7 +66,7 @@ def _is_conf(file: TextFile) -> bool:
     name = file.path.name.lower()
     if name.endswith((".json", ".yml", ".yaml", ".properties")) or name == "rabbitmq-env.conf":
         return False
-    is_named = name.endswith(".conf") and name.startswith("rabbitmq")
+    is_named = re.fullmatch(r"rabbitmq.*\.conf(\.example)?", name) is not None
     return (is_named or CONF_MARK.search("\n".join(file.lines)) is not None) and not ERLANG_MARK.search(file.text)
 
 

@@ -144,11 +144,12 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
     if built.mode == CONTROLLER:
         addresses = {one for broker in brokers for one in broker.settings.get("controllerAddr", "").split(";") if one}
         name_servers = len(addresses) or name_servers
-        reading.assumed.append(f"Of {counted(name_servers, 'controller')} each runs in a name server.")
+        reading.assumed.append("Each controller runs in a name server, so there are as many of both.")
     reading.tables["cluster"] |= {"mode": built.mode, "groups": groups, "namesrvs": name_servers}
+    replication = "without a slave" if (built.mode, size) == (MASTER_SLAVE, 1) else MODE_NAMES[built.mode]
     reading.set_nodes(
         size,
-        f"The cluster has {counted(groups, 'group')} of {counted(size, 'broker')} ({MODE_NAMES[built.mode]}) and "
+        f"The cluster has {counted(groups, 'group')} of {counted(size, 'broker')} ({replication}) and "
         f"{counted(name_servers, 'name server')}, each on a host of its own.",
     )
     if len(built.groups) > groups:

@@ -27,7 +27,11 @@ TOPIC_KEYS: Final = re.compile(
 OTHER_PROGRAMS: Final = re.compile(r"key\.converter|connector\.class|clusters|kafkastore\..*|ksql\..*")
 """Keys of Kafka Connect, MirrorMaker and the like, whose files name bootstrap servers too."""
 DESCRIPTION: Final = re.compile(r"^[ \t]*Topic:[ \t]*(\S+)[ \t].{0,80}?PartitionCount:", re.MULTILINE)
-SPRING_YAML: Final = re.compile(r"""^[ \t]*["']?(?:spring\.)?kafka["']?[.:]""", re.MULTILINE)
+SPRING_YAML: Final = re.compile(
+    r"""^["']?spring(?:\.[\w.]*kafka\b|["']?:(?:.*\n(?=[ \t#\n]))*?.*\bkafka["']?[.:])""", re.MULTILINE
+)
+"""The key "kafka" in the block "spring", which ends at the next line without indentation."""
+SPRING_NAME: Final = re.compile(r"(application|bootstrap)(-.+)?\.(ya?ml|properties)")
 
 
 class Kind(Enum):
@@ -44,7 +48,7 @@ def kind_of(file: TextFile) -> Kind | None:
     """Return what a file configures; None if it is not Kafka's."""
     text, name = "\n".join(file.lines), file.name.lower()
     if name.endswith((".yml", ".yaml")):
-        return Kind.SPRING if re.search(r"""(?m)^["']?spring\b""", text) and SPRING_YAML.search(text) else None
+        return Kind.SPRING if SPRING_YAML.search(text) else None
     if DESCRIPTION.search(text):
         return Kind.DESCRIPTION
     keys = [] if name.endswith(".json") else re.findall(r"(?m)^[ \t]*([\w.-]+)[ \t=:]", text)

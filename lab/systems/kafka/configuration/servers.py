@@ -22,6 +22,8 @@ from lab.systems.kafka.configuration.kinds import known_by, properties_of
 from lab.systems.text_files import TextFile, places_text
 
 USUAL_BROKERS: Final = 3
+QUORUM_KEYS: Final = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")
+EXAMPLES: Final = ("server.properties", "broker.properties", "controller.properties", "reconfig-server.properties")
 RULES: Final = Rules(
     replaced={
         ADDRESSES: r"(advertised\.|early\.start\.)?(listeners|host\.name|port)|.*listener\.names?"
@@ -35,7 +37,8 @@ RULES: Final = Rules(
         OTHER_HOSTS: r"confluent\..*(url|servers)|(zookeeper|remote\.log|rsm|rlmm)\..*",
         "the lab places the replicas itself, each on another host": r"broker\.rack",
     },
-    matters=r".*(replica|insync|isr|unclean|flush|session|heartbeat|quorum|retention|cleanup|rebalance|shutdown).*",
+    matters=r"(?!share\.|transaction\.)"
+    r".*(replica|insync|isr|unclean|flush|session|heartbeat|quorum|retention|cleanup|rebalance|shutdown).*",
     defaults={
         "auto.leader.rebalance.enable": "true",
         "broker.heartbeat.interval.ms": "2000",
@@ -80,7 +83,13 @@ SMALLER: Final = {
 def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: int) -> None:
     """Put the nodes and their settings into the plan. ``brokers_of_topic`` is
     how many brokers the description of the topic shows."""
-    servers = [server for file in files if _is_buildable(reading, server := properties_of(reading, file))]
+    servers = _without_examples(reading, [properties_of(reading, file) for file in files])
+    servers = [server for server in servers if _is_buildable(reading, server)]
+    if not files:
+        reading.assumed.append("No file of a server was found, so the servers have Kafka's defaults.")
+        for file in reading.files:
+            if file.name.endswith((".yml", ".yaml")) and re.search(r"KAFKA_(CFG_)?(NODE|BROKER)_ID", file.text):
+                reading.refuse(file.name, "this file configures the servers; name it alone to assess its containers")
     _set_nodes(reading, servers, brokers_of_topic)
     unknown = f"Kafka {reading.version} has no such setting"
     rules = replace(RULES, is_known=known_by(reading.version, "broker"), unknown=unknown)
@@ -102,6 +111,30 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
     if smaller := [f"{name}={value}" for name, value in SMALLER.items() if not reading.value(name)]:
         reading.assumed.append(f"To fit on one machine, the lab differs from Kafka's defaults: {', '.join(smaller)}.")
     _check_offsets_topic(reading)
+
+
+def _without_examples(reading: Reading, servers: Sequence[Part]) -> Sequence[Part]:
+    """Leave out the examples that come with Kafka, where they stand beside the files of a cluster or each other."""
+    examples = [
+        server
+        for server in servers
+        if server.file.path.name in EXAMPLES
+        and any(re.fullmatch(r"(\d+@)?localhost:9093", server.value(key)) for key in QUORUM_KEYS)
+    ]
+    own = [server for server in servers if server not in examples]
+    if not own:
+        own = [server for server in examples if server.file.path.name == "server.properties"]
+        if len(own) != 1:
+            return servers
+    elif all(len(_roles(server)) == 1 for server in own):  # the example of a controller may be the one in use
+        own += [one for one in examples if len(_roles(one)) == 1 and _roles(one) not in map(_roles, own)]
+        own = [server for server in own if _voters(server) in (0, _voters(own[0])) or server not in examples]
+    elif all(_voters(server) == 1 for server in own):
+        return servers
+    for server in servers:
+        if server not in own:
+            reading.leave_out(server.file.path.name, server.file.name, "it is taken for an example that Kafka ships")
+    return own
 
 
 def _leave_out(reading: Reading, parts: Sequence[Part], names: set[str], deciding: Sequence[Part], why: str) -> None:
@@ -126,7 +159,7 @@ def _is_buildable(reading: Reading, server: Part) -> bool:
 
 
 def _voters(server: Part) -> int:
-    text = server.value("controller.quorum.voters") or server.value("controller.quorum.bootstrap.servers")
+    text = next(filter(None, map(server.value, QUORUM_KEYS)), "")
     return len([voter for voter in text.split(",") if ":" in voter and "$" not in voter.partition("@")[0]])
 
 
@@ -152,7 +185,7 @@ def _set_nodes(reading: Reading, servers: Sequence[Part], brokers_of_topic: int)
     if both or not servers:
         count = max(voters, len(both)) if voters or len(both) > 1 else max(brokers_of_topic, USUAL_BROKERS)
         why = "as the files show" if voters or len(both) > 1 else "since the files do not tell their number"
-        reading.set_nodes(count, f"The cluster has {counted(count, 'node')}, each broker and controller, {why}.")
+        reading.set_nodes(count, f"The cluster has {counted(count, 'node')}, each with both roles, {why}.")
         if voters and len(both) > voters and any(server.value("controller.quorum.voters") for server in both):
             names = places_text(server.file.name for server in both)
             reading.refuse(names, f"{len(both)} nodes are controllers, and their quorum has {counted(voters, 'voter')}")

@@ -76,6 +76,8 @@ def _in_force(reading: Reading, files: Sequence[TextFile]) -> dict[str, Entry]:
     for name in active:
         for profile, _, document in documents:
             entries |= document if name in re.split(r"[\s,|]+", profile) else {}
+    if with_kafka and not any(".kafka." in key for key in entries):
+        reading.refuse(with_kafka[0][1].name, "only profiles configure Kafka, and spring.profiles.active names none")
     for profile, file, _ in with_kafka:
         if set(re.split(r"[\s,|]+", profile)) & set(active):
             reading.assumed.append(f"Spring's profile {profile} is active.")
