@@ -29,7 +29,7 @@ HEADLINES += 'tests/live/test_power_loss.py::test_what_was_synced_outlives_the_p
 # a compose file, with a power cut
 HEADLINES += tests/live/test_compose_runs.py::test_a_power_cut_shows_unsynced_messages_and_the_users_things_are_safe
 
-.PHONY: test-headlines coverage docs pins help tools bytecode install demo test test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: model test-headlines coverage docs pins help tools bytecode install demo test test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
@@ -105,6 +105,9 @@ kafka: ## bring Apache Kafka and its client library into the cache: make kafka V
 rabbitmq: ## bring RabbitMQ and its client library into the cache: make rabbitmq VERSION=3.10.8 (from apt, or with micromamba or conda)
 	@sh bin/setup run
 	$(BIN)/lab fetch rabbitmq "$(VERSION)"
+
+model: tools ## compare the lab's answers with the record of a model broker; SEEDS=10000 FIRST=300, or SEED=7 to show one
+	$(BIN)/python -m tests.model $(addprefix --seeds=,$(SEEDS)) $(addprefix --first=,$(FIRST)) $(addprefix --seed=,$(SEED))
 
 soak: install ## 20 runs with different seeds and mixed faults; all must be valid and leave nothing behind
 	$(BIN)/python -m lab.campaigns.soak

@@ -1,0 +1,16 @@
+"""A model broker that records what became of each message, and the comparison of the lab's answer with that record.
+
+| module | job |
+|---|---|
+| `scenario` | draws a shape, behaviour, faults and defects from a seed, and writes the plan |
+| `partition`, `group`, `broker` | the model: replicated logs, the consumer group, and the cluster that faults hit |
+| `record` | what happened to each message, when and why; the model and its record import nothing from `checkers` |
+| `system` | the model behind the contract of system files |
+| `virtual_run` | the lab's own load, faults and drain against the model, in virtual time |
+| `answer`, `truth` | what the lab says about such a run, and what the record allows it to say |
+| `comparison`, `downtime` | the statements of that answer which the record contradicts |
+| `trial`, `__main__` | one seed from its scenario to its wrong statements, and the command for many |
+
+A new behaviour or defect is a field of `Scenario`, a few lines of the model that write its effect into the `Record`,
+and a function in `comparison.COMPARISONS`. Draw it from a `random_stream` of its own, so that old seeds stay the same.
+"""

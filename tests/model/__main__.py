@@ -1,0 +1,90 @@
+"""The command behind `make model`: compares the lab's answers with the truth for many seeds, or shows one seed."""
+
+import gc
+import time
+from collections import Counter
+from pathlib import Path
+
+import click
+
+from tests.model.trial import trial_of
+from tests.model.truth import KEPT
+
+SHOWN_MESSAGES = 40
+
+
+@click.command()
+@click.option("--seeds", default=300, type=click.IntRange(1), help="How many seeds are run.")
+@click.option("--first", default=0, type=click.IntRange(0), help="The first of them.")
+@click.option("--seed", type=click.IntRange(0), help="Show the truth of this seed beside the lab's answer.")
+@click.option("--out", default="runs", type=click.Path(path_type=Path), help="Where the run of --seed is kept.")
+def main(seeds, first, seed, out):
+    """Run the model broker, and print each statement of the lab that its record contradicts. Exits with 1 after one."""
+    gc.set_threshold(100_000)  # as in the tests
+    if seed is not None:
+        out.mkdir(parents=True, exist_ok=True)
+        trial = trial_of(seed, out.absolute())
+        click.echo(
+            "\n".join([*lines_of_trial(trial), "", f"`lab report {out / 'latest'}` writes the page of this run."])
+        )
+        raise SystemExit(bool(trial.wrong))
+    totals, began_s = Counter(), time.process_time()
+    for number in range(first, first + seeds):
+        trial = trial_of(number)
+        totals.update(trial.counts())
+        for kind, sentence in dict(reversed(trial.wrong)).items():
+            click.echo(f"seed {number}: {kind}: {sentence}")
+    click.echo("\n".join([*lines_of_totals(totals), f"{time.process_time() - began_s:.0f} s of processor time"]))
+    raise SystemExit(bool(totals["with wrong statements"]))
+
+
+def lines_of_totals(totals):
+    def share(part, whole):
+        return f"{part:,} of {whole:,} ({part / max(whole, 1):.1%})"
+
+    seeds, by_faults, by_defects = totals["seeds"], totals["lost by faults"], totals["lost by defects"]
+    unexplained = totals["lost by faults without a cause"]
+    all_unexplained = unexplained + totals["lost by defects without a cause"]
+    return [
+        f"{seeds:,} seeds: {totals['valid']:,} valid, {totals['invalid']:,} invalid, {totals['unknown']:,} unknown",
+        f"seeds whose advice was followed: {totals['advice followed']:,}",
+        f"seeds with wrong statements: {totals['with wrong statements']:,}",
+        f"unknown: {share(totals['unknown'], seeds)}, of which {totals['unknown with a defect']:,} had a defect",
+        f"losses without a cause: {share(all_unexplained, by_faults + by_defects)}",
+        f"  among those that a fault took: {share(unexplained, by_faults)}; the cause of a defect cannot be known",
+    ]
+
+
+def lines_of_trial(trial):
+    truth, answer, scenario, record = trial.truth, trial.answer, trial.truth.scenario, trial.truth.record
+    yield f"The scenario of seed {scenario.seed}"
+    yield from (f"  {part}" for part in (scenario.shape, scenario.behaviour, scenario.settings, *scenario.defects))
+    yield "The truth"
+    yield f"  not valid: {'; '.join(reasons)}" if (reasons := truth.why_not_valid()) else "  the run may be valid"
+    yield from (f"  {', '.join(answer.fault_ids([hit]))}: {hit}" for hit in record.hits)
+    yield from (f"  defect {kind}: {_times(period)}" for kind, period in record.defects.items())
+    yield from (f"  partition {n} down: {', '.join(map(_times, down))}" for n, down in record.down.items() if down)
+    odd = [message for message, right in truth.outcomes.items() if right != {KEPT} or message.value in answer.lost]
+    for message in odd[:SHOWN_MESSAGES]:
+        cause, faults = answer.lost.get(message.value, ("", ()))
+        said = f"; the lab says lost, {' '.join([cause, *faults])}" if cause else ""
+        yield f"  {' or '.join(sorted(truth.outcomes[message]))}: {message}{said}"
+    if len(odd) > SHOWN_MESSAGES:
+        yield f"  and {len(odd) - SHOWN_MESSAGES} more"
+    yield f"The lab's answer: {answer.summary.verdict}"
+    yield from (f"  {sentence}" for sentence in answer.summary.why)
+    for row in answer.faults:
+        figures = [f"{name} {row[name]['rto']}" for name in ("rto", "consumer rto") if row[name]]
+        yield f"  {row['id']} {row['title']}: {', '.join(figures)}, lost {(row['rpo'] or {}).get('lost SEND_OK')}"
+    if answer.advised_settings:
+        yield f"  advice: {answer.advised_settings}"
+    yield f"Wrong statements: {len(trial.wrong)}"
+    yield from (f"  {kind}: {sentence}" for kind, sentence in trial.wrong[:SHOWN_MESSAGES])
+
+
+def _times(period):
+    return f"{period.begin_s:.2f}–{period.end_s:.2f} s"
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,95 @@
+"""What the lab says about a run of the model, as plain values."""
+
+import shlex
+from dataclasses import dataclass, replace
+from itertools import pairwise
+from unittest import mock
+
+from checkers.explanation.message_causes import causes_of_lost
+from checkers.facts.facts import gather
+from checkers.history.builder import load_history
+from checkers.judgement import judge
+from checkers.summary import ExitCode, Summary
+from checkers.verdict import Severity, Validity
+from lab.batch.attempts import plan_digest
+from lab.batch.real_search.examined_run import ExaminedRun, examine
+from lab.batch.real_search.findings import group_of
+from lab.batch.real_search.result import Subject, result_of
+from lab.batch.real_search.search_runs import SearchRun
+from lab.recording.merge import merge_journals
+from lab.stored.outcome import read_outcome
+
+NO_CAUSE = "unknown"
+
+
+@dataclass(frozen=True)
+class Finding:
+    check: str
+    kind: str
+    text: str
+
+
+@dataclass(frozen=True)
+class Answer:
+    """`lost` has the cause and the ids of the faults of each lost message, by its value. `faults` are the rows of the
+    table of faults. With `is_group_decided` the lab claims to know all messages that were never handled."""
+
+    summary: Summary
+    lost: dict[str, tuple[str, tuple[str, ...]]]
+    undecided: frozenset[str]
+    is_group_decided: bool
+    violations: tuple[Finding, ...]
+    faults: tuple[dict, ...]
+    crashes: tuple[str, ...]
+    is_excused_by_search: bool  # it is invalid, and a search passes if it does not fail again
+
+    @property
+    def advised_settings(self):
+        words = shlex.split(self.summary.advice[0]) if self.summary.advice else []
+        return dict(setting.split("=") for option, setting in pairwise(words) if option == "--set")
+
+    def fault_ids(self, hits):
+        """Return the ids of the lab's faults that the model has felt as these hits."""
+        times = [hit.at_s for hit in hits]
+        return {row["id"] for row in self.faults for at_s in times if row["from"][0] - 1e-3 <= at_s <= row["from"][1]}
+
+
+def answer_about(run):
+    """Judge a run that has ended."""
+    folder = run.folder
+    merge_journals(folder, run.sizes)
+    history = load_history(folder.history, folder=folder.path)
+    facts = gather(history, folder.path)
+    with mock.patch("checkers.judgement.gather", return_value=facts):  # they are needed below, too
+        verdict = judge(history, folder.path)
+    delivery = verdict.record("delivery")
+    return Answer(
+        summary=verdict.summary,
+        lost={message.value: (message.name, message.faults) for message in causes_of_lost(facts)},
+        undecided=frozenset(history.values[history.sends.value[row]] for row in facts.lost.undecided),
+        is_group_decided=all(delivery.coverage.values()) and not any("undecided" in name for name in delivery.counts),
+        violations=tuple(
+            Finding(record.name, anomaly.type, anomaly.text)
+            for record in verdict.records
+            for anomaly in record.anomalies
+            if anomaly.severity is Severity.VIOLATION
+        ),
+        faults=tuple(map(dict, verdict.faults)),
+        crashes=tuple(text for text in (*verdict.why, *verdict.told) if "crashed" in text or "could not be ex" in text),
+        is_excused_by_search=verdict.record("progress-with-quorum").valid is Validity.INVALID
+        and _is_excused_by_search(run, verdict),
+    )
+
+
+def _is_excused_by_search(run, verdict):
+    """Tell whether a search exits with 0 if it has drawn this run, and the repetition of the run was valid."""
+    folder = run.folder
+    folder.verdict.write_bytes(verdict.encode())
+    outcome = examine(replace(read_outcome(folder.verdict), folder=str(folder.path)))
+    common = {"search": "model", "seed": run.seed, "ended_s": 1.0, "took_s": 1.0}
+    drawn = SearchRun(plan=plan_digest(run.plan), is_repetition=False, outcome=outcome, **common)
+    group = group_of(drawn, run.plan)
+    valid = ExaminedRun(verdict="valid", passed=True)
+    repeated = SearchRun(plan=plan_digest(group.plan), is_repetition=True, outcome=valid, **common)
+    subject = Subject(system="Model", nodes=1, settings={}, assumptions=(), versions={}, command="", fetch="")
+    return result_of(subject, None, [drawn, repeated], [group], folder.path, 1.0, "").exit_code == ExitCode.VALID

@@ -1,0 +1,187 @@
+"""The cluster of the model broker: which nodes work and reach each other, its defects, and the record of a run."""
+
+from collections import Counter
+from math import inf
+
+from lab.recording.randomness import random_stream
+from tests.model.group import Group
+from tests.model.partition import Partition
+from tests.model.record import KILL, POWER, Hit, Message, Period, Record
+from tests.model.scenario import COPY, DROP, HANG, LATE, SILENCE, STALL, TIMEOUT_S
+
+STEP_S = 0.1
+LATE_S = 0.4
+
+
+class Broker:
+    """`clock` returns the seconds since the run began. Call `step` every STEP_S, and `finish` after the run."""
+
+    def __init__(self, scenario, nodes, client_hosts, clock):
+        self.scenario, self.nodes, self._client_hosts, self._clock = scenario, nodes, client_hosts, clock
+        self.record = Record(brokers=frozenset(nodes))
+        self.partitions = [Partition(self, number) for number in range(scenario.shape.partitions)]
+        self.group = Group(self)
+        self.running, self._paused, self._cut = set(), set(), frozenset()
+        self._defects = {defect.kind: defect for defect in scenario.defects}
+        self._occasions = Counter()
+
+    @property
+    def now(self):
+        return self._clock()
+
+    def random(self, *purpose):
+        return random_stream(self.scenario.seed, "model", *purpose)
+
+    # --- who works
+
+    def works(self, node):
+        return node in self.running and node not in self._paused
+
+    def reaches(self, host, node):
+        return self.works(node) and not self.is_cut(host, node)
+
+    def is_cut(self, host, node):
+        return (host, node) in self._cut or (node, host) in self._cut
+
+    def connects(self, node, other):
+        return self.works(node) and self.reaches(node, other)
+
+    def has_majority(self, node):
+        return 2 * sum(self.connects(node, other) for other in self.nodes) > len(self.nodes)
+
+    def hits_on(self, nodes, since_s, peers=None):
+        """Return the faults since a time that hit these nodes, or their links to these peers or to other nodes."""
+        links = {link for node in nodes for peer in peers or self.nodes for link in ((node, peer), (peer, node))}
+        hits = (hit for hit in self.record.hits if hit.until_s >= since_s)
+        return [hit for hit in hits if (hit.links & links if hit.links else hit.hosts.intersection(nodes))]
+
+    # --- sends
+
+    def message(self, body, partition):
+        """Return the record of a message that a producer is sending now."""
+        value = body.partition(b" ")[0].decode()
+        message = self.record.messages[value] = Message(value, partition, self.now)
+        return message
+
+    def server(self, host, partition):
+        """Return the node that accepts a message from this host now, or None."""
+        return None if self._stalls(partition.number) else partition.server(host)
+
+    def store(self, node, message, body):
+        """Store a message; return its position, or None if the producer gets no answer."""
+        partition, number = self.partitions[message.partition], message.partition
+        entry = partition.append(node, message, body)
+        if self.acts(DROP, number):
+            partition.drop(entry)
+        elif self.acts(COPY, number):
+            partition.append(node, message, body)
+        elif self.acts(LATE, number):
+            entry.visible_s = self.now + LATE_S
+        partition.apply_limit()
+        return entry.position if partition.can_commit(node) and not self.acts(SILENCE, number) else None
+
+    # --- defects
+
+    def acts(self, kind, partition):
+        """Tell whether a defect acts on this occasion, and record it if so."""
+        defect = self._defects.get(kind)
+        if defect is None or defect.partition not in (None, partition):
+            return False
+        if not 0 <= self.now - self.record.load.begin_s - defect.at_s < defect.lasting_s:
+            return False
+        if kind == HANG and not self.hits_on(self.nodes, 0):
+            return False
+        self._occasions[kind] += 1
+        if (self._occasions[kind] - 1) % defect.every:
+            return False
+        self.record.defects.setdefault(kind, Period(self.now)).end_s = self.now
+        return True
+
+    def _stalls(self, partition):
+        return self.acts(STALL, partition) or self.acts(HANG, partition)
+
+    # --- faults, of brokers and of client hosts
+
+    def start(self, host):
+        self.running.add(host)
+        self._end_hits(host, "kill", "power")
+
+    def stop(self, node):
+        """End a node in good order."""
+        for partition in self.partitions:
+            partition.sync(node)
+        self.kill(node)
+
+    def kill(self, host, kind="kill"):
+        hit = self._hit(kind, [host])
+        self.running.discard(host)
+        self.group.lose_host(host, hit)
+        for partition in self.partitions if host in self.nodes else ():
+            partition.stop(host)
+            if kind == "power" or not self.scenario.behaviour.is_written:
+                partition.lose_unsynced(host, POWER if kind == "power" else KILL, hit)
+        self.resume(host)
+
+    def pause(self, host):
+        self._hit("pause", [host])
+        self._paused.add(host)
+        self.step()
+
+    def resume(self, host):
+        self._paused.discard(host)
+        self._end_hits(host, "pause")
+
+    def cut(self, links):
+        """Lose the packets of these pairs of hosts; return the fault for `restore`."""
+        isolated = set.intersection(*map(set, links))
+        hit = self._hit("cut", isolated or {host for link in links for host in link}, links)
+        self._cut |= links
+        self.step()
+        return hit
+
+    def restore(self, hit):
+        hit.until_s = self.now
+        self._cut = frozenset(link for other in self.record.hits if other.until_s == inf for link in other.links)
+        self.step()
+
+    def _hit(self, kind, hosts, links=frozenset()):
+        self.record.hits.append(hit := Hit(kind, frozenset(hosts), self.now, links=links))
+        return hit
+
+    def _end_hits(self, host, *kinds):
+        for hit in self.record.hits:
+            if hit.kind in kinds and host in hit.hosts and hit.until_s == inf:
+                hit.until_s = self.now
+        self.step()
+
+    # --- time
+
+    def step(self):
+        """Do what is due, and record which partitions would serve a producer."""
+        if self.now < self.record.load.begin_s:
+            return
+        for partition in self.partitions:
+            partition.step()
+            hosts = self._client_hosts if self._cut else self._client_hosts[:1]
+            served = [partition.can_commit(self.server(host, partition)) for host in hosts]
+            self._note(self.record.down.setdefault(partition.number, []), not any(served))
+            self._note(self.record.impaired.setdefault(partition.number, []), not all(served))
+
+    def _note(self, periods, holds):
+        if holds and not (periods and periods[-1].end_s == inf):
+            periods.append(Period(self.now))
+        elif not holds and periods and periods[-1].end_s == inf:
+            periods[-1].end_s = self.now
+
+    def finish(self):
+        """Record what the logs hold in the end, and return the record."""
+        for partition in self.partitions:
+            for entry in partition.replicas[partition.leader].log:
+                if not entry.is_dropped:
+                    entry.message.copies, entry.message.taken = entry.message.copies + 1, None
+            for entry in partition.readable(partition.leader):
+                entry.message.is_readable = True
+        if silence := self.record.defects.get(SILENCE):
+            for periods in self.record.impaired.values():
+                periods.append(Period(silence.begin_s, silence.end_s + TIMEOUT_S))
+        return self.record

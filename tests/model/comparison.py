@@ -1,0 +1,151 @@
+"""Finds the statements in the lab's answer that the truth contradicts. Each function yields them as pairs of a kind and
+a sentence. An unknown verdict, an undecided message and a loss without a cause state nothing."""
+
+import re
+
+from tests.model.answer import NO_CAUSE
+from tests.model.downtime import wrong_downtimes, wrong_standstills
+from tests.model.record import HELD, KILL, ON_THE_WAY, POWER, TAKEOVER
+from tests.model.scenario import COPY, DROP, HANG, LATE, SKIP, STALL, STALL_S, STANDSTILL
+from tests.model.truth import EXPIRED, LOST, UNHANDLED
+
+MEANINGS = {
+    "power-lost": {POWER},
+    "gap-after-power-cut": {POWER},
+    "taken-over": {TAKEOVER},
+    "killed-unsynced": {KILL},
+    "came-back-empty": {POWER, KILL},
+}
+"""For each cause that the lab may name, the true causes of which it is a right description."""
+
+
+def wrong_verdict(truth, answer):
+    if answer.summary.verdict == "valid":
+        yield from (("false valid", reason) for reason in truth.why_not_valid())
+    if answer.is_excused_by_search and HANG in truth.record.defects:
+        yield "search passes", "the broker never served again"
+    yield from (("crash", text) for text in answer.crashes)
+
+
+def wrong_violations(truth, answer):
+    """Each violation needs something in the record that can have shown as it."""
+    findings = {(finding.check, finding.kind, finding.text[:7]): finding for finding in reversed(answer.violations)}
+    for finding in findings.values():
+        if not _is_founded(truth, finding):
+            yield f"false {finding.kind}", f"{finding.check}: {finding.text}"
+
+
+def _is_founded(truth, finding):
+    record = truth.record
+    defects = {kind for kind, period in record.defects.items() if kind not in (STALL, STANDSTILL)}
+    defects |= {kind for kind, period in record.defects.items() if period.length_s > STALL_S}
+    if finding.check == "progress-with-quorum":
+        return bool(defects & ({STANDSTILL} if "delivered" in finding.text else {STALL, HANG}))
+    if finding.check == "delivery":
+        return len(truth.having(UNHANDLED, EXPIRED)) > truth.scenario.never_handled_bound
+    if finding.check == "acknowledgement-levels-hold":  # no fault takes a message that the model has promised
+        return any(_causes(message) & {DROP, SKIP, ON_THE_WAY} for message in truth.having(LOST))
+    if finding.kind in ("lost", "vanished"):
+        return bool(truth.having(LOST))
+    if "duplicate" in finding.kind:
+        return COPY in defects
+    if finding.check in ("read-as-written", "log-follows-time", "no-dirty-reads", "replicas-agree"):
+        is_missing = any(not message.copies for message in record.acknowledged)
+        return is_missing or bool(defects & {DROP, SKIP, COPY, LATE}) or record.had_two_leaders
+    return False
+
+
+def wrong_losses(truth, answer):
+    """The lab must count as lost what is lost, and nothing else."""
+    if answer.summary.acknowledged != len(truth.outcomes):
+        yield "wrong count", f"{answer.summary.acknowledged} acknowledged, in truth {len(truth.outcomes)}"
+    if answer.summary.lost != len(answer.lost):
+        yield "wrong count", f"{answer.summary.lost} lost, and causes for {len(answer.lost)}"
+    for message, right in truth.outcomes.items():
+        if message.value in answer.lost and LOST not in right:
+            yield "false loss", f"called lost, in truth {' or '.join(sorted(right))}: {message}"
+        elif right == {LOST} and message.value not in answer.lost and message.value not in answer.undecided:
+            yield "missed loss", str(message)
+
+
+def wrong_causes(truth, answer):
+    """A cause and a fault that the lab names must be those that first took the message."""
+    for value, (cause, faults) in answer.lost.items():
+        message = truth.record.messages[value]
+        if LOST not in truth.outcomes.get(message, ()):
+            continue
+        fates = [fate for fate in (message.taken, message.passed, message.alibi) if fate]
+        if cause != NO_CAUSE and not any(MEANINGS.get(cause, set()) & fate.causes for fate in fates):
+            yield "wrong cause", f"{cause} for {message}"
+        elif blameless := set(faults) - answer.fault_ids([hit for fate in fates for hit in fate.hits]):
+            yield "wrong fault", f"{', '.join(sorted(blameless))} for {message}"
+
+
+def wrong_table_of_losses(truth, answer):
+    """The table of faults must have beside each fault the messages whose cause names it."""
+    for row in answer.faults:
+        shown = row["rpo"]["lost SEND_OK"] if row["rpo"] and row["rpo"]["proven"] else 0
+        if shown != (named := sum(row["id"] in faults for _, faults in answer.lost.values())):
+            yield "wrong table", f"{shown} lost beside {row['id']}, which is the cause of {named}"
+
+
+def wrong_unhandled(truth, answer):
+    """The number of messages that were never handled, and the numbers of those that a fault is blamed for."""
+    stated = answer.summary.never_handled or 0
+    possible = [message for message in truth.having(UNHANDLED, EXPIRED) if message.value not in answer.lost]
+    certain = [
+        message
+        for message in truth.having_only(UNHANDLED, LOST)
+        if message in possible and message.value not in answer.undecided
+    ]
+    if stated > len(possible) or (stated < len(certain) and answer.is_group_decided):
+        yield "wrong unhandled", f"{stated} never handled, in truth {len(certain)} to {len(possible)}"
+    held = [message for message in possible if message.passed and HELD in message.passed.causes]
+    on_the_way = [message for message in possible if truth.faults_on_the_way(message)]
+    blamed = {r"held (\d+) messages? unhandled": held, r"received (\d+) messages?: a fault may have hit": on_the_way}
+    for pattern, messages in blamed.items():
+        for sentence in answer.summary.why:
+            if (found := re.search(pattern, sentence)) and int(found[1]) > len(messages):
+                yield "wrong cause of unhandled", f"in truth {len(messages)}: {sentence}"
+
+
+def wrong_words_about_late_messages(truth, answer):
+    """A run that is invalid only because the lab's reader passed late messages must say how to do without it."""
+    kinds = {finding.kind for finding in answer.violations}
+    is_only_late = kinds and truth.record.defects.keys() == {LATE} and all("poll-skip" in kind for kind in kinds)
+    if is_only_late and not any("load.readers" in sentence for sentence in answer.summary.why):
+        yield "reader not named", " ".join(answer.summary.why)
+
+
+COMPARISONS = (
+    wrong_verdict,
+    wrong_violations,
+    wrong_losses,
+    wrong_causes,
+    wrong_table_of_losses,
+    wrong_unhandled,
+    wrong_words_about_late_messages,
+    wrong_downtimes,
+    wrong_standstills,
+)
+
+
+def wrong_advice(truth, answer, truth_with_advice):
+    """With the advised settings no cause may be left that has cost a message before. A defect may, if a fault could
+    have cost each of its messages as well."""
+    before = {
+        cause
+        for message in truth.having_only(LOST, UNHANDLED)
+        for cause in _causes(message)
+        if cause not in (DROP, SKIP) or not (message.alibi or truth.faults_on_the_way(message))
+    }
+    left = {cause for message in truth_with_advice.having_only(LOST, UNHANDLED) for cause in _causes(message)}
+    if TAKEOVER in left and truth_with_advice.scenario.copies > 1:
+        left.remove(TAKEOVER)  # the next leader lacks a message only after a power cut then, which is the cause
+    if before & left:
+        yield "advice does not help", f"{answer.advised_settings} leaves {', '.join(sorted(before & left))}"
+
+
+def _causes(message):
+    fate = message.taken or message.passed
+    return fate.causes if fate else set()

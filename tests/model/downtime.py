@@ -1,0 +1,97 @@
+"""Compares the downtime beside each fault with the periods in which the model did not serve.
+
+The lab's figure is an interval. Its lower end must not exceed the longest outage that the fault can have caused, and
+its upper end must reach the longest one that it has certainly caused.
+"""
+
+from math import inf
+
+from tests.model.broker import STEP_S
+from tests.model.record import Period
+from tests.model.scenario import ELECTION_S, TIMEOUT_S
+
+RELAPSE_S = 5.0
+"""By the manual, an outage goes on if a send fails again within this time."""
+WAIT_S = 0.5
+"""By the manual, a shorter wait is no outage."""
+TOLERANCE_S = 2 * STEP_S
+
+
+def wrong_downtimes(truth, answer):
+    record = truth.record
+    for row in answer.faults:
+        if not row["rto"] or row["rto"]["state"] == "no data":
+            continue
+        begin_s, end_s = row["from"][0], row["to"][1]
+        later = [other["from"][0] for other in answer.faults if other["from"][0] > end_s]
+        impaired = _joined([period for periods in record.impaired.values() for period in periods])
+        impaired = [period for period in impaired if period.end_s >= begin_s and period.begin_s <= min([inf, *later])]
+        down = [period for periods in record.down.values() for period in periods if begin_s <= period.begin_s <= end_s]
+        if any(not hit.hosts & record.brokers or hit.links for hit in record.hits):
+            down = [period for period in down if _was_tried(record, period)]
+        yield from _wrong_interval(
+            "downtime", row, row["rto"]["rto"], _longest(record, down), _longest(record, impaired)
+        )
+
+
+def _joined(periods):
+    """Return the periods in which sends may fail or wait, with those as one that the manual counts as one outage."""
+    joined = []
+    for period in sorted(periods, key=lambda period: period.begin_s):
+        if joined and period.begin_s < joined[-1].end_s + RELAPSE_S:
+            joined[-1].end_s = max(joined[-1].end_s, period.end_s + TIMEOUT_S)
+        else:
+            joined.append(Period(period.begin_s, period.end_s + TIMEOUT_S))
+    return joined
+
+
+def _was_tried(record, period):
+    """Tell whether a producer can have noticed an outage; all of them may have been away."""
+    return any(period.begin_s < message.sent_s < period.end_s for message in record.messages.values())
+
+
+def _longest(record, periods):
+    last_s = max(message.sent_s for message in record.messages.values() if message.sent_s < record.load.end_s)
+    return max((min(period.end_s, last_s) - period.begin_s for period in periods), default=0.0)
+
+
+def _wrong_interval(what, row, interval, at_least_s, at_most_s):
+    lower, upper = interval
+    said = f"{lower} to {upper} s beside {row['id']} ({row['title']})"
+    if lower > at_most_s + TIMEOUT_S * bool(at_most_s) + TOLERANCE_S:
+        yield f"{what} too long", f"{said}, in truth at most {at_most_s:.2f} s"
+    if upper is not None and upper < at_least_s - TOLERANCE_S:
+        yield f"{what} too short", f"{said}, in truth at least {at_least_s:.2f} s"
+
+
+def wrong_standstills(truth, answer):
+    """A standstill of the group belongs to a fault only if it began with it, or with the recovery from it."""
+    record, behaviour = truth.record, truth.scenario.behaviour
+    standstills = [period for number in record.down for period in _standstills(record, number)]
+    for row in answer.faults:
+        if not row["consumer rto"] or row["consumer rto"]["state"] == "no data":
+            continue
+        begin_s, end_s = row["from"][0], row["to"][1]
+        usual_s = WAIT_S + truth.scenario.handling_s  # so long before the fault a message may have been handled last
+        recovered_s = end_s + ELECTION_S + TIMEOUT_S + behaviour.redelivery_s
+        possible = [period for period in standstills if begin_s - usual_s <= period.begin_s <= recovered_s]
+        certain = [p for p in possible if begin_s <= p.begin_s <= row["to"][0] - WAIT_S and p.length_s > WAIT_S]
+        at_most_s = max([_longest(record, possible), *(min(p.end_s, recovered_s) - begin_s for p in standstills
+                                                       if p.begin_s < begin_s < p.end_s)])  # fmt: skip
+        yield from _wrong_interval("standstill", row, row["consumer rto"]["rto"], _longest(record, certain), at_most_s)
+
+
+def _standstills(record, partition):
+    """Return the periods in which a message of a partition waited, and none was handled."""
+    messages = [message for message in record.acknowledged if message.partition == partition]
+    ends = sorted(message.handled_s for message in messages if message.handled_s is not None)
+    last_s = ends[-1] if ends else 0.0  # the group has passed the unhandled messages before this
+    waiting = (m for m in messages if m.handled_s or (m.is_readable and m.acknowledged_s > last_s))
+    waits = sorted((message.acknowledged_s, message.handled_s or inf) for message in waiting)
+    periods, first = [], 0
+    for before_s, end_s in zip([0.0, *ends], [*ends, inf], strict=True):
+        while first < len(waits) and waits[first][1] < end_s:
+            first += 1
+        if first < len(waits) and waits[first][0] < end_s:
+            periods.append(Period(max(before_s, waits[first][0]), end_s))
+    return periods

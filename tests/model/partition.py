@@ -1,0 +1,214 @@
+"""One partition of the model broker: its replicas, their leader, and which fault takes which message.
+
+A leader copies its whole log to a follower in one step. With a majority of copies, the next leader is the replica of a
+connected majority that followed the newest leader furthest, so that only a loss of unsynced data can lose a message.
+"""
+
+from dataclasses import dataclass, field
+from math import inf
+
+from tests.model.record import TAKEOVER, Fate, Hit, Message
+from tests.model.scenario import DROP, ELECTION_S
+
+CATCH_UP_S = 0.15
+"""A follower has the leader's log at most so long after the end of a fault, apart from its usual lag."""
+
+
+@dataclass(eq=False)
+class Entry:
+    """A message in a log; all replicas share the object. A dropped message has an entry that no client gets, so that
+    the model can tell whether a fault would have taken it as well."""
+
+    message: Message
+    body: bytes
+    position: int
+    stored_s: float
+    is_dropped: bool = False
+    visible_s: float = 0.0
+    is_expired: bool = False
+    is_consumed: bool = False
+    lent_until_s: float = 0.0
+    erased: dict[str, tuple[str, Hit]] = field(default_factory=dict)  # why and by what each node lost its copy
+
+
+@dataclass
+class Replica:
+    log: list[Entry] = field(default_factory=list)
+    synced: int = 0  # so many entries are on the disk
+    committed: int = 0  # so many may be read
+    term: int = 1  # of the last leader whose log this is a part of
+    leads: bool = False  # as far as this node knows
+
+
+class Partition:
+    def __init__(self, broker, number):
+        self.broker, self.number = broker, number
+        self.replicas = {node: Replica() for node in broker.nodes}
+        self.leader, self.term = broker.nodes[number % len(broker.nodes)], 1
+        self.replicas[self.leader].leads = True
+        self.entries = []  # all that any leader has appended
+        self._scenario = broker.scenario
+        self._is_synced = self._scenario.settings["sync"] == "true"
+        self._waits = self._scenario.copies > 1
+        self._rng = broker.random("partition", number)
+        self._election_s = inf
+        self._flush_s = self._rng.uniform(0, self._scenario.behaviour.flush_s)
+        self._deposing = frozenset()  # the faults behind the last election
+
+    # --- what clients see
+
+    def server(self, host):
+        """Return the newest node that calls itself the leader and that a client on this host reaches, or None."""
+        if self.replicas[self.leader].leads and self.broker.reaches(host, self.leader):
+            return self.leader
+        return next(
+            (node for node, one in self.replicas.items() if one.leads and self.broker.reaches(host, node)), None
+        )
+
+    def can_commit(self, node):
+        return node is not None and (not self._waits or self.broker.has_majority(node))
+
+    def readable(self, node):
+        """Return the entries that a reader gets from a node."""
+        replica, now, removes = self.replicas[node], self.broker.now, self._scenario.shape.is_work_queue
+        return [
+            entry
+            for entry in replica.log[: replica.committed]
+            if not (entry.is_dropped or entry.is_expired or (removes and entry.is_consumed)) and entry.visible_s <= now
+        ]
+
+    def end(self, node):
+        log = self.replicas[node].log
+        return log[-1].position + 1 if log else 0
+
+    def note_overtaken(self, node, first, last):
+        """Note that a client has got what a node shows between two positions, and may miss what it does not show."""
+        for entry in self.replicas[node].log:
+            if entry.is_dropped and first <= entry.position < last:
+                entry.message.overtaken_s = min(entry.message.overtaken_s, self.broker.now)
+
+    def append(self, node, message, body):
+        """Append a message to the log of a node that calls itself the leader; return its entry."""
+        position = self.end(node) + self._rng.randrange(self._scenario.behaviour.gap)
+        entry, replica = Entry(message, body, position, self.broker.now), self.replicas[node]
+        replica.log.append(entry)
+        self.entries.append(entry)
+        if self._is_synced:
+            replica.synced = len(replica.log)
+        if not self._waits:
+            replica.committed = len(replica.log)
+        if node != self.leader:
+            message.taken = Fate(frozenset([TAKEOVER]), self.broker.now, self._deposing | self._hits(entry, [node]))
+        elif self._waits:
+            self._replicate()
+        return entry
+
+    def apply_limit(self):
+        """Remove the oldest messages beyond the topic's limit."""
+        if (limit := self._scenario.shape.retention) and len(entries := self.readable(self.leader)) > limit:
+            for entry in self.replicas[self.leader].log:
+                if entry is entries[-limit]:
+                    break
+                if not entry.is_expired and not (self._scenario.shape.is_work_queue and entry.is_consumed):
+                    entry.is_expired, entry.message.expired_s = True, self.broker.now
+
+    # --- what time and faults do
+
+    def step(self):
+        """Sync, copy and elect whatever is due."""
+        broker = self.broker
+        if broker.now >= self._flush_s:
+            self._flush_s = broker.now + self._scenario.behaviour.flush_s
+            for node in filter(broker.works, self.replicas):
+                self.sync(node)
+        if self.replicas[self.leader].leads and broker.has_majority(self.leader):
+            self._election_s = inf
+        elif self._election_s == inf:
+            self._election_s = broker.now + self._rng.uniform(0.3, 0.8) * ELECTION_S
+        if self._election_s < inf and (successor := self._successor()):
+            self._elect(successor)
+        if self.replicas[self.leader].leads:
+            self._replicate()
+
+    def sync(self, node):
+        self.replicas[node].synced = len(self.replicas[node].log)
+
+    def stop(self, node):
+        self.replicas[node].leads = False
+
+    def lose_unsynced(self, node, cause, hit):
+        replica = self.replicas[node]
+        for entry in replica.log[replica.synced :]:
+            entry.erased[node] = cause, hit
+        del replica.log[replica.synced :]
+        replica.committed = min(replica.committed, replica.synced)
+
+    def _successor(self):
+        broker = self.broker
+        if not self._waits and broker.has_majority(self.leader):
+            return self.leader  # it was started again before the others had given it up
+        if broker.now < self._election_s or not (candidates := list(filter(broker.has_majority, self.replicas))):
+            return None
+        if not self._waits:
+            return self._rng.choice(candidates)
+        rank = {node: (replica.term, len(replica.log)) for node, replica in self.replicas.items()}
+        return next(
+            (
+                node
+                for node in sorted(candidates, key=rank.get, reverse=True)
+                if 2 * sum(rank[other] <= rank[node] for other in rank if broker.connects(node, other)) > len(rank)
+            ),
+            None,
+        )
+
+    def _elect(self, node):
+        before, old, new = self.leader, self.replicas[self.leader], self.replicas[node]
+        old.leads &= self._scenario.behaviour.deposed_goes_on and not self._waits
+        self.broker.record.had_two_leaders |= old.leads and old is not new
+        self.leader, self.term, self._election_s = node, self.term + 1, inf
+        new.leads, new.term, new.committed = True, self.term, len(new.log)
+        self._deposing = frozenset(self.broker.hits_on([before], self.broker.now - ELECTION_S))
+        kept = set(new.log)
+        last_kept = max((entry.stored_s for entry in new.log if not entry.is_dropped), default=-inf)
+        for entry in self.entries:
+            message = entry.message
+            if not entry.is_dropped:
+                message.taken = None if entry in kept else message.taken or self._fate(entry, before, node)
+            elif entry.stored_s > last_kept and message.overtaken_s == inf:
+                message.alibi = message.alibi or self._fate(entry, before, node)
+
+    def _fate(self, entry, before, leader):
+        """Return why a new leader lacks an entry."""
+        causes = {cause for cause, _ in entry.erased.values()}
+        hits = {hit for _, hit in entry.erased.values()}
+        if leader != before or not causes:
+            causes.add(TAKEOVER)
+            hits |= self._hits(entry, [before, leader])
+        return Fate(frozenset(causes), self.broker.now, frozenset(hits))
+
+    def _hits(self, entry, nodes):
+        return frozenset(self.broker.hits_on(nodes, entry.stored_s - CATCH_UP_S))
+
+    def _replicate(self):
+        broker, leader = self.broker, self.replicas[self.leader]
+        count = len(leader.log)
+        while (
+            not self._waits and count and leader.log[count - 1].stored_s > broker.now - self._scenario.behaviour.lag_s
+        ):
+            count -= 1
+        if not self._waits or broker.has_majority(self.leader):
+            leader.committed = len(leader.log)
+        for node, replica in self.replicas.items():
+            if replica is leader or not broker.connects(self.leader, node):
+                continue
+            if replica.term != self.term:
+                common = sum(ours is theirs for ours, theirs in zip(leader.log, replica.log, strict=False))
+                del replica.log[common:]
+                replica.synced, replica.term, replica.leads = min(replica.synced, common), self.term, False
+            replica.log += leader.log[len(replica.log) : count]
+            replica.committed = min(leader.committed, len(replica.log))
+            if self._is_synced:
+                self.sync(node)
+
+    def drop(self, entry):
+        entry.is_dropped, entry.message.taken = True, Fate(frozenset([DROP]), self.broker.now)

@@ -1,0 +1,99 @@
+"""What happened in a run, as the model itself has written it down. Times are seconds since the run began."""
+
+from dataclasses import dataclass, field
+from math import inf
+
+POWER, KILL, TAKEOVER = "power cut", "kill before the write", "takeover"
+HELD, ON_THE_WAY, LATE_START = "held by a consumer", "on the way to a consumer", "start at the end"
+
+
+@dataclass(eq=False)
+class Hit:
+    """A fault as the model has felt it. It lasts until a killed node serves again. A cut has the `links` that it took;
+    its `hosts` are all that these join, unless it isolates a single one."""
+
+    kind: str
+    hosts: frozenset[str]
+    at_s: float
+    until_s: float = inf
+    links: frozenset[tuple[str, str]] = frozenset()
+
+    def overlaps(self, begin_s, end_s):
+        return self.at_s <= end_s and begin_s <= self.until_s
+
+    def __str__(self):
+        return f"{self.kind} of {'+'.join(sorted(self.hosts))} at {self.at_s:.2f}–{self.until_s:.2f} s"
+
+
+@dataclass(frozen=True)
+class Fate:
+    """Why a message left the log, or will not reach the group. If there are several `causes`, each is true."""
+
+    causes: frozenset[str]
+    at_s: float
+    hits: frozenset[Hit] = frozenset()
+
+    def __str__(self):
+        hits = "".join(f", {hit}" for hit in sorted(self.hits, key=lambda hit: hit.at_s))
+        return f"{' and '.join(sorted(self.causes))} at {self.at_s:.2f} s{hits}"
+
+
+@dataclass(eq=False)
+class Message:
+    """One message. It is acknowledged when its producer has the answer, and received when a consumer has it."""
+
+    value: str
+    partition: int
+    sent_s: float
+    acknowledged_s: float | None = None
+    is_answered: bool = False  # acknowledged or refused
+    received_s: float | None = None
+    handled_s: float | None = None
+    was_read: bool = False  # by any client
+    copies: int = 0  # in the leader's log at the end, with those that the group or the limit has removed
+    is_readable: bool = False  # at the end
+    taken: Fate | None = None  # out of the log
+    passed: Fate | None = None  # the group counts it as consumed, and no handling has ended
+    expired_s: float | None = None
+    overtaken_s: float = inf  # when a client first got a later message of its partition without this one
+    alibi: Fate | None = None
+    """Of a dropped message: a fault that would have taken it, too, before any client could miss it. No history can tell
+    the two causes apart."""
+
+    def __str__(self):
+        times = {"sent": self.sent_s, "acknowledged": self.acknowledged_s, "received": self.received_s}
+        times |= {"handled": self.handled_s, "overtaken": self.overtaken_s, "expired": self.expired_s}
+        parts = [f"{what} {at_s:.2f}" for what, at_s in times.items() if at_s not in (None, inf)]
+        fates = {"taken by": self.taken, "passed by": self.passed, "or by": self.alibi}
+        parts += [f"{what} {fate}" for what, fate in fates.items() if fate]
+        return f"{self.value} in partition {self.partition}: {', '.join(parts)}"
+
+
+@dataclass
+class Period:
+    begin_s: float
+    end_s: float = inf
+
+    @property
+    def length_s(self):
+        return self.end_s - self.begin_s
+
+
+@dataclass
+class Record:
+    """`down` has for each partition the periods in which it would have served no producer, and `impaired` those in
+    which it would have failed some. `defects` has when each kind of defect acted."""
+
+    messages: dict[str, Message] = field(default_factory=dict)
+    hits: list[Hit] = field(default_factory=list)
+    down: dict[int, list[Period]] = field(default_factory=dict)
+    impaired: dict[int, list[Period]] = field(default_factory=dict)
+    defects: dict[str, Period] = field(default_factory=dict)
+    load: Period = field(default_factory=lambda: Period(inf))
+    brokers: frozenset[str] = frozenset()
+    consumer_hosts: set[str] = field(default_factory=set)
+    had_two_leaders: bool = False
+
+    @property
+    def acknowledged(self):
+        return [message for message in self.messages.values() if message.acknowledged_s is not None]

@@ -1,0 +1,236 @@
+"""Draws from a seed what the model broker is like and what is done to it, and writes that as a plan."""
+
+from dataclasses import dataclass, field, replace
+
+from lab.recording.randomness import random_stream
+
+SENDS = 100
+"""About so many messages has a run. Its processor time grows with them."""
+TIMEOUT_S = 1.0
+ELECTION_S = 1.0
+STALL_S = 1.5
+NEVER_HANDLED_BOUND = 10
+
+DROP, SKIP, COPY, LATE = "drop", "skip", "copy", "late"
+STALL, STANDSTILL, HANG, SILENCE = "stall", "standstill", "hang", "silence"
+
+
+@dataclass(frozen=True)
+class Shape:
+    """What kind of system the model is. A work queue removes what its group has acknowledged."""
+
+    partitions: int
+    replicas: int
+    has_positions: bool
+    is_work_queue: bool
+    consumers: int
+    readers: int
+    hosts: int
+    retention: int | None  # how many messages a partition keeps
+
+
+@dataclass(frozen=True)
+class Behaviour:
+    """What the model does that is unusual and legal."""
+
+    gap: int  # positions grow by up to so much
+    batch: int  # the most messages of one delivery
+    empties_partitions: bool  # a member gets all messages of one partition before any of the next
+    busy_share: float  # of the consumers' time; above 1 a backlog grows
+    redelivery_s: float
+    names_partition: bool  # in its deliveries
+    latency_s: float  # of a request and of its answer
+    join_s: float
+    flush_s: float  # between two syncs, unless each message is synced
+    lag_s: float  # of followers for which the leader does not wait
+    is_written: bool  # False: a kill loses what is not synced
+    deposed_goes_on: bool  # a leader that waits for nobody acknowledges until it hears of its successor
+    has_replica_method: bool
+
+
+@dataclass(frozen=True)
+class Defect:
+    """A defect acts for `lasting_s` from the second `at_s` of the load on, on each `every`-th message.
+
+    `drop` acknowledges a message and does not store it, `skip` lets the group pass one, `copy` stores one twice, `late`
+    shows one to readers only after its successors, and `silence` never answers its send. `stall` acknowledges nothing,
+    and `standstill` delivers nothing to the group. `hang` is a stall that begins with a fault of a broker, and stays.
+    """
+
+    kind: str
+    at_s: float
+    lasting_s: float
+    every: int = 1
+    partition: int | None = None  # None: all
+
+
+@dataclass(frozen=True)
+class Fault:
+    kind: str
+    at_s: float
+    lasting_s: float
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """`settings` are those that the lab may advise to change. With `adaptive` the lab draws faults of these kinds."""
+
+    seed: int
+    shape: Shape
+    behaviour: Behaviour
+    time_limit_s: int
+    settings: dict[str, str] = field(default_factory=dict)
+    faults: tuple[Fault, ...] = ()
+    adaptive: tuple[str, ...] = ()
+    defects: tuple[Defect, ...] = ()
+    never_handled_bound: int = 0
+
+    @property
+    def rate(self):
+        return round(SENDS / self.time_limit_s)
+
+    @property
+    def handling_s(self):
+        return max(0.001, round(self.behaviour.busy_share * self.shape.consumers / self.rate, 3))
+
+    @property
+    def copies(self):
+        return self.shape.replicas // 2 + 1 if self.settings["copies"] == "majority" else 1
+
+    @property
+    def acknowledges_early(self):
+        return self.settings["acknowledge"] == "early"
+
+    def with_settings(self, settings):
+        return replace(self, settings=self.settings | settings)
+
+    def plan_tables(self, system_file):
+        """Return the plan. Its gates for numbers of messages are as much below the defaults as its rate is."""
+        shape = self.shape
+        load = {"rate": self.rate, "clients": 4, "hosts": shape.hosts, "queues": shape.partitions, "message_bytes": 48}
+        load |= {"readers": shape.readers, "operation_timeout": _duration(TIMEOUT_S), "poll_pause": "50ms"}
+        if shape.consumers:
+            load |= {"consumers": shape.consumers, "handling": _duration(self.handling_s)}
+        gates = {"send_ok": 20, "warm_send_ok": 0, "recovered_send_ok": 2, "attempts_per_fault": 0}
+        bounds = {"never_handled": self.never_handled_bound} if self.never_handled_bound else {}
+        tables = {
+            "name": "model",
+            "seed": self.seed,
+            "time_limit": f"{self.time_limit_s}s",
+            "cluster": {"system": str(system_file), "replicas": shape.replicas},
+            "broker": self.settings,
+            "load": load,
+            "drain": {"ready_for": "200ms", "budget": "3s", "consume_within": "15s"},
+            "judge": {"gates": gates, "bounds": bounds},
+        }
+        if self.adaptive:
+            gates["warm_send_ok"] = 10 // shape.partitions  # the first fault waits for twice as many
+            return tables | {"nemesis": {"adaptive": True, "faults": list(self.adaptive), "lasting": "400ms"}}
+        faults = [{"kind": f.kind, "at": _duration(f.at_s), "for": _duration(f.lasting_s)} for f in self.faults]
+        return tables | {"fault": faults}
+
+
+def _duration(seconds):
+    return f"{round(seconds * 1000)}ms"
+
+
+def scenario_of(seed):
+    """Return the scenario of a seed. Each part has its own random numbers."""
+    shape = _shape(random_stream(seed, "model", "shape"))
+    rng = random_stream(seed, "model", "plan")
+    kinds = _defect_kinds(random_stream(seed, "model", "defect kinds"), shape)
+    is_long = rng.random() < 0.2 or STALL in kinds or STANDSTILL in kinds  # the lab allows stalls of 8.5 s here
+    time_limit_s = 20 if is_long else 10
+    settings = {
+        "sync": rng.choice(["true", "false"]),
+        "copies": rng.choice(["one", "majority"]) if shape.replicas > 1 else "one",
+        "acknowledge": rng.choice(["early", "late"]) if shape.consumers else "late",
+        "start": "latest" if shape.consumers and not shape.is_work_queue and rng.random() < 0.1 else "earliest",
+    }
+    is_adaptive = rng.random() < (0.4 if SILENCE in kinds else 0.05)
+    scenario = Scenario(
+        seed,
+        shape,
+        _behaviour(random_stream(seed, "model", "behaviour"), shape),
+        time_limit_s,
+        settings,
+        faults=() if is_adaptive else _faults(random_stream(seed, "model", "faults"), shape, time_limit_s),
+        adaptive=("pause",) if is_adaptive else (),
+        defects=tuple(_defect(random_stream(seed, "model", kind), kind, shape, time_limit_s) for kind in kinds),
+        never_handled_bound=NEVER_HANDLED_BOUND if shape.consumers and rng.random() < 0.3 else 0,
+    )
+    most = max(1, int(scenario.behaviour.redelivery_s / 2 / scenario.handling_s))  # or leases would end in each batch
+    return replace(scenario, behaviour=replace(scenario.behaviour, batch=min(scenario.behaviour.batch, most)))
+
+
+def _shape(rng):
+    partitions, consumers = rng.choice([1, 1, 1, 2, 2, 3]), rng.choice([0, 1, 1, 2])
+    is_work_queue = consumers > 0 and rng.random() < 0.4
+    has_positions = rng.random() < (0.3 if is_work_queue else 0.85)
+    return Shape(
+        partitions=partitions,
+        replicas=rng.choice([1, 3]),
+        has_positions=has_positions,
+        is_work_queue=is_work_queue,
+        consumers=consumers,
+        readers=int(has_positions and not is_work_queue and rng.random() < 0.7),
+        hosts=rng.choice([2, 3]),
+        retention=rng.choice([15, 45, 75]) // partitions if rng.random() < (0.1 if consumers else 0.03) else None,
+    )
+
+
+def _behaviour(rng, shape):
+    return Behaviour(
+        gap=rng.choice([1, 1, 5]),
+        batch=rng.choice([1, 4, 16]),
+        empties_partitions=rng.random() < 0.4,
+        busy_share=rng.choice([0.02, 0.02, 0.3, 0.9, 1.2]),
+        redelivery_s=rng.choice([1.0, 1.0, 4.0]),
+        names_partition=rng.random() < 0.75,
+        latency_s=rng.choice([0.001, 0.005, 0.02]),
+        join_s=rng.choice([0.01, 0.4]),
+        flush_s=rng.choice([0.5, 2.0, 30.0]),
+        lag_s=rng.choice([0.0, 0.3]),
+        is_written=shape.replicas > 1 or rng.random() < 0.7,
+        deposed_goes_on=rng.random() < 0.3,
+        has_replica_method=shape.has_positions and rng.random() < 0.5,
+    )
+
+
+def _faults(rng, shape, time_limit_s):
+    """Return up to three faults. Each begins after the one before it; they may overlap if one of them hits clients."""
+    of_brokers = ["kill:leader", "pause:leader", "power:all", "power:all", "power:leader", "partition:isolate-leader"]
+    if shape.replicas > 1:
+        of_brokers += ["kill:follower", "kill:all", "pause:follower", "power:follower", "partition:bridge"]
+        of_brokers += 2 * ["partition:isolate-leader,clients=split", "partition:replication"]
+    of_clients = ["pause:producer", "kill:producer"]
+    if shape.consumers:
+        of_clients += ["kill:consumer", "kill:consumer", "pause:consumer", "partition:isolate-consumer"]
+    faults, free_s, at_s = [], {True: 0.0, False: 0.0}, 1.0
+    for _ in range(rng.choice([0, 1, 1, 2, 2, 2, 3])):
+        hits_clients = rng.random() < (0.5 if shape.consumers else 0.15)
+        at_s = max(at_s, free_s[hits_clients]) + rng.uniform(0.3, time_limit_s / 2.5)
+        lasting_s = min(rng.choice([0.3, 1.0, 2.0, 3.0, time_limit_s / 3]), time_limit_s - 2 - at_s)
+        if lasting_s >= 0.3:
+            kind = rng.choice(of_clients if hits_clients else of_brokers)
+            faults.append(Fault(kind, round(at_s, 2), round(lasting_s, 2)))
+            free_s[hits_clients] = at_s + lasting_s + 1
+    return tuple(faults)
+
+
+def _defect_kinds(rng, shape):
+    weights = {DROP: 6, COPY: 2, STALL: 2, HANG: 1, SILENCE: 1}
+    weights |= {SKIP: 5, STANDSTILL: 3} if shape.consumers else {}
+    weights |= {LATE: 1} if shape.readers else {}
+    return list(dict.fromkeys(rng.choices(list(weights), list(weights.values()), k=rng.choice([0, 0, 0, 1, 1, 2]))))
+
+
+def _defect(rng, kind, shape, time_limit_s):
+    partition = rng.choice([None, rng.randrange(shape.partitions)])
+    if kind in (STALL, STANDSTILL):
+        return Defect(kind, rng.choice([0.0, 1.0, 4.0]), rng.choice([1.0, 5.0, 14.0, 14.0]), partition=partition)
+    if kind == HANG:
+        return Defect(kind, 0.0, float("inf"), partition=partition)
+    if kind == SILENCE:
+        return Defect(kind, 0.0, time_limit_s, every=4)
+    return Defect(kind, rng.uniform(0, time_limit_s - 3), rng.choice([1.0, 3.0]), every=rng.choice([3, 10]))

@@ -1,0 +1,190 @@
+"""The model broker behind the contract of system files. Its calls wait in the virtual time of their process."""
+
+import asyncio
+from contextvars import ContextVar
+
+from brokerlab.system import Delivery, Limit, NotStored, Program, Promise, Status
+from tests.model.scenario import ELECTION_S, STALL_S, TIMEOUT_S
+
+RETRY_S = 0.1
+
+SCENARIO = ContextVar("scenario")
+BROKER = ContextVar("broker")
+
+
+def system_file_text(scenario):
+    """Return the system file of a scenario. The lab reads the attributes once for each text."""
+    return (
+        "from tests.model.system import ModelSystem\n\n\n"
+        "class System(ModelSystem):\n"
+        f"    positions = {scenario.shape.has_positions}\n"
+        f"    election_s = {ELECTION_S if scenario.shape.replicas > 1 else None}\n"
+    )
+
+
+class ModelSystem:
+    name = "Model"
+    partitioned = True
+    start_s = 2
+
+    def __init__(self):
+        self.settings = {"sync": "true", "copies": "one", "acknowledge": "late", "start": "earliest"}
+
+    def promise(self, settings, node_count):
+        scenario = SCENARIO.get()
+        shape, behaviour = scenario.shape, scenario.behaviour
+
+        def advice(key, value):
+            return {} if settings[key] == value else {key: value}
+
+        return Promise(
+            copies=scenario.copies,
+            synced=settings["sync"] == "true",
+            written=behaviour.is_written,
+            to_sync=advice("sync", "true"),
+            to_copy=advice("copies", "majority") if node_count > 1 else {},
+            stall_s=STALL_S,
+            redelivery_s=behaviour.redelivery_s,
+            to_acknowledge_late=advice("acknowledge", "late"),
+            to_keep_progress=advice("start", "earliest"),
+            consuming_removes=shape.is_work_queue,
+            why_no_replica="" if behaviour.has_replica_method else "only the leader can be read",
+            limits=[Limit(f"retention={shape.retention}", messages=shape.retention)] if shape.retention else [],
+        )
+
+    def program(self, node):
+        return Program(["true"], port=7000, ping=b"never started")
+
+    def create(self, node, topic):
+        """Do nothing: the model has its topic from the beginning."""
+
+    async def status(self, node, topic):
+        broker = BROKER.get()
+        await _until(lambda: broker.works(node.name) or node.name not in broker.running, TIMEOUT_S)
+        if node.name not in broker.running:
+            raise ConnectionRefusedError
+        return [_status(broker, partition, node.name) for partition in broker.partitions]
+
+    def replica(self, node, topic, partition):
+        return [(entry.position, entry.body) for entry in BROKER.get().partitions[partition].readable(node.name)]
+
+    def client(self, nodes):
+        return Client(BROKER.get())
+
+    async def consumer(self, nodes, topic, group, name):
+        broker = BROKER.get()
+        consumer = Consumer(broker)
+        broker.record.consumer_hosts.add(consumer.host)
+        await asyncio.sleep(broker.scenario.behaviour.join_s)
+        await _until(lambda: broker.group.reachable(consumer.host), TIMEOUT_S)
+        broker.group.join()
+        return consumer
+
+
+def _status(broker, partition, node):
+    replica = partition.replicas[node]
+    follows = partition.replicas[partition.leader].leads and broker.connects(node, partition.leader)
+    leader = node if replica.leads else partition.leader if follows and replica.term == partition.term else None
+    return Status(leader, replica.term, position=partition.end(node))
+
+
+async def _until(answer, timeout_s):
+    """Return the first result of a function that is true. Raises TimeoutError."""
+    for _ in range(round(timeout_s / RETRY_S)):
+        if result := answer():
+            return result
+        await asyncio.sleep(RETRY_S)
+    raise TimeoutError
+
+
+class _Connection:
+    def __init__(self, broker):
+        self.broker, self.host = broker, asyncio.get_running_loop().host
+        self.latency_s = broker.scenario.behaviour.latency_s
+
+    def close(self):
+        """Do nothing: the model does not notice that a client has left."""
+
+
+class Client(_Connection):
+    def __init__(self, broker):
+        super().__init__(broker)
+        self._snapshot = None  # the node that ends() has asked, and what it showed
+
+    async def send(self, topic, body, timeout_s, partition):
+        broker, log = self.broker, self.broker.partitions[partition]
+        message = broker.message(body, partition)
+        await asyncio.sleep(self.latency_s)
+        if log.leader not in broker.running and log.server(self.host) is None:
+            message.is_answered = True
+            raise NotStored("the connection was refused")
+        node = await _until(lambda: broker.server(self.host, log), timeout_s)
+        position = broker.store(node, message, body)
+        await asyncio.sleep(self.latency_s)
+        if position is None or broker.is_cut(self.host, node):
+            await asyncio.sleep(message.sent_s + timeout_s - broker.now)
+            raise TimeoutError
+        message.acknowledged_s, message.is_answered = broker.now, True
+        return position if broker.scenario.shape.has_positions else None
+
+    async def ends(self, topic, partition):
+        log = self.broker.partitions[partition]
+        node = await _until(lambda: log.server(self.host), TIMEOUT_S)
+        entries = log.readable(node)
+        self._snapshot = node, entries
+        if not self.broker.scenario.shape.has_positions:
+            return 0, len(entries)
+        return (entries[0].position, entries[-1].position + 1) if entries else (log.end(node), log.end(node))
+
+    def read(self, topic, position, limit, partition):
+        """Return a part of what `ends` has seen, which the lab calls before each read."""
+        node, entries = self._snapshot
+        if self.broker.scenario.shape.has_positions:
+            batch = [(entry.position, entry) for entry in entries if entry.position >= position][:limit]
+            self.broker.partitions[partition].note_overtaken(node, position, batch[-1][0] if batch else 0)
+        else:
+            batch = list(enumerate(entries))[position:][:limit]
+        for _, entry in batch:
+            entry.message.was_read = True
+        return [(number, entry.body) for number, entry in batch]
+
+
+class Consumer(_Connection):
+    def __init__(self, broker):
+        super().__init__(broker)
+        self._turn = 0  # the partition that is asked first
+
+    async def receive(self, timeout_s):
+        broker, group = self.broker, self.broker.group
+        try:
+            partition, entries = await _until(self._next, timeout_s)
+        except TimeoutError:
+            if len(group.reachable(self.host)) < len(broker.partitions):
+                raise
+            return []
+        node, lent_s = partition.leader, broker.now
+        await asyncio.sleep(self.latency_s)
+        if broker.is_cut(self.host, node):
+            group.lose(self, broker.hits_on([node], lent_s, [self.host]))
+            raise ConnectionResetError
+        group.arrive(partition, entries)
+        named = {"partition": partition.number} if broker.scenario.behaviour.names_partition else {}
+        has_position = broker.scenario.shape.has_positions and named
+        return [
+            Delivery(entry.body, position=entry.position if has_position else None, receipt=(partition, entry), **named)
+            for entry in entries
+        ]
+
+    def _next(self):
+        count = len(self.broker.partitions)
+        for partition in sorted(self.broker.group.reachable(self.host), key=lambda p: (p.number - self._turn) % count):
+            if entries := self.broker.group.lend(self, partition):
+                self._turn = partition.number + (not self.broker.scenario.behaviour.empties_partitions)
+                return partition, entries
+        return None
+
+    def acknowledge(self, delivery):
+        partition, entry = delivery.receipt
+        if not self.broker.scenario.acknowledges_early and partition.server(self.host) != partition.leader:
+            raise ConnectionResetError
+        entry.is_consumed = True

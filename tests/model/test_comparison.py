@@ -1,0 +1,83 @@
+"""The comparison passes a right answer about a run of the model, and notices each wrong statement planted in it."""
+
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from tests.model.comparison import COMPARISONS, wrong_advice
+from tests.model.scenario import Behaviour, Fault, Scenario, Shape
+from tests.model.trial import trial_with
+
+POWER_CUT = Scenario(
+    seed=1,
+    shape=Shape(1, 1, has_positions=True, is_work_queue=False, consumers=0, readers=1, hosts=2, retention=None),
+    behaviour=Behaviour(
+        gap=1,
+        batch=1,
+        empties_partitions=False,
+        busy_share=0.02,
+        redelivery_s=1.0,
+        names_partition=True,
+        latency_s=0.001,
+        join_s=0.01,
+        flush_s=30.0,
+        lag_s=0.0,
+        is_written=True,
+        deposed_goes_on=False,
+        has_replica_method=False,
+    ),
+    time_limit_s=10,
+    settings={"sync": "false", "copies": "one", "acknowledge": "late", "start": "earliest"},
+    faults=(Fault("pause:producer", 1.0, 0.3), Fault("power:all", 4.0, 2.0)),
+)
+
+
+@cache
+def power_cut():
+    return trial_with(POWER_CUT)
+
+
+def with_summary(answer, **changes):
+    return replace(answer, summary=replace(answer.summary, **changes))
+
+
+def with_downtime(answer, interval):
+    pause, power = answer.faults
+    return replace(answer, faults=(pause, power | {"rto": power["rto"] | {"rto": interval}}))
+
+
+PLANTED = {
+    "false valid": lambda answer: with_summary(answer, verdict="valid"),
+    "missed loss": lambda answer: replace(answer, lost={}),
+    "wrong cause": lambda answer: replace(answer, lost=dict.fromkeys(answer.lost, ("taken-over", ("f2",)))),
+    "wrong fault": lambda answer: replace(answer, lost=dict.fromkeys(answer.lost, ("power-lost", ("f1",)))),
+    "wrong unhandled": lambda answer: with_summary(answer, never_handled=1),
+    "downtime too long": lambda answer: with_downtime(answer, [7.0, 7.1]),
+    "downtime too short": lambda answer: with_downtime(answer, [0.0, 1.0]),
+}
+
+
+def test_the_answer_about_a_power_cut_is_right_and_its_advice_helps():
+    trial = power_cut()
+    assert set(trial.answer.lost.values()) == {("power-lost", ("f2",))}
+    assert trial.answer.advised_settings == {"sync": "true"}
+    assert trial.wrong == ()
+
+
+@pytest.mark.parametrize("kind", PLANTED)
+def test_a_planted_wrong_statement_is_noticed(kind):
+    trial = power_cut()
+    answer = PLANTED[kind](trial.answer)
+    assert kind in {found for compare in COMPARISONS for found, _ in compare(trial.truth, answer)}
+
+
+def test_advice_after_which_the_same_is_lost_is_wrong():
+    trial = power_cut()
+    assert [kind for kind, _ in wrong_advice(trial.truth, trial.answer, trial.truth)] == ["advice does not help"]
+
+
+@pytest.mark.parametrize("module", ["scenario", "record", "partition", "group", "broker", "system", "truth"])
+def test_the_truth_is_not_computed_by_the_checkers(module):
+    assert "checkers" not in Path(__file__).with_name(f"{module}.py").read_text()

@@ -1,0 +1,117 @@
+"""The right answer about a run, which follows from the model's record alone.
+
+Some messages have two right answers, because no history could tell them apart: a message that the broker dropped just
+as a fault cost a consumer its deliveries looks like one of these. Each such case is a rule here, with its reason.
+"""
+
+from dataclasses import dataclass
+from functools import cached_property
+from math import inf
+
+from tests.model.record import ON_THE_WAY, Record
+from tests.model.scenario import COPY, HANG, SILENCE, STALL, STALL_S, STANDSTILL, TIMEOUT_S, Scenario
+
+KEPT, LOST, UNHANDLED, EXPIRED = "kept", "lost", "never handled", "expired unhandled"
+
+GRACE_S = STALL_S + 3 + TIMEOUT_S
+"""After its start and each fault a system gets its claimed timers, 3 s for clients to reconnect, and a timeout."""
+SURE_STALL_S = 3 + 1.5
+"""A later stall must be found if it outlasts the lab's window of 3 s and the time between two sends to a partition."""
+SILENT_SHARE = 0.1
+"""Twice the share of unanswered sends that makes a run unknown."""
+
+
+@dataclass(frozen=True)
+class Truth:
+    scenario: Scenario
+    record: Record
+
+    @cached_property
+    def outcomes(self):
+        """Return the right answers about each acknowledged message."""
+        return {message: self._outcomes(message) for message in self.record.acknowledged}
+
+    def _outcomes(self, message):
+        shape = self.scenario.shape
+        is_done = message.handled_s is not None or not shape.consumers
+        if message.is_readable or (shape.is_work_queue and message.received_s is not None):
+            return {KEPT if is_done else UNHANDLED}
+        if message.copies and message.expired_s is not None:
+            return {KEPT if is_done else EXPIRED if message.passed is None else UNHANDLED}
+        outcomes = {LOST}
+        if shape.is_work_queue and self.faults_on_the_way(message):
+            is_known = message.passed and ON_THE_WAY in message.passed.causes and not self._has_broker_faults()
+            outcomes = {UNHANDLED} if is_known else {LOST, UNHANDLED}
+        if self._has_reached_limit(message):  # it would be gone by now in any case
+            outcomes.add(KEPT if is_done else EXPIRED)
+        return outcomes
+
+    def _has_broker_faults(self):
+        return any(hit.hosts & self.record.brokers for hit in self.record.hits)
+
+    def _has_reached_limit(self, message):
+        limit, others = self.scenario.shape.retention, self.record.messages.values()
+        since_s = message.sent_s - TIMEOUT_S
+        return limit and sum(m.partition == message.partition and m.sent_s > since_s for m in others) > limit
+
+    def faults_on_the_way(self, message):
+        """Return the faults that can have cost a message on its way to a consumer: a delivery is its acknowledgement,
+        and they hit a consumer or a broker after it was sent and before the group had gone past it."""
+        if not self.scenario.acknowledges_early or message.received_s is not None:
+            return []
+        hosts = self.record.consumer_hosts | self.record.brokers
+        hits = [hit for hit in self.record.hits if hit.hosts & hosts]
+        return [hit for hit in hits if hit.overlaps(message.sent_s, message.overtaken_s)]
+
+    def having(self, *outcomes):
+        """Return the messages of which one of these outcomes is right."""
+        return [message for message, right in self.outcomes.items() if right.intersection(outcomes)]
+
+    def having_only(self, *outcomes):
+        return [message for message, right in self.outcomes.items() if right.issubset(outcomes)]
+
+    def why_not_valid(self):
+        """Return the reasons for which the run must not be called valid."""
+        record, scenario = self.record, self.scenario
+        reasons = {
+            "messages are lost": self.having_only(LOST),
+            "messages were not handled": len(self.having_only(LOST, UNHANDLED, EXPIRED)) > scenario.never_handled_bound,
+            "the limit removed messages that nobody has checked": not scenario.shape.consumers
+            and any(message.expired_s for message in record.acknowledged),
+            "messages are stored twice": COPY in record.defects
+            and any(m.copies > 1 and m.is_readable and m.expired_s is None for m in record.messages.values()),
+            "the broker never served again": HANG in record.defects,
+            "the broker stalled": self._owed_s(STALL) > SURE_STALL_S,
+            "the group stood still": self._owed_s(STANDSTILL, scenario.behaviour.redelivery_s) > SURE_STALL_S,
+            "many sends got no answer without a fault": SILENCE in record.defects
+            and self._silent_share() > SILENT_SHARE,
+        }
+        return [reason for reason, holds in reasons.items() if holds]
+
+    def _owed_s(self, kind, after_faults_s=0.0):
+        """Return the longest part of a defect's time in which a message waited, and no fault or grace period lasted."""
+        if (period := self.record.defects.get(kind)) is None:
+            return 0.0
+        (partition,) = (defect.partition for defect in self.scenario.defects if defect.kind == kind)
+        waiting = (
+            message.sent_s
+            for message in self.record.messages.values()
+            if partition in (None, message.partition) and message.sent_s >= period.begin_s
+            if kind == STALL or (message.acknowledged_s and not message.taken and not message.expired_s)
+        )
+        begin_s = max(min(waiting, default=inf), self.record.load.begin_s + GRACE_S)
+        longest_s, end_s = 0.0, min(period.end_s, self.record.load.begin_s + self.scenario.time_limit_s)
+        for hit in self.record.hits:
+            longest_s = max(longest_s, min(hit.at_s, end_s) - begin_s)
+            begin_s = max(begin_s, hit.until_s + GRACE_S + after_faults_s)
+        return max(longest_s, end_s - begin_s)
+
+    def _silent_share(self):
+        """Return the share of unanswered sends among those that no fault and no recovery from one can have met."""
+        hits = self.record.hits
+        calm = [
+            message
+            for message in self.record.messages.values()
+            if not any(hit.overlaps(message.sent_s - GRACE_S, message.sent_s + TIMEOUT_S) for hit in hits)
+        ]
+        return sum(not message.is_answered for message in calm) / max(len(calm), 20)
