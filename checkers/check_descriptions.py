@@ -212,7 +212,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         "required in RocketMQ's mode `dledger`, and where a system file says how long a stall may last",
         {
             "stall": "The group acknowledged or delivered nothing although it had a quorum for the grace period.",
-            "never-recovered": "The group did not become ready after all faults were healed.",
+            "never-recovered": "The group did not become ready, or never served again, after all faults were healed.",
         },
     ),
     "loss-per-fault": Description(

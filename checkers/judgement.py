@@ -39,7 +39,7 @@ from checkers.checks.replication.positions_go_forward import check_positions
 from checkers.checks.replication.replicas_agree import check_replicas_agree
 from checkers.checks.replication.reported_terms import has_reported_terms
 from checkers.checks.service.monitoring_notices import check_monitoring, is_watched
-from checkers.checks.service.progress_with_quorum import check_progress
+from checkers.checks.service.progress_with_quorum import check_progress, hangs
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.checks.service.routes_lead_to_leaders import check_routes
 from checkers.checks.soundness.faults_proven import check_fault_proof
@@ -82,8 +82,8 @@ def has_terms(facts: Facts) -> bool:
 
 
 def owes_progress(facts: Facts) -> bool:
-    """Tell whether a run says which nodes a send needs."""
-    return facts.history.meta.abilities.owes_progress
+    """Tell whether a run says which nodes a send needs, or has a group that never served again, which none may do."""
+    return facts.history.meta.abilities.owes_progress or bool(hangs(facts))
 
 
 def has(*names: str) -> Callable[[Facts], bool]:
@@ -154,10 +154,10 @@ def required_checkers(history: History) -> tuple[str, ...]:
     return tuple(name for name in dict.fromkeys(names) if name in ALWAYS or name not in waived)
 
 
-def _applies(checker: Checker, facts: Facts) -> bool:
+def _holds(test: Callable[[Facts], object], facts: Facts) -> bool:
     """Tell whether a check applies to a run. If its test crashes, the check runs, and reports the problem itself."""
     try:
-        return checker.applies(facts)
+        return bool(test(facts))
     except Exception:
         return True
 
@@ -216,10 +216,12 @@ def _selected_checkers(facts: Facts, only: Sequence[str] | None, without: Sequen
     that the run waives are left out."""
     if only is None:
         required = required_checkers(facts.history)
-        wanted = [checker for checker in CHECKERS if _applies(checker, facts) or checker.name in required]
+        wanted = [checker for checker in CHECKERS if _holds(checker.applies, facts) or checker.name in required]
     else:
         wanted = [checker for checker in CHECKERS if checker.name in only]
     waived = not_applicable(facts.history).keys() - ALWAYS
+    if "C15" in waived and _holds(hangs, facts):
+        waived.remove("C15")  # a system that names no time for its recovery must recover all the same
     return [checker for checker in wanted if checker.name not in waived and checker.name not in without]
 
 

@@ -48,7 +48,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         run=history.meta.run,
         headline=_headline(records, valid) + (" (simulated)" if history.meta.simulated else ""),
         required=required,
-        not_applicable=not_applicable(history),
+        not_applicable={code: why for code, why in not_applicable(history).items() if code != "C15" or code not in ran},
         **about_system(history.meta),
         told=explanation.why,
         advice=explanation.advice,

@@ -31,6 +31,9 @@ an outage at the healing and at the next fault (the state `censored`)."""
 NOT_RECOVERED: Final = "was not ready again when the run ended"
 """A part of the sentence in `Summary.why` about a group that did not serve again after all healings."""
 
+ENDLESS_STALLS: Final = "stalls without an end"
+"""The count in the record of progress-with-quorum of the stalls after which the service never came back."""
+
 TOPIC_GONE: Final = "is gone: every node is up, and answers that it does not exist."
 """The end of the sentence in `Summary.why` about a topic that was lost as a whole."""
 
@@ -100,6 +103,13 @@ class Summary:
     second_copies: int | None = None
     edits: tuple[str, ...] = ()  # sentences with the lines to add to the user's files, before `advice` is tried
     causes: tuple[Cause, ...] = ()  # of the messages that are lost or were never handled
+    consumer_standstill_s: Interval | None = None  # the longest standstill of consumers that began with no fault
+
+    @property
+    def longest_standstill_s(self) -> Interval | None:
+        """Return the longest time for which consumers certainly stood still, with a fault or without."""
+        seen = [interval for interval in (self.consumer_rto_s, self.consumer_standstill_s) if interval and interval[0]]
+        return max(seen, key=lambda interval: interval[0], default=None)
 
     def __bool__(self) -> bool:
         """Tell whether the verdict is valid, so that `assert summary` works as `assert verdict` does."""
@@ -131,6 +141,7 @@ class Summary:
             "consumer_rto_s": None if self.consumer_rto_s is None else list(self.consumer_rto_s),
             "timer_lateness_s": None if self.timer_lateness_s is None else list(self.timer_lateness_s),
             "second_copies": self.second_copies,
+            **({"consumer_standstill_s": list(self.consumer_standstill_s)} if self.consumer_standstill_s else {}),
             **({"causes": [cause.to_json() for cause in self.causes]} if self.causes else {}),
         }
 

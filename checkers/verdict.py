@@ -309,6 +309,8 @@ class Verdict:
         sent = counts.get("attempted", 0) > 0
         receiving = self.record("received-until-acknowledged")
         lateness = None if receiving is None else receiving.metrics.get("timer lateness s")
+        recovery = self.record("recovery-time")
+        standstill = None if recovery is None else recovery.details.get("standstill")
         return Summary(
             verdict=self.valid.word,
             passed=bool(self.valid),
@@ -324,6 +326,7 @@ class Verdict:
             never_handled=self._total("never handled"),
             redelivered=self._total("redelivered"),
             consumer_rto_s=worst_recovery(self.faults, "consumer rto"),
+            consumer_standstill_s=tuple(standstill["seconds"]) if standstill else None,
             timer_lateness_s=lateness if isinstance(lateness, tuple) else None,
             second_copies=counts.get("duplicated", 0) + counts.get("retry-duplicate (note)", 0) if sent else None,
         )

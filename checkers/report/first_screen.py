@@ -68,3 +68,6 @@ def _figures(summary: Summary) -> Iterator[tuple[str, str, bool]]:
         yield f"{summary.redelivered:,}", "came again", False
     if summary.rto_s is not None:
         yield outage_text(summary.rto_s), "longest outage after a fault", summary.rto_s[1] is None
+    if (standstill := summary.longest_standstill_s) is not None:
+        is_bad = standstill[1] is None or standstill == summary.consumer_standstill_s
+        yield outage_text(standstill), "consumers stood still", is_bad

@@ -263,6 +263,7 @@ def operations(facts: Facts) -> dict[str, Any]:
         "statuses": [clipped(name) for name in history.statuses],
         "errors": [clipped(name) for name in history.errors],
         "groups": [clipped(name) for name in history.groups],
+        "consumer_groups": [clipped(name) for name in history.meta.consumer_groups],
         "nodes": [clipped(history.meta.node_at(name) or name) for name in history.nodes],
         "sends": _sends(facts, sent, fate, place),
         "reads": _reads(facts, sent, place),

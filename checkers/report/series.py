@@ -9,6 +9,7 @@ import numpy as np
 
 from checkers.facts.drain import promises
 from checkers.facts.fault_windows import Phases, Window, phases, windows
+from checkers.facts.group_deliveries import reads_of
 from checkers.history.columns import FAIL, HANDLE, INFO, OK, POLL, READ, History, Int, Mask, mask_of
 
 BINS: Final = 150
@@ -78,7 +79,10 @@ def read_series(history: History, lost: Int | None = None) -> Series:
     # If the history has both the pulls and the handlers of the same messages, only the pulls are counted.
     kinds = reads.kind[entries.read]
     pulled = (kinds == POLL) | (kinds == READ)
-    ordinary = pulled if bool(pulled.any()) else kinds == HANDLE
+    counted = np.ones(len(kinds), dtype=bool)
+    if groups := history.meta.consumer_groups:  # what other readers get must not hide a group that stands still
+        counted = np.any([reads_of(history, group) for group in groups], axis=0)[entries.read]
+    ordinary = counted & (pulled if bool((pulled & counted).any()) else kinds == HANDLE)
     when = events.time[reads.returned[entries.read[ordinary]]] / 1e9
     early = np.argsort(when, kind="stable")
     when = when[early][np.unique(entries.value[ordinary][early], return_index=True)[1]]  # each message once

@@ -16,7 +16,7 @@ from lab.batch.executors import DaskExecutor, LocalExecutor, cores, run_on_worke
 from lab.batch.real_search.examined_run import examine
 from lab.batch.real_search.result import RealSearchResult, Subject, result_of
 from lab.batch.real_search.result_files import write_result
-from lab.batch.real_search.result_text import render_subject
+from lab.batch.real_search.result_text import render_spared, render_subject, spared_by
 from lab.batch.real_search.search import Limits, Search
 from lab.batch.real_search.search_runs import SearchRun, remove_other_runs
 from lab.batch.result_file import ResultFile
@@ -70,7 +70,7 @@ def run_real_search(
     if scheduler is None:
         refuse_lacking(base)
         envelope = _possible_here(envelope, base)
-    subject = _subject(checked, (AS_WRITTEN,) if as_written else envelope.assumptions, command)
+    subject = _subject(checked, None if as_written else envelope, command)
 
     def plan_of_seed(seed: int) -> Plan:
         return replace(base, seed=seed) if as_written else search_plan(base, envelope, seed)
@@ -89,7 +89,7 @@ def run_real_search(
             return result
 
         with _executor(scheduler, jobs, folder / RUNS) as executor:
-            for sentence in (*render_before_batch(base), *_announcement(subject, limits, executor.slots)):
+            for sentence in (*_announcement(subject, limits, executor.slots), *render_before_batch(base)):
                 show.line(sentence)
             if results.results:
                 show.line(
@@ -128,7 +128,7 @@ def _possible_here(envelope: Envelope, base: Plan) -> Envelope:
     return dataclasses.replace(envelope, reach=reach, left_out={**envelope.left_out, **lacking})
 
 
-def _subject(checked: Plan, assumptions: tuple[str, ...], command: str) -> Subject:
+def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
     cluster, product = checked.cluster, product_of(checked)
     name = product.title(checked)
     settings = {**checked.broker, **checked.topic, **checked.client, **checked.master, **checked.slave}
@@ -137,7 +137,8 @@ def _subject(checked: Plan, assumptions: tuple[str, ...], command: str) -> Subje
         system=" ".join(filter(None, (name, cluster.version, cluster.mode and f"in mode {cluster.mode}"))),
         nodes=sum(cluster.nodes),
         settings={key: value if isinstance(value, str) else value_text(value) for key, value in settings.items()},
-        assumptions=assumptions,
+        assumptions=(AS_WRITTEN,) if envelope is None else envelope.assumptions,
+        spared="" if envelope is None else spared_by(envelope),
         versions=checked.versions,
         command=command,
         fetch=f"lab fetch {cluster.system} {cluster.version}" if is_release else "",
@@ -160,6 +161,7 @@ def _announcement(subject: Subject, limits: Limits, slots: int) -> tuple[str, st
     repeated = f"repeated {many(limits.repeats, 'time')}" if limits.repeats else "not repeated"
     shrunk = f"shrunk for up to {limits.shrink_within.words}" if limits.shrink_within.ns else "not shrunk"
     return (
-        f"searching {render_subject(subject)} from seed {limits.first}, {many(slots, 'cluster')} at a time",
+        f"searching {render_subject(subject)} from seed {limits.first}, {many(slots, 'cluster')} at a time"
+        + render_spared(subject),
         f"no new seed starts {' or '.join(ends)}; findings are then {shrunk} and {repeated}",
     )

@@ -267,8 +267,8 @@ def _consumers_text(summary: Summary) -> str | None:
     parts = [f"{summary.never_handled:,} never handled"] if summary.never_handled else []
     if summary.redelivered:
         parts.append(f"{summary.redelivered:,} came again")
-    if summary.consumer_rto_s is not None and summary.consumer_rto_s[0]:
-        parts.append(f"stood still for {outage_text(summary.consumer_rto_s, digits=1)}")
+    if summary.longest_standstill_s is not None:
+        parts.append(f"stood still for {outage_text(summary.longest_standstill_s, digits=1)}")
     return ", ".join(parts) or None
 
 

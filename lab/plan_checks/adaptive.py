@@ -62,13 +62,12 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
 
 def with_adaptive_defaults(plan: Plan) -> Plan:
     """Return an adaptive plan with the families of its seed, unless it names faults. Adaptive faults may miss their
-    moments, and may be too short for any send to meet them. The cluster also spends much of the time between them on
-    its recovery, in which requests get no answer."""
+    moments, and may be too short for any send to meet them."""
     from lab.systems import envelope_of
 
     faults = plan.nemesis.faults or drawn_families(envelope_of(plan), plan.seed or 0)
     return replace(
         plan,
         nemesis=replace(plan.nemesis, faults=faults, skip_missed=True),
-        judge=replace(plan.judge, gates={"attempts_per_fault": 0, "info_ratio": 0.5, **plan.judge.gates}),
+        judge=replace(plan.judge, gates={"attempts_per_fault": 0, **plan.judge.gates}),
     )

@@ -1,37 +1,124 @@
 """For how long did consumers get nothing although a message waited for them? A part of C14.
 
 A consumer that is dead, paused or left without a partition records no failure. So the waiting of the messages is taken
-for the operations of a scope, and `checkers/facts/outages.py` finds the outages in them as it does in sends.
+for the operations of a scope, and `checkers/facts/outages.py` finds the outages in them as it does in sends. Such a
+standstill belongs to a fault only if it began with it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import cached_property
 from typing import Final
 
 import numpy as np
 
 from checkers.facts.client_absences import absent_hosts
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import RECEIVERS, TIMER_PRECISION_NS, deliveries_to, occurrences
-from checkers.facts.outages import Scope
+from checkers.facts.group_members import Members, members_of
+from checkers.facts.outages import HOLD_NS, WAIT_NS, FaultPeriod, Outage, Scope, fault_periods, outages, outages_of
 from checkers.facts.send_answers import PROMISED
 from checkers.history.columns import HANDLE, NEVER, Int
 
 DELIVERY: Final = "delivery"
 
+STANDSTILL_NS: Final = 1_000_000_000
+"""Consumers stand still once they have asked in vain for this long. A standstill that is as old at an injection did
+not begin with that fault."""
+
+BUSY: Final = 0.9
+"""A member that handles messages for this share of a time works off a backlog."""
+
+
+class Standstills:
+    """Tells the outages of consumers that began with a fault from the others, and from the waits behind a backlog."""
+
+    def __init__(self, facts: Facts) -> None:
+        self._facts = facts
+
+    @cached_property
+    def _members(self) -> Members:
+        return members_of(self._facts.history)
+
+    def of(self, scope: Scope) -> list[Outage]:
+        """Return the outages of a scope, without those during which every member was busy."""
+        load = (self._facts.span.load_begin, self._facts.span.load_end)
+        return [
+            outage
+            for outage in outages(scope, self._facts.windows, load)
+            if scope.may_wait or max(self._members.asking_ns(*outage.certain)) >= _idle_ns(outage)
+        ]
+
+    def began_before(self, outage: Outage, window: Window) -> bool:
+        """Tell whether the consumers stood still already when a fault was injected. A promotion is a part of the
+        recovery from an earlier fault, and shares its outage."""
+        begin, injected = outage.certain[0], window.inject_begin
+        if injected - begin < STANDSTILL_NS or window.has_only(Effect.PROMOTES):
+            return False
+        return min(self._members.asking_ns(begin, injected)) >= STANDSTILL_NS
+
+    def began_with(self, outage: Outage, window: Window, period: FaultPeriod) -> bool:
+        """Tell whether an outage began during a fault, or while the system may still have recovered from it."""
+        meta = self._facts.history.meta
+        recovery_ns = max(meta.recovery_ns, round(meta.progress.grace_s * 1e9), HOLD_NS)
+        latest = period.end + recovery_ns + round((meta.claims.redelivery_s or 0) * 1e9)
+        return outage.noticed - WAIT_NS <= latest and not self.began_before(outage, window)
+
+    def without_fault(self, scopes: Sequence[Scope]) -> Outage | None:
+        """Return the longest standstill in these scopes that began with no fault. A queue may wait for any one member,
+        so none of them may have been busy."""
+        windows = self._facts.windows
+        periods = list(zip(windows, fault_periods(windows, self._facts.span.load_end), strict=True))
+        unexplained = []
+        for found in map(self.of, scopes):
+            explained = {
+                outage
+                for window, period in periods
+                for outage in outages_of(period, found)
+                if self.began_with(outage, window, period) and not window.has_only(Effect.PROMOTES)
+            }
+            unexplained += [
+                outage
+                for outage in found
+                if outage not in explained
+                and min(self._members.asking_ns(*outage.certain)) >= max(STANDSTILL_NS, _idle_ns(outage))
+            ]
+        # No figure counts from a fault that the standstill does not belong to.
+        unexplained = [
+            replace(outage, certain=(max(outage.certain[0], outage.noticed - WAIT_NS), outage.certain[1]))
+            for outage in unexplained
+        ]
+        return max(unexplained, key=lambda outage: outage.certain[1] - outage.certain[0], default=None)
+
+
+def _idle_ns(outage: Outage) -> float:
+    """Return for how much of an outage a member asks for messages at least, unless it is busy."""
+    return (1 - BUSY) * (outage.certain[1] - outage.certain[0])
+
+
+def reads_show_outages(facts: Facts) -> bool:
+    """Tell whether the reads of the consumers show their outages: they read their queues in order, and neither use
+    gRPC, take time, nor are absent."""
+    history, meta = facts.history, facts.history.meta
+    if history.lab("receive"):
+        return False
+    is_absent = any(absent_hosts(history, window) for window in facts.windows)
+    return not meta.consumer_groups or (
+        meta.abilities.consumers_read_in_order and meta.handling_ns is None and not is_absent
+    )
+
 
 def waiting_scopes(facts: Facts) -> list[Scope]:
-    """Return a scope of all messages of each group, and one for each queue unless the consumers know no queues.
-
-    There are none if the reads of the consumers show their outages: they neither use gRPC, take time, nor are absent.
-    """
+    """Return a scope of all messages of each group, and one for each queue unless the consumers know no queues."""
     history, sends, meta = facts.history, facts.history.sends, facts.history.meta
     is_grpc = bool(history.lab("receive"))
     if is_grpc:
         progress = [deliveries_to(history, RECEIVERS)]
-    elif meta.handling_ns is not None or any(absent_hosts(history, window) for window in facts.windows):
-        progress = [occurrences(history, group, HANDLE) for group in meta.consumer_groups]
-    else:
+    elif not (progress := [occurrences(history, group, HANDLE) for group in meta.consumer_groups]):
         return []
     ready = history.events.time[sends.returned] + (meta.delay_ns + TIMER_PRECISION_NS if meta.delay_ns else 0)
     owed = facts.promised & (sends.sentinel == 0) & (ready <= facts.span.load_end)

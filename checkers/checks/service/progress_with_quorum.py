@@ -3,8 +3,9 @@
 The topology and the faults determine at each instant whether a group has to serve (`serving_conditions.must_serve`).
 Once that has held for the grace period, every window of a fixed length must see a send answered SEND_OK, and a delivery
 where messages wait; otherwise the group has stalled. A group that was not ready at the drain's deadline never
-recovered, unless it served and its followers were still catching up (`follower_catch_up.py`). Takes O(n log n) time in
-operations, plus the number of changes of conditions.
+recovered, unless it served and its followers were still catching up (`follower_catch_up.py`). Nor did one that
+acknowledged nothing any more; that alone is judged on a system that promises no time for its recovery. Takes O(n log n)
+time in operations, plus the number of changes of conditions.
 """
 
 from __future__ import annotations
@@ -16,9 +17,12 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import code_of
+from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
-from checkers.checks.service.waiting_consumers import readers_of
+from checkers.checks.service.waiting_consumers import Readers, readers_of
 from checkers.facts.client_absences import absent_hosts, runs_on
+from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
@@ -41,6 +45,7 @@ from checkers.facts.serving_conditions import (
 from checkers.facts.text import seconds_text
 from checkers.history.columns import NEVER, Int, Mask
 from checkers.history.meta import GRACE_MOST_S
+from checkers.summary import ENDLESS_STALLS
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = "C15"
@@ -73,7 +78,8 @@ class Stall:
     """A span within an obligation without any success, although something was requested all the time.
 
     `what` is `send` or `delivery`, and `count` the number of sends that were tried, or of messages that waited to be
-    delivered. If `what` is `idle`, nothing was requested.
+    delivered. If `what` is `idle`, nothing was requested. `consumer_group` is the one that got nothing, if any.
+    `has_ended` tells whether the service ever came back, and `onset` when it ceased, perhaps before the obligation.
     """
 
     group: str
@@ -81,12 +87,20 @@ class Stall:
     begin: int
     end: int
     count: int = 0
+    consumer_group: str = ""
+    has_ended: bool = True
+    onset: int = 0
 
 
 def check_progress(facts: Facts) -> Record:
     """Run C15."""
     findings = Findings(NAME, TITLE)
     meta = facts.history.meta
+    if not promises_progress(facts):
+        for anomaly in hangs(facts):
+            findings.found(anomaly)
+        findings.judged_nothing = "" if hangs(facts) else "the system promises no time for its recovery"
+        return findings.record()
     settings = meta.progress
     findings.metrics["grace s"], findings.metrics["window s"] = settings.grace_s, settings.window_s
     if settings.grace_s > GRACE_MOST_S and not settings.because:
@@ -112,12 +126,42 @@ def check_progress(facts: Facts) -> Record:
             findings.doubt(f"{group} never owed progress for as long as a window, and nothing shows that it recovered")
     findings.details["obligations"] = [_obligation_row(obligation, all_stalls) for obligation in all_obligations]
     findings.counts["obligations"] = len(all_obligations)
-    if not all_obligations:
+    if endless := sum(not stall.has_ended for stall in all_stalls):
+        findings.counts[ENDLESS_STALLS] = endless
+    if not all_obligations and all(ready.values()):
         findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
+    if excused := [text for group in sorted(meta.groups) if (text := _awaited_leader_text(facts, group))]:
+        findings.details["not owed"] = excused
     _report_shares(facts, all_obligations, all_stalls, findings)
     for doubt in _fault_doubts(facts):
         findings.doubt(doubt)
     return findings.record()
+
+
+def promises_progress(facts: Facts) -> bool:
+    """Tell whether a run says which nodes a send needs, and how soon they must serve."""
+    meta = facts.history.meta
+    return meta.abilities.owes_progress and NAME not in map(code_of, meta.not_applicable)
+
+
+def _awaited_leader_text(facts: Facts, group: str) -> str:
+    """Return why a group owed nothing in a long outage during which enough of its nodes ran; empty without one."""
+    meta = facts.history.meta
+    if not meta.claims.restarted_need_leader:
+        return ""
+    longest = round((meta.progress.grace_s + meta.progress.window_s) * 1e9)
+    roles, starting, done = participants(facts, group, 0), restarts(facts), _sends(facts, group)[0]
+    for state in fault_states(facts, roles.names, facts.span.load_begin, _last_send(facts)):
+        away = sorted(state.down & set(roles.voters))
+        if away and must_serve(facts, state, roles):
+            until = after_restarts(facts, state, roles, starting).begin
+            if silent := gaps(done, state.begin, until, longest):
+                back = sorted({node for node, since, end in starting if since <= state.begin < end} - state.down)
+                return (
+                    f"{group} acknowledged nothing for {(silent[0][1] - silent[0][0]) / 1e9:.0f} s and owed no "
+                    f"progress: after a restart {' and '.join(back)} may not lead until {' or '.join(away)} is back."
+                )
+    return ""
 
 
 def _recording_doubts(facts: Facts) -> Iterator[str]:
@@ -278,25 +322,34 @@ def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligatio
             asked = tried[np.searchsorted(tried, low, side="right") : np.searchsorted(tried, high)]
             begin = max(low, int(asked[0])) if len(asked) else high
             if high - begin > window:
-                stalls.append(Stall(group, "send", begin, high, len(asked)))
+                onset = int(tried[np.searchsorted(tried, _last_before(done, begin))])
+                has_ended = bool((done >= high).any())
+                stalls.append(Stall(group, "send", begin, high, len(asked), has_ended=has_ended, onset=onset))
             else:
                 stalls.append(Stall(group, "idle", low, begin))
-    readers = readers_of(facts, _queues_of(facts, group))
-    window += readers.usual_ns
-    for obligation in obligations(facts, group, every_client=True) if readers.there else ():
-        for low, high in (
-            gaps(readers.got, obligation.begin, obligation.end, window)
-            if obligation.end - obligation.begin > window
-            else ()
-        ):
-            begin, count = readers.waited(low, high, window)
-            if high - begin > window:
-                stalls.append(Stall(group, "delivery", begin, high, count))
+    for readers in readers_of(facts, _queues_of(facts, group)):
+        stalls += _delivery_stalls(facts, group, readers, window + readers.usual_ns)
     reported = sorted((stall for stall in stalls if stall.what != "idle"), key=lambda s: s.begin - s.end)
     pauses = machine_pauses(facts) if reported else ()
     for stall in reported:
         _report(facts, stall, pauses, findings)
     return group_obligations, stalls
+
+
+def _delivery_stalls(facts: Facts, group: str, readers: Readers, window: int) -> Iterator[Stall]:
+    """Yield the spans longer than a window in which some readers waited in vain for messages of a group."""
+    for obligation in obligations(facts, group, every_client=True):
+        for low, high in gaps(readers.got, obligation.begin, obligation.end, window):
+            begin, count = readers.waited(low, high, window)
+            if high - begin > window:
+                onset = max(_last_before(readers.got, begin), int(readers.acked[readers.first >= high].min()))
+                has_ended = readers.last_got >= high
+                yield Stall(group, "delivery", begin, high, count, readers.consumer_group, has_ended, onset)
+
+
+def _last_before(instants: Int, instant: int) -> int:
+    """Return the last of some instants up to another one; 0 if there is none."""
+    return int(instants[instants <= instant].max(initial=0))
 
 
 def gaps(done: Int, begin: int, end: int, window: int) -> list[tuple[int, int]]:
@@ -329,7 +382,9 @@ def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findin
         f"for {(stall.end - stall.begin) / 1e9:.2f} s, from {seconds_text(stall.begin)} to {seconds_text(stall.end)}"
     )
     roles_text = _last_roles_text(facts, stall)
-    window = next((w for w in facts.cluster_windows if w.inject_begin <= stall.begin <= w.heal_end), None)
+    began_with = (w for w in facts.cluster_windows if w.inject_begin - STANDSTILL_NS <= stall.onset)
+    window = next((w for w in began_with if w.inject_begin <= stall.begin <= w.heal_end), None)
+    receiver = f" to the consumer group {stall.consumer_group}" if stall.consumer_group else ""
     summary = (
         (
             f"{stall.group} answered none of {stall.count} sends with {name}"
@@ -337,7 +392,7 @@ def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findin
             else f"{stall.group} acknowledged none of {stall.count} sends"
         )
         if stall.what == "send"
-        else f"nothing was delivered from {stall.group} although {stall.count} acknowledged messages waited"
+        else f"nothing was delivered from {stall.group}{receiver} although {stall.count} acknowledged messages waited"
     )
     excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, pauses) or _overload_excuse(facts, stall)
     text = f"{summary} {length}, although a quorum ran and was reachable{roles_text}{excuse}"
@@ -449,14 +504,8 @@ def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
             findings.doubt(f"{group}: the drain never said whether it became ready")
         elif not was_ready:
             detail = facts.drain.detail("D4", ("*", "", group))
-            healed = facts.drain.step("D2", ("*", "", group)) and facts.drain.step("D3", ("*", "", group))
-            proven = all(
-                (window.healed.holds and (window.injected.holds or not window.permanent))
-                or set(window.targets) <= facts.drain.excluded
-                for window in facts.windows
-            )
             lost = _lost_for_good(facts, group)
-            is_proven = bool(healed) and proven and not lost
+            is_proven = _is_healed(facts, group) and not lost
             catching_up = catch_up_text(facts, group, facts.drain.time("D4", ("*", "", group)))
             steps = [step.index for (rule, _), step in facts.drain.steps.items() if rule == "D4" and not step.ok]
             why = lost or ("" if is_proven else "whether everything was healed is not proven")
@@ -464,7 +513,62 @@ def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
             text += f"; it served, and was only late: {catching_up}" if catching_up else ""
             severity = Severity.VIOLATION if is_proven and not catching_up else Severity.UNDECIDED
             findings.found(Anomaly("never-recovered", severity, text, group, ops=tuple(steps), core=tuple(steps)))
+        elif anomaly := _hang(facts, group):
+            ready_groups[group] = False
+            findings.found(anomaly)
     return ready_groups
+
+
+def _is_healed(facts: Facts, group: str) -> bool:
+    """Tell whether it is proven that no fault acted any more in the drain, and that all nodes ran."""
+    return all(facts.drain.step(rule, ("*", "", group)) for rule in ("D2", "D3")) and all(
+        (window.healed.holds and (window.injected.holds or not window.permanent))
+        or set(window.targets) <= facts.drain.excluded
+        for window in facts.windows
+    )
+
+
+def hangs(facts: Facts) -> list[Anomaly]:
+    """Return a finding for each group that never served again after everything was healed."""
+    return [anomaly for group in sorted(facts.history.meta.groups) if (anomaly := _hang(facts, group))]
+
+
+def _hang(facts: Facts, group: str) -> Anomaly | None:
+    """Return a finding if a healed group did not even acknowledge a sentinel (D5), whatever its nodes reported, and had
+    acknowledged nothing for longer than its recovery may take."""
+    meta = facts.history.meta
+    steps = [s for s in facts.drain.steps.values() if s.rule == "D5" and split_queue(s.scope)[1] == group]
+    if not steps or any(step.ok for step in steps) or not _is_healed(facts, group):
+        return None
+    # Without a stated quorum it is not known how many stores a group may lose.
+    is_damaged = any(window.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE) for window in facts.windows)
+    if _lost_for_good(facts, group) or (is_damaged and not meta.abilities.owes_progress):
+        return None
+    if group in groups_without_promises(facts) and not meta.abilities.owes_progress:
+        return None  # its settings may allow no acknowledgement at all
+    (done, tried), end = _sends(facts, group), max(step.time for step in steps)
+    changes = [
+        *(window.heal_end if window.heal_seen else window.inject_end for window in facts.cluster_windows),
+        *(until for _, _, until in restarts(facts)),
+        facts.drain.time("D8", ("*", "", group)),
+    ]
+    since = max(_last_before(done, end), *changes)
+    asked = tried[tried >= since]
+    if facts.drain.step("D4", ("*", "", group)):  # else the lab saw all the time that the group was not ready
+        since = int(asked.min(initial=end))
+    if end - since <= (max(meta.progress.grace_s, meta.claims.recovery_s) + meta.progress.window_s) * 1e9:
+        return None
+    stall = Stall(group, "send", since, end)
+    excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, machine_pauses(facts))
+    not_ready = facts.drain.detail("D4", ("*", "", group))
+    text = (
+        f"{group} never served again, although no fault was left: it acknowledged nothing from {seconds_text(since)} "
+        f"until the lab gave up at {seconds_text(end)}{f'; {not_ready}' if not_ready else ''}{excuse}"
+    )
+    ops = tuple(step.index for step in steps)
+    return Anomaly(
+        "never-recovered", Severity.UNDECIDED if excuse else Severity.VIOLATION, text, group, ops=ops, core=ops
+    )
 
 
 def _lost_for_good(facts: Facts, group: str) -> str:

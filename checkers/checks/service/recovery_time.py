@@ -14,12 +14,13 @@ from typing import Any, Final
 
 import numpy as np
 
-from checkers.checks.service.consumer_standstill import DELIVERY, waiting_scopes
+from checkers.checks.service.consumer_standstill import DELIVERY, Standstills, reads_show_outages, waiting_scopes
 from checkers.checks.service.deregistration_time import deregistrations, longest_listing
 from checkers.facts.client_absences import absences
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
+from checkers.facts.group_deliveries import reads_of
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.facts.outages import (
     HOLD_NS,
@@ -66,7 +67,7 @@ class Recovery:
 
     `gap` is the longest time without a success from the injection on. `answers` counts the operations that were
     refused, answered with a weaker status, and not answered, until the next fault. `has_later_faults` is set if another
-    fault began during the outage.
+    fault began during the outage. With `began_before` the consumers stood still already, so there is no figure.
     """
 
     window: Window
@@ -78,6 +79,7 @@ class Recovery:
     answers: tuple[int, int, int]
     has_later_faults: bool = False
     cut_short: bool = False
+    began_before: bool = False
 
     @property
     def lower(self) -> float:
@@ -119,6 +121,7 @@ class Recovery:
             "with_later_faults": list(self.interval) if self.has_later_faults else None,
             "cut_short": self.cut_short,
             "since": round(max(0, self.possible[0] - window.inject_begin) / 1e9, 3) if self.has_outage else 0.0,
+            **({"began_before": True} if self.began_before else {}),
         }
 
 
@@ -153,8 +156,9 @@ def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
     return load, begin, end, answer
 
 
-def scopes(facts: Facts) -> list[Scope]:
-    """Build the scopes of a history: all sends, each group, each queue, and what consumers received."""
+def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
+    """Build the scopes of a history: all sends, each group, each queue, and what consumers received. `waiting` is from
+    `waiting_scopes`, if the caller has that already."""
     queue_names = facts.history.queues
     load, begin, end, answer = _load_sends(facts, send_answers(facts))
     groups = sorted({split_queue(queue)[1] for queue in queue_names} - {""})
@@ -167,7 +171,7 @@ def scopes(facts: Facts) -> list[Scope]:
     for name, sends in parts:
         mine = load & sends
         result.append(Scope(f"send {name}", begin[mine], end[mine], answer[mine]))
-    result += waiting_scopes(facts) or [_deliveries(facts)]
+    result += [_deliveries(facts)] if reads_show_outages(facts) else waiting or waiting_scopes(facts)
     return [scope for scope in result if len(scope)]
 
 
@@ -179,6 +183,8 @@ def _deliveries(facts: Facts) -> Scope:
     wanted = ((reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)) & (
         time[reads.invoked] <= facts.span.load_end if len(reads) else np.zeros(0, bool)
     )
+    if groups := history.meta.consumer_groups:  # what other readers get hides nothing
+        wanted &= np.any([reads_of(history, group) for group in groups], axis=0)
     newest = np.full(len(logs.queue), NEVER, dtype=np.int64)
     usable = (logs.entry_row >= 0) & wanted[entries.read]
     position = history.events.position[reads.returned[entries.read]]
@@ -194,10 +200,12 @@ def _deliveries(facts: Facts) -> Scope:
     return Scope(DELIVERY, begin, end, answers_of(reads.type[rows]), may_wait=True)
 
 
-def recoveries(scope: Scope, windows: Sequence[Window], load: Span, last_send: int) -> list[Recovery]:
+def recoveries(
+    scope: Scope, windows: Sequence[Window], load: Span, last_send: int, standstills: Standstills | None = None
+) -> list[Recovery]:
     """Measure every fault in one scope. `load` has the begin and the end of the load. After `last_send`, when
-    the last send ended, a time without a success means nothing."""
-    found = outages(scope, windows, load)
+    the last send ended, a time without a success means nothing. A scope of consumers comes with `standstills`."""
+    found = outages(scope, windows, load) if standstills is None else standstills.of(scope)
     injections = [*(fault.inject_begin for fault in disruptions(windows)), int(NEVER)]
     failures = [np.sort(scope.end[scope.failed & (scope.answer == kind)]) for kind in (REFUSED, WEAKER, UNANSWERED)]
     last_begin = int(scope.begin.max(initial=-1))
@@ -212,8 +220,15 @@ def recoveries(scope: Scope, windows: Sequence[Window], load: Span, last_send: i
         whole_gap = _longest_gap(scope, replace(period, begin=scope.success_before(period.begin)), last_send)
         nothing = (period.begin, period.begin)
         row = Recovery(window, scope.name, NONE_VISIBLE, nothing, whole_gap, gap, (refused, weaker, unanswered))
-        if own := outages_of(period, found):
-            row = _with_outages(row, own, next_fault, load[1])
+        own, older_end = outages_of(period, found), 0
+        if standstills is not None:
+            older_end = max((one.possible[1] for one in own if standstills.began_before(one, window)), default=0)
+            own = [outage for outage in own if standstills.began_with(outage, window, period)]
+        if own:
+            gap = _longest_gap(scope, replace(period, begin=min(older_end, last_send)), last_send) if older_end else gap
+            row = _with_outages(replace(row, gap=gap), own, next_fault, load[1])
+        elif older_end:
+            row = replace(row, state=NO_DATA, possible=(period.begin, older_end), gap=nothing, began_before=True)
         elif last_begin < period.begin:
             row = replace(row, state=NO_DATA, possible=(period.begin, int(NEVER)))
         result.append(row)
@@ -255,6 +270,7 @@ def service_recovery(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> Recove
     candidates = [*_queues_of(rows, scope), *whole]
     measured = (
         [row for row in candidates if row.has_outage]
+        or [row for row in candidates if row.began_before]
         or [row for row in candidates if row.state != NO_DATA]
         or candidates
     )
@@ -284,10 +300,21 @@ def check_recovery_time(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     if not facts.windows:
         findings.judged_nothing = "the run had no fault"
-    among = scopes(facts)
+    waiting, standstills = waiting_scopes(facts), Standstills(facts)
+    among = scopes(facts, waiting)
+    if (standstill := standstills.without_fault(waiting)) is not None:
+        (begin, end), is_open = _plain(standstill.certain), standstill.possible[1] == NEVER
+        seconds = [round(_seconds(standstill.certain), 3), None if is_open else round(_seconds(standstill.possible), 3)]
+        findings.details["standstill"] = {"from": begin, "to": end, "seconds": seconds}
     load = (facts.span.load_begin, facts.span.load_end)
     last_send = min(load[1], next((int(scope.end.max()) for scope in among if scope.name == ALL_SENDS), load[1]))
-    measured = [row for scope in among for row in recoveries(scope, facts.windows, load, last_send)]
+    measured = [
+        row
+        for scope in among
+        for row in recoveries(
+            scope, facts.windows, load, last_send, standstills if scope.name.startswith(DELIVERY) else None
+        )
+    ]
     by_fault = _recoveries_by_fault(measured)
     of_sends = [row for row in measured if not row.scope.startswith(DELIVERY)]
     of_consumers = [row for rows in by_fault.values() for row in rows if row.scope == DELIVERY]
@@ -370,6 +397,8 @@ def _bounded(findings: Findings, row: Recovery, bound: float | None, affected: s
     excuse = (
         pause_excuse(pauses, *row.certain, row.lower - bound)
         if row.lower > bound
+        else "they stood still before it"
+        if row.began_before
         else "the measurement is too coarse to tell"
     )
     findings.found(

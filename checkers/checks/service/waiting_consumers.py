@@ -1,19 +1,24 @@
 """Which readers waited for messages of a group that were there, and got none? The readers' side of C15.
 
-Members of a consumer group ask all the time, and only what they got is recorded. A reader that was assigned its queues,
-or reads by offset, asks when it likes. There the group hangs only if the reader asked in vain, and did so again some
-time later, or if a single question lasted too long.
+Each consumer group is judged by itself, and so are all other readers together: what one of them gets says nothing about
+the others. Of a push consumer only what it got is recorded, and it asks all the time. A member that polls and handles
+in turn asks while it is not busy (`checkers/facts/group_members.py`). A reader that was assigned its queues, or reads
+by offset, asks when it likes. There the group hangs only if the reader asked in vain, and did so again some time later,
+or if a single question lasted too long.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Final
 
 import numpy as np
 
 from checkers.facts.facts import Facts
-from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, Int, Mask, distinct
+from checkers.facts.group_deliveries import reads_of
+from checkers.facts.group_members import Members, members_of
+from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, History, Int, Mask, distinct
 from checkers.history.rare_operations import operations_of
 
 AGAIN: Final = 0.5
@@ -30,23 +35,31 @@ class Questions:
     end: Int
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, eq=False)
 class Readers:
-    """The readers of one group.
+    """The members of a consumer group, or with an empty `consumer_group` the other readers, as one group serves them.
 
-    `there` tells whether it has any, and `got` when they were given something, in order. `queue`, `acked` and `first`
-    have one value for each promised message: its queue, when it was acknowledged, and when it was first delivered.
+    `got` tells when they were given something during the load, in order, and `last_got` when they last got a new
+    message, in the drain too. `queue`, `acked` and `first` have one value for each promised message: its queue, when it
+    was acknowledged, and when it was first delivered.
     `asked` is None if it is not recorded when the readers asked. `usual_ns` is how long the read() of a system file
     usually takes, which may wait for a full batch.
     """
 
-    there: bool
+    history: History
+    consumer_group: str
     got: Int
+    last_got: int
     queue: Int
     acked: Int
     first: Int
     asked: Questions | None
     usual_ns: int = 0
+
+    @cached_property
+    def _members(self) -> Members:
+        has_members = self.consumer_group and not self.history.meta.abilities.consumers_read_in_order
+        return members_of(self.history) if has_members else Members()
 
     def waited(self, low: int, high: int, window: int) -> tuple[int, int]:
         """Return since when a reader waited in vain in a span without deliveries, and for how many messages; `high`
@@ -56,7 +69,9 @@ class Readers:
             return high, 0
         count = int(np.count_nonzero(self.acked[waiting] < high))
         if self.asked is None:
-            return max(low, int(self.acked[waiting].min())), count
+            begin = min(max(low, int(self.acked[waiting].min())), high)
+            # The messages may be meant for any one member, so all of them must have asked.
+            return (begin if min(self._members.asking_ns(begin, high)) > window else high), count
         since = np.full(max(int(self.queue.max()), int(self.asked.queue.max(initial=0))) + 1, NEVER, dtype=np.int64)
         np.minimum.at(since, self.queue[waiting], np.maximum(self.acked[waiting], low))
         available_since = since[self.asked.queue]
@@ -69,24 +84,56 @@ class Readers:
         return int(np.maximum(self.asked.begin, available_since)[in_vain].min(initial=high)), count
 
 
-def readers_of(facts: Facts, of_group: Mask) -> Readers:
-    """Return the readers that a group has during the load, or should have. `of_group` marks the queues of the group."""
+def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
+    """Return each consumer group, even one that never got anything, and the other readers that a group has during the
+    load. `of_group` marks the queues of the group."""
+    history, reads = facts.history, facts.history.reads
+    others = np.ones(len(reads), dtype=bool)
+    result = []
+    for consumer_group in history.meta.consumer_groups:
+        mine = reads_of(history, consumer_group)
+        result.append(_readers(facts, of_group, mine, consumer_group))
+        others &= ~mine
+    if (others & _ordinary(facts) & of_group[reads.queue]).any():
+        result.append(_readers(facts, of_group, others, ""))
+    return result
+
+
+def _ordinary(facts: Facts) -> Mask:
+    """Mark the reads of the load."""
+    reads = facts.history.reads
+    is_early = facts.history.events.time[reads.invoked] <= facts.span.load_end
+    ordinary: Mask = ((reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)) & is_early
+    return ordinary
+
+
+def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> Readers:
+    """Return the readers that made the reads which `mine` marks."""
     history, time = facts.history, facts.history.events.time
     reads, entries, sends = history.reads, history.entries, history.sends
-    ordinary = (reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)
-    ordinary &= of_group[reads.queue] & (time[reads.invoked] <= facts.span.load_end)
-    first = np.full(len(history.values), NEVER, dtype=np.int64)
-    usable = ordinary[entries.read] & (entries.value >= 0)
-    np.minimum.at(first, entries.value[usable], time[reads.returned[entries.read[usable]]])
+    # A delivery need not name its queue, so the send says to which one a message belongs.
+    sent_to = np.full(len(history.values) + 1, -1, dtype=np.int64)
+    sent_to[sends.value] = sends.queue
+    queue = np.where(sent_to[entries.value] >= 0, sent_to[entries.value], reads.queue[entries.read])
+    usable = mine[entries.read] & (entries.value >= 0) & of_group[queue]
+
+    def first_times(marked: Mask) -> Int:
+        times = np.full(len(history.values), NEVER, dtype=np.int64)
+        np.minimum.at(times, entries.value[marked], time[reads.returned[entries.read[marked]]])
+        return times
+
+    ordinary = mine & _ordinary(facts)
+    first, first_ever = first_times(usable & ordinary[entries.read]), first_times(usable)
+    ordinary &= of_group[reads.queue]
     # A reader that reads by offset may well read again what others have read.
     by_offset = ordinary & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
     rows = np.flatnonzero(facts.promised & of_group[facts.send_queue] & (sends.sentinel == 0))
     timed = by_offset & (not history.meta.abilities.reads_wait_for_messages)
     took = (time[reads.returned] - time[reads.invoked])[timed]
     return Readers(
-        # A consumer group that has not been given anything since the beginning is waiting as well.
-        there=bool(ordinary.any()) or bool(history.meta.consumer_groups),
+        history, consumer_group,
         got=distinct(np.concatenate([first[first < NEVER], time[reads.returned[by_offset]]])),
+        last_got=int(first_ever[first_ever < NEVER].max(initial=-1)),
         queue=facts.send_queue[rows], acked=time[sends.returned[rows]], first=first[sends.value[rows]],
         asked=_questions(facts, ordinary & (reads.kind != HANDLE)), usual_ns=int(np.median(took)) if len(took) else 0,
     )  # fmt: skip

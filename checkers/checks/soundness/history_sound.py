@@ -41,6 +41,8 @@ writes it."""
 SILENT_NS: Final = 10_000_000_000
 """This long before the end of the load there need not be a send, since the load ends only when the last answer has
 come."""
+UNANSWERED_LEAST: Final = 3
+"""Fewer unanswered sends before the first fault may be chance, whatever their share is."""
 
 _RULES: Final = {
     RULE_DENSE: "indices are dense and time never runs backwards",
@@ -134,7 +136,8 @@ def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
 
 def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     """Return the invocations of the operations outside all faults whose outcome is unknown, and the number of all
-    operations outside all faults."""
+    operations outside all faults. Where their share is higher among the sends before the first fault, these alone
+    count: many reads, or faults that follow each other closely, must not hide a broker that leaves sends unanswered."""
     history = facts.history
     invoked, outcome, _ = operations(history)
     time, partner = history.events.time, history.events.partner[invoked]
@@ -146,7 +149,16 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
         outside &= ~np.isin(invoked, _repeated_drains(reads))
     # A drain that returned messages and not its sentinel has an unknown outcome, but it was answered.
     was_answered = np.isin(invoked, reads.invoked[(reads.kind == DRAIN) & (reads.stop > reads.start)])
-    return invoked[outside & (outcome == INFO) & ~was_answered], int(np.count_nonzero(outside))
+    unanswered = outside & (outcome == INFO) & ~was_answered
+    # The first sends may wait for connections and routes.
+    first_answer = time[history.sends.returned[facts.promised]].min(initial=NEVER)
+    first_fault = min((window.inject_begin for window in facts.cluster_windows), default=int(NEVER))
+    calm = outside & np.isin(invoked, history.sends.invoked[history.sends.sentinel == 0])
+    calm &= (time[invoked] > first_answer) & (end < first_fault)
+    count, total = int(np.count_nonzero(unanswered & calm)), int(np.count_nonzero(calm))
+    if count >= UNANSWERED_LEAST and count * np.count_nonzero(outside) > np.count_nonzero(unanswered) * total:
+        return invoked[unanswered & calm], total
+    return invoked[unanswered], int(np.count_nonzero(outside))
 
 
 def _repeated_drains(reads: Reads) -> Int:

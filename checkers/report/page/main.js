@@ -31,7 +31,8 @@ function legend(run, charts) {
     });
     return entry;
   }).reverse();
-  element("legend").replaceChildren(...entries, make("span.filter", make("i.dot.delivered"), "delivered"));
+  const delivered = run.operations.consumer_groups.length ? "delivered to the consumer group" : "delivered";
+  element("legend").replaceChildren(...entries, make("span.filter", make("i.dot.delivered"), delivered));
 }
 
 // Shows what the address names: a part of the run, a message, or a section of the page, which may be folded.

@@ -98,11 +98,13 @@ const functionOf = (run, operation) => run.operations.functions[run.f[operation]
 const endOf = (run, operation) => run.time[operation] + Math.max(0, run.took[operation]);
 
 // The times at which messages first reached a consumer. If the history has both the pulls and the handlers of the same
-// messages, only the pulls are counted.
+// messages, only the pulls are counted. If the run has a consumer group, what other readers got is not.
 function deliveries(run) {
   const { reads } = run;
+  const { groups, consumer_groups: consumers } = run.operations;
   const pulled = [], handled = [];
   reads.operation.forEach((operation, row) => {
+    if (consumers.length && !consumers.includes(groups[reads.group[row]])) return;
     const f = functionOf(run, operation);
     const list = f === "poll" || f === "read" ? pulled : f === "handle" ? handled : null;
     if (list) list.push([endOf(run, operation), row]);

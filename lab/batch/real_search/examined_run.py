@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from checkers.check_names import name_of
 from checkers.report.escaping import clipped
 from checkers.safe_files import read_regular
-from checkers.summary import NOT_RECOVERED, TOPIC_GONE
+from checkers.summary import ENDLESS_STALLS, NOT_RECOVERED, TOPIC_GONE
 from lab.batch.real_search.log_lines import STORE, log_kinds
 from lab.batch.repeatable_plans import injections, repeatable_plan
 from lab.errors import PlanError
@@ -72,6 +72,7 @@ class ExaminedRun(Outcome):
     """The outcome of a run with all else that a search uses, so that it never needs the run's folder."""
 
     symptom: Symptom | None = None
+    has_endless_stall: bool = False
     evidence: tuple[str, ...] = ()  # what the failed checks say
     promise: str = ""
     schedule: str = ""  # of an invalid run: an ordinary plan with the faults that took place
@@ -95,6 +96,7 @@ class _Record(msgspec.Struct, frozen=True):
     valid: bool | str
     reasons: tuple[str, ...] = ()
     anomalies: tuple[_Anomaly, ...] = ()
+    counts: dict[str, int] = {}
 
     def anomalies_of(self, severity: str) -> list[_Anomaly]:
         return [anomaly for anomaly in self.anomalies if anomaly.severity == severity]
@@ -134,6 +136,7 @@ def examine(outcome: Outcome) -> Outcome:
     return ExaminedRun(
         **known,
         symptom=symptom,
+        has_endless_stall=any(record.counts.get(ENDLESS_STALLS) for record in verdict.records),
         evidence=evidence,
         promise=verdict.promise,
         suspects=tuple(fault.id for fault in outcome.faults if fault.rpo and fault.rpo.get("lost SEND_OK")),

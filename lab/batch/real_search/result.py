@@ -34,6 +34,7 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
     versions: dict[str, str]
     command: str
     fetch: str  # the command that gets this release, if the lab has one
+    spared: str = ""  # a clause, if the assumptions keep faults away from the leader or from the power
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
@@ -66,7 +67,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     markdown: str
     folder: str | None
     report: str | None
-    counts: bool  # false for a stall in one run that did not come again, which a busy machine can cause
+    counts: bool  # false for a stall in one run that ended and did not come again, which a busy machine can cause
 
 
 class Doubt(msgspec.Struct, frozen=True):
@@ -161,6 +162,7 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
     unusual.sort(key=lambda line: _WARNING.search(line) is None)
     came_again = len(group.runs) > 1 or any(run.outcome.symptom for run in repetitions)
     is_isolated_stall = group.symptom.anomaly == "stall" and repetitions and not came_again
+    is_isolated_stall = is_isolated_stall and not first.outcome.has_endless_stall
     name = f"seed-{first.seed}-run-{runs.index(first) + 1}" if first.is_repetition else f"seed-{first.seed}"
     return Finding(
         category=group.symptom.category,

@@ -52,8 +52,8 @@ def render_markdown(finding: Finding, subject: Subject) -> str:
         _items(finding.assumptions),
         "## What happened",
         (
-            f"{finding.load} Meanwhile these faults took place. Then all of them were healed, and everything "
-            "was read back. Times count from the start of the run."
+            f"{finding.load} Meanwhile these faults took place. Then all of them were healed, and the lab "
+            "tried to read everything back. Times count from the start of the run."
         ),
         _timeline(finding),
         _items(finding.evidence),

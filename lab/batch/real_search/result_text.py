@@ -8,6 +8,7 @@ from checkers.explanation.formatting import many
 from checkers.report.escaping import clipped, visible_line
 from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
 from lab.batch.real_search.result import Doubt, Finding, RealSearchResult, Subject, Tried
+from lab.generator.envelope import Envelope, Reach
 
 SHOWN_SEEDS: Final = 8
 SHOWN_COMBINATIONS: Final = 8
@@ -33,7 +34,26 @@ def render_headline(result: RealSearchResult) -> str:
     if stalls and not result.findings:
         found = f"{stalls[0]} and no other finding"
     runs = f"{many(result.tried.runs, 'run')} of {render_subject(result.subject)}"
-    return f"{found} in {runs}, {render_span(result.elapsed_s)}"
+    return f"{found} in {runs}, {render_span(result.elapsed_s)}{render_spared(result.subject)}"
+
+
+def render_spared(subject: Subject) -> str:
+    """Render what the faults spare as the end of a sentence; empty if they spare neither the leader nor the power."""
+    return f"; {subject.spared}" if subject.spared else ""
+
+
+def spared_by(envelope: Envelope) -> str:
+    """Return a clause that says whether the faults of an envelope spare the leader, and the power."""
+    reach = envelope.reach
+    hit_leader = {kind for kind in ("kill", "pause", "partition") if reach.get(kind) in (Reach.ANY, Reach.ONE)}
+    leader = "" if "kill" in hit_leader else "no leader is killed" if hit_leader else "no fault hits a leader"
+    power = {
+        None: "no power is cut",
+        Reach.FOLLOWER: "only one follower loses power",
+        Reach.ONE: "only one node loses power",
+        Reach.ANY: "",
+    }[reach.get("power")]
+    return ", and ".join(filter(None, (leader, power)))
 
 
 def render_caveats(result: RealSearchResult) -> Iterator[str]:

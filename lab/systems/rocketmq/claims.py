@@ -9,7 +9,7 @@ from typing import Final
 from checkers.claims import Abilities, Claims, Remedy, Successor
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.topology import majority
-from lab.systems.rocketmq.description import failover_s
+from lab.systems.rocketmq.description import failover_s, recovery_s
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
 from lab.systems.rocketmq.send_ok import send_ok_guarantee, settings_of
 
@@ -37,6 +37,7 @@ def claims_of(plan: Plan) -> Claims:
         leader_synced=leader_synced,
         successor=_successor(plan, settings),
         election_s=failover_s(plan, settings),
+        recovery_s=recovery_s(plan, settings),
         retention_setting="fileReservedTime",
         to_copy=to_copy,
         to_copy_after_promotion=_after_promotion(plan, to_copy),

@@ -50,6 +50,7 @@ RELEASE_PROGRESS: Final = {
 
 
 RELEASE_FAILOVER_S: Final = 30.0
+RELEASE_RECONNECT_S: Final = 5.0  # how long a slave of a release waits after it could not connect (class HAClient)
 RELEASE_SLACK_S: Final = 10.0
 """A broker of a release answers before it has registered for the first time, while its JVM is still warming up."""
 
@@ -80,6 +81,19 @@ def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[
 def failover_s(plan: Plan, settings: Mapping[str, str]) -> float:
     """Return how long it may take until a new leader accepts messages."""
     return RELEASE_FAILOVER_S if _is_release(plan) else GRACE_S + _election_timeout(settings)
+
+
+def recovery_s(plan: Plan, settings: Mapping[str, str]) -> float:
+    """Return for how long after a healing requests may stay without an answer.
+
+    A DLedger group has the grace period of its progress. Controllers need a failover. A master needs only its slaves,
+    which connect again by a timer. In both cases the Java client learns of the change when it next asks for routes.
+    """
+    if plan.cluster.mode == DLEDGER:
+        return float(progress(plan, settings)["grace_s"])
+    reconnect_s = RELEASE_RECONNECT_S if _is_release(plan) else GRACE_S
+    client_s = plan.load.route_poll.s + JAVA_CONNECT_S if plan.load.client == "java" else 0.0
+    return (failover_s(plan, settings) if plan.cluster.mode == CONTROLLER else reconnect_s) + client_s
 
 
 def render_client(plan: Plan) -> str:

@@ -43,8 +43,10 @@ def test_adaptive_faults_overlap_and_none_meets_a_node_that_is_down(result):
     assert all(set(one["targets"]).isdisjoint(other["targets"]) for one, other in overlapping(result))
 
 
-def test_an_adaptive_run_and_its_schedule_allow_more_unanswered_requests(result):
-    assert tomllib.loads(result.folder.schedule.read_text())["judge"]["gates"]["info_ratio"] == 0.5
+def test_an_adaptive_run_and_its_schedule_keep_the_gate_for_unanswered_requests(result):
+    assert "info_ratio" not in tomllib.loads(result.folder.schedule.read_text())["judge"]["gates"]
+    gates = result.verdict.record("history-sound").details["gates"]
+    assert [gate["required"] for gate in gates if gate["gate"] == "info_ratio"] == [0.05]
 
 
 def test_the_schedule_of_an_adaptive_run_repeats_its_faults_as_an_ordinary_plan(result, tmp_path):

@@ -1,5 +1,6 @@
 """`lab search` on real servers, with runs whose result a rule decides, and with one simulated run."""
 
+import dataclasses
 import json
 import tomllib
 from concurrent.futures import Future
@@ -9,13 +10,16 @@ import pytest
 from click.testing import CliRunner
 from msgspec.structs import replace
 
+from checkers.claims import Claims
 from lab.batch.process import outcome_of
 from lab.batch.real_search import search_runs
 from lab.batch.real_search.examined_run import Category, ExaminedRun, FaultEvent, Symptom, examine, not_run
 from lab.batch.real_search.log_lines import kind_of_line, log_kinds
+from lab.batch.real_search.result_text import spared_by
 from lab.commands import real_search_run
 from lab.commands import search as search_command
 from lab.errors import ExitCode, SetupError
+from lab.generator.envelope import envelope_for
 from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep, Nemesis
 from lab.plans.planfile import build_plan, write_plan
@@ -165,6 +169,35 @@ def test_a_stall_is_listed_apart_and_counts_if_it_comes_again(played, search, co
     called = search("--seeds 3 --no-shrink --json")
     result = json.loads(called.stdout)
     assert (called.exit_code, played.seeds, result["findings"], len(result["stalls"])) == (code, [1, 2, 3], [], 1)
+
+
+def test_a_stall_that_never_ended_counts_although_it_does_not_come_again(played, search):
+    played.rule = lambda plan: "valid" if played.seeds else STALL
+    outcome = played.outcome
+    played.outcome = lambda *arguments: dataclasses.replace(outcome(*arguments), has_endless_stall=True)
+    assert search("--seeds 1 --no-shrink").exit_code == ExitCode.INVALID
+
+
+@pytest.mark.parametrize(
+    ("claims", "spared"),
+    [
+        ({"copies": 2, "synced": True, "leader_synced": True}, ""),
+        ({"copies": 2}, "only one node loses power"),
+        ({"copies": 1}, "no fault hits a leader, and only one follower loses power"),
+        ({"replicas": 1}, "no power is cut"),
+        ({"replicas": 1, "written": False}, "no leader is killed, and no power is cut"),
+    ],
+)
+def test_what_the_assumptions_spare_is_named(claims, spared):
+    usual = {"replicas": 3, "written": True, "successor": "majority"}
+    assert spared_by(envelope_for(Claims(**usual | claims))) == spared
+
+
+def test_the_first_line_says_that_the_leader_is_spared(played, search, monkeypatch):
+    envelope = envelope_for(Claims(replicas=3, written=True, successor="any"))
+    monkeypatch.setattr(real_search_run, "envelope_of", lambda plan: envelope)
+    called = search("--seeds 1")
+    assert all("no fault hits a leader" in text.splitlines()[0] for text in (called.stdout, called.stderr))
 
 
 def test_a_loss_while_a_stall_is_repeated_is_a_finding_of_its_own(played, search):

@@ -1,0 +1,25 @@
+"""Explains times without service that are no finding, and that the table of faults does not explain either."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from checkers.facts.facts import Facts
+from checkers.verdict import Record
+
+
+def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
+    """Yield a sentence about a long standstill of the consumers that began with no fault, and one about a long outage
+    in which no progress was owed."""
+    details = {record.checker: record.details for record in records}
+    standstill = details.get("C14", {}).get("standstill")
+    if standstill and standstill["seconds"][0] > facts.history.meta.progress.window_s:
+        begin, end = standstill["from"], standstill["to"]
+        is_first = all(begin * 1e9 < window.inject_begin for window in facts.windows)
+        cause = "before any fault" if is_first else "with no fault"
+        until = "to the end of the load" if standstill["seconds"][1] is None else f"to {end:.1f} s"
+        yield (
+            f"Consumers stood still from {begin:.1f} s {until} while messages waited"
+            + (f"; that began {cause}." if facts.windows else ".")
+        )
+    yield from details.get("C15", {}).get("not owed", ())[:1]

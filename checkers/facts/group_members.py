@@ -1,0 +1,59 @@
+"""When did the members of a consumer group not ask for messages? A broker owes them nothing meanwhile."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+import numpy as np
+
+from checkers.history.columns import HANDLE, INFO, INVOKE, OK, History, Int
+
+ACKNOWLEDGING_NS: Final = 100_000_000
+"""So much of the time from a handling to the member's next operation counts as its own work. If the acknowledgement
+takes longer, the member waits for the broker."""
+
+PAUSE_NS: Final = 500_000_000
+"""A member that got nothing, and asks again within this time, counts as asking all the while."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Members:
+    """For each member that polls and handles in turn, the beginnings and ends of the spans in which it did not ask."""
+
+    occupied: tuple[tuple[Int, Int], ...] = ()
+
+    def asking_ns(self, begin: int, end: int) -> list[int]:
+        """Return for how long each member asked for messages within a span; the whole span if no member is known."""
+        return [
+            end - begin - int((np.clip(until, begin, end) - np.clip(since, begin, end)).sum())
+            for since, until in self.occupied
+        ] or [end - begin]
+
+
+def members_of(history: History) -> Members:
+    """Return the members of the run's consumer groups. Push consumers are left out, since they poll while they
+    handle."""
+    events, reads = history.events, history.reads
+    if "poll" not in history.functions:
+        return Members()
+    thread = events.process % history.meta.threads if history.meta.threads else events.process
+    polls = np.flatnonzero((events.f == history.functions.index("poll")) & (events.type == INVOKE))
+    polls = polls[events.partner[polls] >= 0]
+    empty_polls = np.setdiff1d(polls[events.type[events.partner[polls]] == OK], reads.invoked[reads.stop > reads.start])
+    handlings = reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]
+    occupied = []
+    for member in np.unique(thread[polls]).tolist():
+        handled, empty = np.unique(handlings[thread[handlings] == member]), empty_polls[thread[empty_polls] == member]
+        operations = np.append(np.union1d(polls[thread[polls] == member], handled), len(events.time) - 1)
+        following = operations[np.searchsorted(operations[:-1], np.append(handled, empty), side="right")]
+        next_begin = events.time[following]
+        work_end = np.minimum(events.time[events.partner[handled]] + ACKNOWLEDGING_NS, next_begin[: len(handled)])
+        pause_end = next_begin[len(handled) :]
+        pause_begin = np.minimum(events.time[events.partner[empty]] + PAUSE_NS, pause_end)
+        # If another process goes on, the member was killed, which is no pause of its own choice.
+        is_pause = events.process[empty] == events.process[following[len(handled) :]]
+        occupied.append(
+            (np.append(events.time[handled], pause_begin[is_pause]), np.append(work_end, pause_end[is_pause]))
+        )
+    return Members(tuple(occupied))

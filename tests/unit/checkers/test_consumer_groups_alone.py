@@ -1,0 +1,113 @@
+"""A consumer group is judged by itself, and only while its members ask; and what else a run without service shows."""
+
+import pytest
+
+from checkers.judgement import judge
+from checkers.report.first_screen import first_screen
+from checkers.report.series import read_series
+from tests.unit.checkers.partitioned import PartitionedStory
+from tests.unit.checkers.phrases import Teller
+from tests.unit.checkers.raft import declared_story
+from tests.unit.checkers.story import MS, Story, value
+
+MEMBER, READER = 900, 901
+STEP = 100 * MS
+
+
+def told(story, text):
+    Teller(story, None).tell(text)
+    return story
+
+
+def consumed(serves, *, handling_ns=MS, names_partition=True):
+    """Return 20 s in which two partitions get ten messages a second each, which a reader sees at once. One member gets
+    the messages of the first partition with a backlog for which `serves(second, partition)` holds."""
+    story = declared_story()
+    meta = story.events[0].value
+    (group,) = meta["groups"].values()
+    names = ["partition-0", "partition-1"]
+    meta |= {"groups": dict.fromkeys(names, group), "topics": {"t": dict.fromkeys(names, 1)}, "consumer_groups": ["g"]}
+    queues, backlog, free_at = [f"t/{name}/0" for name in names], [[], []], 0
+    for step in range(200):
+        story.now = step * STEP
+        for partition, queue in enumerate(queues):
+            entry = [step, value(f"{partition}-{step}")]
+            story.add(0, "invoke", "send", entry[1], queue=queue)
+            story.add(0, "ok", "send", entry[1], queue=queue, offset=step, ack="local")
+            story.add(READER, "invoke", "read", {queue: step})
+            story.add(READER, "ok", "read", {queue: [entry]})
+            backlog[partition].append(entry)
+        while (now := max(free_at, step * STEP)) < (step + 1) * STEP:
+            story.now, asking = now, {"mode": "subscribe", "group": "g"}
+            partition = next((one for one in (0, 1) if backlog[one] and serves(now / 1e9, one)), None)
+            story.add(MEMBER, "invoke", "poll", **asking)
+            if partition is None:
+                story.add(MEMBER, "ok", "poll", {}, **asking)
+                break
+            got = {queues[partition * names_partition]: [[None, backlog[partition].pop(0)[1]]]}
+            story.add(MEMBER, "ok", "poll", got, **asking)
+            story.add(MEMBER, "invoke", "handle", got, group="g")
+            story.now = free_at = now + handling_ns
+            story.add(MEMBER, "ok", "handle", got, group="g")
+    story.now = 21_000 * MS
+    story.begin_drain()
+    story.events.sort(key=lambda event: event.time)
+    for index, event in enumerate(story.events):
+        event.index = index
+    return story
+
+
+def stalls(story):
+    record = judge(story.events, only=["C15"]).record("C15")
+    return sorted(anomaly.scope for anomaly in record.anomalies if anomaly.type == "stall"), record
+
+
+def test_the_reader_hides_no_standstill_from_the_check_the_headline_or_the_chart():
+    story = consumed(lambda second, partition: not 6 <= second < 18)
+    groups, record = stalls(story)
+    assert groups == ["partition-0", "partition-1"]
+    assert "stalls without an end" not in record.counts
+    figures = first_screen(judge(story.events, only=["C14"]).summary).figures
+    assert [(text[:4], is_bad) for text, label, is_bad in figures if label == "consumers stood still"] == [
+        ("12.1", True)
+    ]
+    series = read_series(story.history())
+    delivered = [rate for number, rate in enumerate(series.delivered) if 7 < number * series.width < 17]
+    assert set(delivered) == {0}
+
+
+def test_a_partition_that_the_group_never_gets_again_is_a_stall_without_an_end():
+    groups, record = stalls(consumed(lambda second, partition: partition == 0 or second < 6, handling_ns=30 * MS))
+    assert (groups, record.counts["stalls without an end"]) == (["partition-1"], 1)
+
+
+def test_a_member_that_is_busy_with_another_partition_is_no_stall():
+    story = consumed(lambda second, partition: True, handling_ns=110 * MS)
+    assert stalls(story)[0] == []
+    assert judge(story.events, only=["C14"]).summary.consumer_standstill_s is None
+
+
+def test_a_delivery_need_not_name_its_partition():
+    assert stalls(consumed(lambda second, partition: True, names_partition=False))[0] == []
+
+
+@pytest.mark.parametrize(("answer", "has_run"), [(": none", True), ("", False)])
+@pytest.mark.parametrize("story_of", [Story, PartitionedStory], ids=["master and slave", "no stated stall"])
+def test_a_hang_makes_a_run_invalid_although_its_system_promises_no_progress(story_of, answer, has_run):
+    story = story_of()
+    (group,) = story.events[0].value["groups"]
+    told(story, f"queue t/{group}/0; load until 2 s; drain begins; step D2 D3; at 65 s; step D4{answer}")
+    verdict = judge(told(story, f"step D5 scope=t/{group}/0{answer}; end").events)
+    assert (verdict.valid.word == "invalid", verdict.record("C15") is not None) == (has_run, has_run)
+    assert not has_run or "C15" not in verdict.not_applicable
+
+
+@pytest.mark.parametrize(("answer", "is_met"), [("unknown", False), ("failed", True)])
+def test_reads_hide_no_unanswered_sends_before_the_first_fault(answer, is_met):
+    story = told(
+        Story(gates={}), f"load until 2 s; load until 2.7 s: {answer}; " + "c900 polls: nothing; " * 200 + "at 4 s"
+    )
+    gates = (
+        judge(told(story, "inject pause broker-a-0; at 5 s; heal pause; drain").events).record("C0").details["gates"]
+    )
+    assert [gate["met"] for gate in gates if gate["gate"] == "info_ratio"] == [is_met]
