@@ -39,7 +39,7 @@ from checkers.checks.replication.positions_go_forward import check_positions
 from checkers.checks.replication.replicas_agree import check_replicas_agree
 from checkers.checks.replication.reported_terms import has_reported_terms
 from checkers.checks.service.monitoring_notices import check_monitoring, is_watched
-from checkers.checks.service.progress_with_quorum import check_progress, hangs
+from checkers.checks.service.progress_with_quorum import check_no_hang, check_progress, hangs
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.checks.service.routes_lead_to_leaders import check_routes
 from checkers.checks.soundness.faults_proven import check_fault_proof
@@ -82,8 +82,8 @@ def has_terms(facts: Facts) -> bool:
 
 
 def owes_progress(facts: Facts) -> bool:
-    """Tell whether a run says which nodes a send needs, or has a group that never served again, which none may do."""
-    return facts.history.meta.abilities.owes_progress or bool(hangs(facts))
+    """Tell whether a run says which nodes a send needs."""
+    return facts.history.meta.abilities.owes_progress
 
 
 def has(*names: str) -> Callable[[Facts], bool]:
@@ -129,6 +129,9 @@ CHECKERS: Final[tuple[Checker, ...]] = (
 )
 """All checkers in the order they run."""
 
+NO_HANG: Final = Checker("C15", "progress whenever a quorum is reachable", check_no_hang, lambda f: bool(hangs(f)))
+"""Takes the place of C15 in a run to which that does not apply, if a group never served again."""
+
 REQUIRED: Final = ("C0", "C1", "C5", "C6", "C7", "C16", "C19", "C20")
 ALWAYS: Final = ("C0", "C1", "C19")
 """Checks that are required even if a run declares them as not applicable."""
@@ -154,10 +157,10 @@ def required_checkers(history: History) -> tuple[str, ...]:
     return tuple(name for name in dict.fromkeys(names) if name in ALWAYS or name not in waived)
 
 
-def _holds(test: Callable[[Facts], object], facts: Facts) -> bool:
+def _applies(checker: Checker, facts: Facts) -> bool:
     """Tell whether a check applies to a run. If its test crashes, the check runs, and reports the problem itself."""
     try:
-        return bool(test(facts))
+        return checker.applies(facts)
     except Exception:
         return True
 
@@ -216,13 +219,15 @@ def _selected_checkers(facts: Facts, only: Sequence[str] | None, without: Sequen
     that the run waives are left out."""
     if only is None:
         required = required_checkers(facts.history)
-        wanted = [checker for checker in CHECKERS if _holds(checker.applies, facts) or checker.name in required]
+        wanted = [checker for checker in CHECKERS if _applies(checker, facts) or checker.name in required]
     else:
         wanted = [checker for checker in CHECKERS if checker.name in only]
     waived = not_applicable(facts.history).keys() - ALWAYS
-    if "C15" in waived and _holds(hangs, facts):
-        waived.remove("C15")  # a system that names no time for its recovery must recover all the same
-    return [checker for checker in wanted if checker.name not in waived and checker.name not in without]
+    wanted = [checker for checker in wanted if checker.name not in waived]
+    is_left_out = all(checker.name != NO_HANG.name for checker in wanted)
+    if is_left_out and (only is None or NO_HANG.name in only) and _applies(NO_HANG, facts):
+        wanted.append(NO_HANG)
+    return [checker for checker in wanted if checker.name not in without]
 
 
 def compose(facts: Facts, records: Sequence[Record], folder: Path | None = None) -> Verdict:

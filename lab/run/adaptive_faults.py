@@ -23,6 +23,7 @@ from lab.run.node_watch import USUAL_LOG_FILES
 from lab.run.overtime import LONGEST_S, needed_sends
 from lab.run.present_state import PresentState
 from lab.run.testcluster import TestCluster
+from lab.run.waits import Waits
 from lab.systems import envelope_of
 from lab.workloads.load_clock import LoadClock
 from nemesis.catalogue import effects_of
@@ -54,10 +55,12 @@ class AdaptiveFaults:
         clock: LoadClock,
         acknowledged: Callable[[], int],
         gates: Mapping[str, float],
+        waits: Waits,
     ) -> None:
         self._cluster = cluster
         self._scheduler = scheduler
         self._clock = clock
+        self._waits = waits
         self._acknowledged = acknowledged
         self._warm_sends = needed_sends(gates, "warm_send_ok", len(cluster.topology.groups))
         plan = cluster.plan
@@ -198,7 +201,10 @@ class AdaptiveFaults:
             return all(map(state.leader, led)) or (not is_alone and not has_quorum)
 
         is_alone = step.word.family in self._envelope.alone
-        await self._await(is_decided, self._recover_s if is_alone else self._envelope.election_s)
+        longest_s = self._recover_s if is_alone else self._envelope.election_s
+        self._waits.note("no other node has taken over", self._cluster.clock.monotonic_ns() + int(longest_s * 1e9))
+        await self._await(is_decided, longest_s)
+        self._waits.end()
 
     def _follow_logs(self, kind: str, nodes: Sequence[str]) -> None:
         """Begin to collect what a single node logs from its return on."""

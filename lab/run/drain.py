@@ -16,6 +16,7 @@ from lab.plans.duration import Duration
 from lab.plans.plan import Drain as Bounds
 from lab.plans.topology import Group, Queue, Topology
 from lab.run.readiness import RoutedLeaders, replication_lag
+from lab.run.waits import Waits
 from lab.systems.contract import Declaration, View, Views
 from lab.workloads.client_process import Sentinel
 
@@ -165,6 +166,7 @@ class DrainPhase:
         consuming_removes: bool = False,
         held_back: Callable[[View], Awaitable[list[str]]] | None = None,
         clock: Clock = MACHINE_CLOCK,
+        waits: Waits | None = None,
     ) -> None:
         self._topology = topology
         self._bounds = bounds
@@ -175,6 +177,7 @@ class DrainPhase:
         self._consuming_removes = consumes and consuming_removes
         self._held_back = held_back
         self._clock = clock
+        self._waits = waits or Waits(clock)
         self._counter = 0
 
     async def run(self) -> Outcome:
@@ -205,8 +208,11 @@ class DrainPhase:
         outcome.ready = await self._wait_until_ready()
         budget_ns = self._clock.monotonic_ns() + self._bounds.budget.ns
         await self._sentinels(outcome, budget_ns)
+        self._waits.note("not everything is read back", budget_ns)
         await self._drain(outcome, budget_ns, turn)
-        await self._dumps(await self._caught_up_views(outcome, budget_ns), outcome, turn)
+        views = await self._caught_up_views(outcome, budget_ns)
+        self._waits.end()
+        await self._dumps(views, outcome, turn)
 
     # --- D4
 
@@ -246,6 +252,11 @@ class DrainPhase:
             stalled = now - last_progress >= STALLED * self._bounds.recover_within.s
             if ready_since is None and now >= deadline and (stalled or now >= final_deadline):
                 break
+            if ready_since is None:
+                missing = "; ".join(f"{name}: {', '.join(why)}" for name, why in reasons_by_group.items() if why)
+                self._waits.note(f"not ready: {missing}", int((deadline if now < deadline else final_deadline) * 1e9))
+            else:
+                self._waits.end()
             await asyncio.sleep(READY_POLL_S)
         stayed_ready = ready_since is not None and self._clock.monotonic() - ready_since >= self._bounds.ready_for.s
         for group in self._topology.groups:
@@ -275,11 +286,13 @@ class DrainPhase:
         # A group that never became Ready may still accept sentinels, but must not use up the time of the others.
         ready_queues = [queue for queue in self._topology.queues if outcome.ready.get(queue.group)]
         other_queues = [queue for queue in self._topology.queues if queue not in ready_queues]
+        self._waits.note("a last message is not acknowledged", deadline_ns)
         placed, missing = (
             await self._clients.place_sentinels(ready_queues, deadline_ns, self._counter) if ready_queues else ((), ())
         )
         if other_queues:
             short_deadline_ns = self._clock.monotonic_ns() + Duration.seconds(5).ns
+            self._waits.note("a last message is not acknowledged", min(short_deadline_ns, deadline_ns))
             late_sentinels, late_missing = await self._clients.place_sentinels(
                 other_queues, min(short_deadline_ns, deadline_ns), self._counter
             )
@@ -335,6 +348,7 @@ class DrainPhase:
                 return {**views, **indexed}
             if self._clock.monotonic_ns() >= deadline_ns:
                 return views
+            self._waits.note("a replica does not answer, or lacks the last messages", deadline_ns)
             await asyncio.sleep(READY_POLL_S)
 
     async def _dumps(self, views: Mapping[str, Views], outcome: Outcome, turn: int) -> None:
@@ -360,9 +374,11 @@ class DrainPhase:
             return
         deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
         goal = {queue: (sentinel.offset or 0) + 1 for queue, sentinel in outcome.sentinels.items()}
+        self._waits.note("the consumers have not handled everything", deadline_ns)
         settled, description = await self._cluster.settle(goal, deadline_ns)
         self._step("D9", settled, description)
         outcome.behind = dict(await self._clients.consume_until(goal, deadline_ns))
+        self._waits.end()
         for queue in self._topology.queues:
             lag = outcome.behind.get(str(queue), 0)
             ok = lag == 0 and queue in goal

@@ -10,6 +10,7 @@ from lab.run.fault_scheduler import FaultScheduler
 from lab.run.lab_journal import LabJournal
 from lab.run.readiness import RoutedLeaders
 from lab.run.testcluster import TestCluster
+from lab.run.waits import Waits
 from lab.systems.contract import View, Views
 from lab.systems.dump_files import write_messages
 from nemesis.fault import Verified
@@ -21,10 +22,13 @@ ANSWER_POLL_S: Final = 0.1
 class DrainTarget:
     """The part of the cluster that remains after the plan's faults."""
 
-    def __init__(self, cluster: TestCluster, schedule: FaultScheduler, record: LabJournal) -> None:
+    def __init__(
+        self, cluster: TestCluster, schedule: FaultScheduler, record: LabJournal, waits: Waits | None = None
+    ) -> None:
         self._cluster = cluster
         self._schedule = schedule
         self._record = record
+        self._waits = waits or Waits()
 
     async def heal_all(self) -> tuple[bool, str]:
         """Rule D2: heal the newest fault first. After that the packet filter rules must be those of the start."""
@@ -153,5 +157,6 @@ class DrainTarget:
                 return True
             if self._cluster.clock.monotonic() >= deadline:
                 return False
+            self._waits.note(f"{node} does not answer", int(deadline * 1e9))
             await asyncio.sleep(ANSWER_POLL_S)
         return False

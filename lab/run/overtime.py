@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from lab.run.fault_scheduler import restarts_nodes
+from lab.run.waits import Waits
 from lab.workloads.load_clock import LoadClock
 from nemesis.catalogue import effects_of
 from nemesis.fault import Record
@@ -53,12 +54,15 @@ class Overtime:
             self._at_restart, self._deadline_ns = self._acknowledged(), self._now_ns() + int(longest_s * 1e9)
             self._counted_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
 
-    async def wait(self, clock: LoadClock, gates: Mapping[str, float], groups: int) -> None:
+    async def wait(self, clock: LoadClock, gates: Mapping[str, float], groups: int, waits: Waits | None = None) -> None:
         """Return when the gates are met, `AFTER_RESTART_S` after the last restart, or when the clock is stopped.
         ``gates`` has those that differ from the defaults."""
         needed = needed_sends(gates, "recovered_send_ok", groups)
         if needed and (lag_ns := self._counted_ns - self._now_ns()) > 0 and await clock.rest(lag_ns / 1e9):
             self._at_restart = self._acknowledged()
         goal = max(_gate(gates, "send_ok"), self._at_restart + needed)
+        waits = waits or Waits()
         while self._acknowledged() < goal and self._now_ns() < self._deadline_ns and await clock.rest(POLL_S):
-            pass
+            lacking = max(goal - self._acknowledged(), 0)
+            waits.note(f"the load goes on for {lacking:,.0f} more acknowledgements", self._deadline_ns)
+        waits.end()

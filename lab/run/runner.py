@@ -1,7 +1,8 @@
 """Carries out one run from its plan to its verdict: start, load and faults, drain, merge of the journals, judging.
 
 Client workers are forked before the lab has an event loop or a long-lived thread; the nodes start at the same time. The
-first Ctrl-C stops the load, then the lab heals, drains and judges as usual. A second one takes everything down at once.
+first Ctrl-C stops the load, then the lab heals, drains and judges as usual, for a few seconds at most. Then, or at a
+second one, it takes everything down at once. SIGTERM does the same.
 """
 
 import asyncio
@@ -46,6 +47,7 @@ from lab.run.status_polling import StatusPoller
 from lab.run.store_evidence import STORE_EFFECTS, store_evidence
 from lab.run.system_copy import with_copied_system_file
 from lab.run.testcluster import TestCluster
+from lab.run.waits import Waits
 from lab.show import Live, Plain, Show, Silent
 from lab.systems import product_of
 from lab.systems.contract import Views
@@ -65,6 +67,7 @@ if TYPE_CHECKING:
     from checkers.verdict import Verdict
 
 WORKER_READY_S: Final = 20.0  # without the start of a client library that has a limit of its own
+INTERRUPTED_DRAIN_S: Final = 8.0  # a healthy cluster is healed and read back in this time
 BEGIN_DELAY_NS: Final = 5_000_000
 
 
@@ -207,6 +210,8 @@ class Run:
         self._schedule: FaultScheduler | None = None
         self._exited_statuses: dict[str, Views] = {}  # the last answer before a node's exit
         self._interrupts = 0
+        self._has_given_up = False
+        self._waits = Waits(clock)
         self._main: asyncio.Task[None] | None = None
         self._closed = False
         self.sizes: dict[str, int] = {}  # bytes written to each journal, by its writer
@@ -255,10 +260,10 @@ class Run:
         try:
             await self._carry_out()
         except asyncio.CancelledError:
-            if self._interrupts < 2:
+            if not self._has_given_up:
                 raise
-            self.show.line("interrupted again: taking everything down")
         finally:
+            self._main = None
             for number in (signal.SIGINT, signal.SIGTERM):
                 loop.remove_signal_handler(number)
             before = time.monotonic()
@@ -298,8 +303,6 @@ class Run:
         self.pool.send(Begin(begin, cluster.guarantees.by_address()))
         self.timings.started = self._since()
         show.line(f"load begins: {self.plan.load.rate} sends/s for {self.plan.time_limit}")
-        if self._interrupts:
-            self._load_clock.stopped.set()
         watch = StatusPoller(cluster, self.record, self._journal.now)
         watch.start()
         faults = asyncio.get_running_loop().create_task(self._run_faults(schedule))
@@ -308,7 +311,7 @@ class Run:
         for value in thinned(self.folder.metrics, self._start_ns):
             client_numbers = [thread.number for thread in self.threads.on(value["node"])]
             self.record.note("node-samples", {**value, "clients": client_numbers} if client_numbers else value)
-        target = DrainTarget(cluster, schedule, self.record)
+        target = DrainTarget(cluster, schedule, self.record, self._waits)
         outcome = await self._drain(target)
         await watch.stop()
         if monitoring is not None:
@@ -336,7 +339,7 @@ class Run:
             return
         from lab.run.adaptive_faults import AdaptiveFaults  # imported late, since few runs need it
 
-        faults = AdaptiveFaults(self.cluster, schedule, self._load_clock, self._acknowledged, self._gates)
+        faults = AdaptiveFaults(self.cluster, schedule, self._load_clock, self._acknowledged, self._gates, self._waits)
         await faults.run()
         self.folder.schedule.write_text(
             write_plan(faults.schedule(with_copied_system_file(self.plan, self.folder))), "utf-8"
@@ -355,7 +358,7 @@ class Run:
         self.pool.on_trouble, self._line.is_overtime = clock.stopped.set, True
         await faults
         if not schedule.open:
-            await self._overtime.wait(clock, self._gates, len(self.topology.groups))
+            await self._overtime.wait(clock, self._gates, len(self.topology.groups), self._waits)
         clock.stopped.set()
         self._line.is_overtime = False
 
@@ -415,6 +418,7 @@ class Run:
             consuming_removes=self.cluster.system.abilities.consuming_removes,
             held_back=self.cluster.system.abilities.held_back,
             clock=self._clock,
+            waits=self._waits,
         )
         return await phase.run()
 
@@ -476,7 +480,8 @@ class Run:
         }
         leaders = leaders_of(self.topology.groups, statuses, self.cluster.supervisor.running_pids())
         faults = () if self._schedule is None else self._schedule.open_specs
-        self.show.progress(self._line.render(self._load_clock.now(), self.pool.progress.values(), leaders, faults))
+        line = self._line.render(self._load_clock.now(), self.pool.progress.values(), leaders, faults)
+        self.show.progress(" · ".join(filter(None, (self._waits.render(), line))))
 
     def _note_first_ack(self) -> None:
         if self.timings.first_ack is None and not self.plan.simulated:
@@ -486,11 +491,25 @@ class Run:
 
     def _interrupt(self) -> None:
         self._interrupts += 1
-        if self._interrupts == 1:
-            self.record.phase("interrupted")
-            self.show.line("interrupted: healing, draining and judging what there is (again to stop at once)")
-            self._load_clock.stopped.set()
-        elif self._main is not None:
+        if self._interrupts > 1:
+            self._give_up("interrupted again")
+            return
+        self.record.phase("interrupted")
+        self._load_clock.stopped.set()
+        if self._schedule is None:
+            self._give_up("interrupted before the load")
+            return
+        self.show.line(
+            f"interrupted: healing and draining for up to {INTERRUPTED_DRAIN_S:g} s, then judging what there is "
+            "(again to stop at once)"
+        )
+        asyncio.get_running_loop().call_later(INTERRUPTED_DRAIN_S, self._give_up, "the drain is not over")
+
+    def _give_up(self, reason: str) -> None:
+        """End the run without waiting for the cluster, unless it is being taken down already."""
+        if self._main is not None:
+            self._has_given_up = True
+            self.show.line(f"{reason}: taking everything down")
             self._main.cancel()
 
     def _worker(self, host: str, clients: ClientsFactory) -> WorkerSpec:

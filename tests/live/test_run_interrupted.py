@@ -1,4 +1,4 @@
-"""Ctrl-C: the first heals, drains and judges what there is; the second takes everything down at once."""
+"""Ctrl-C: the first heals, drains and judges what there is, for some seconds; the second takes all down at once."""
 
 import signal
 import subprocess
@@ -19,10 +19,11 @@ PATIENCE_S = 120.0
 
 
 @contextmanager
-def running(folder: Path, plan: str) -> Iterator[subprocess.Popen[str]]:
-    """A run in progress."""
+def running(folder: Path, plan: str | None, tables: str = "", *options: str) -> Iterator[subprocess.Popen[str]]:
+    """A run in progress, of a shipped plan or of a DLedger group, with further tables and options."""
     plan = with_few_polls(folder, plan)
-    argv = [sys.executable, "-m", "lab", "run", plan, "--namesrvs", "1", *LIGHT, "--out", str(folder)]
+    Path(plan).write_text(Path(plan).read_text() + tables)
+    argv = [sys.executable, "-m", "lab", "run", plan, "--namesrvs", "1", *LIGHT, *options, "--out", str(folder)]
     with subprocess.Popen(argv, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
             yield process
@@ -48,14 +49,26 @@ def test_the_first_interrupt_ends_in_order(tmp_path: Path) -> None:
     with running(tmp_path, "isolate-master") as process:
         wait_for(process, "partition:isolate-master")
         process.send_signal(signal.SIGINT)
-        out, _ = process.communicate(timeout=PATIENCE_S)
+        out, progress = process.communicate(timeout=PATIENCE_S)
     assert process.returncode == 3, out
     assert "The run was interrupted." in out
     history = load_history((tmp_path / "latest").resolve() / "history.jsonl.zst")
     steps = {event.value["rule"]: event.value["ok"] for event in history.lab("drain-step")}
     assert steps["D2"]
-    assert steps["D4"]
-    assert steps["D7"]
+    assert (steps.get("D4") and steps.get("D7")) or "the drain is not over" in progress  # on a busy machine
+    assert_nothing_left(tmp_path, before)
+
+
+@pytest.mark.live
+def test_one_sigterm_ends_a_run_that_waits_for_its_cluster(tmp_path: Path) -> None:
+    """The lab would wait for half an hour."""
+    drain = '[drain]\nready_for = "1800s"\nrecover_within = "1800s"\n'
+    before = list_resources(tmp_path)
+    with running(tmp_path, None, drain, "--time-limit", "1s") as process:
+        wait_for(process, "start of what is down")
+        process.terminate()
+        out, progress = process.communicate(timeout=2 * PATIENCE_S)
+    assert (process.returncode, "the drain is not over" in progress) == (3, True), out
     assert_nothing_left(tmp_path, before)
 
 

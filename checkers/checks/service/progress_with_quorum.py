@@ -17,7 +17,6 @@ from typing import Any, Final
 
 import numpy as np
 
-from checkers.check_names import code_of
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
 from checkers.checks.service.waiting_consumers import Readers, readers_of
@@ -96,11 +95,6 @@ def check_progress(facts: Facts) -> Record:
     """Run C15."""
     findings = Findings(NAME, TITLE)
     meta = facts.history.meta
-    if not promises_progress(facts):
-        for anomaly in hangs(facts):
-            findings.found(anomaly)
-        findings.judged_nothing = "" if hangs(facts) else "the system promises no time for its recovery"
-        return findings.record()
     settings = meta.progress
     findings.metrics["grace s"], findings.metrics["window s"] = settings.grace_s, settings.window_s
     if settings.grace_s > GRACE_MOST_S and not settings.because:
@@ -138,29 +132,30 @@ def check_progress(facts: Facts) -> Record:
     return findings.record()
 
 
-def promises_progress(facts: Facts) -> bool:
-    """Tell whether a run says which nodes a send needs, and how soon they must serve."""
-    meta = facts.history.meta
-    return meta.abilities.owes_progress and NAME not in map(code_of, meta.not_applicable)
+def check_no_hang(facts: Facts) -> Record:
+    """Run the part of C15 that holds for every system, also for one that promises no time for its recovery."""
+    findings = Findings(NAME, TITLE)
+    for anomaly in hangs(facts):
+        findings.found(anomaly)
+    return findings.record()
 
 
 def _awaited_leader_text(facts: Facts, group: str) -> str:
-    """Return why a group owed nothing in a long outage during which enough of its nodes ran; empty without one."""
+    """Return why a group owed nothing in an outage during which restarted nodes ran already; empty without one."""
     meta = facts.history.meta
     if not meta.claims.restarted_need_leader:
         return ""
-    longest = round((meta.progress.grace_s + meta.progress.window_s) * 1e9)
-    roles, starting, done = participants(facts, group, 0), restarts(facts), _sends(facts, group)[0]
-    for state in fault_states(facts, roles.names, facts.span.load_begin, _last_send(facts)):
-        away = sorted(state.down & set(roles.voters))
-        if away and must_serve(facts, state, roles):
-            until = after_restarts(facts, state, roles, starting).begin
-            if silent := gaps(done, state.begin, until, longest):
-                back = sorted({node for node, since, end in starting if since <= state.begin < end} - state.down)
-                return (
-                    f"{group} acknowledged nothing for {(silent[0][1] - silent[0][0]) / 1e9:.0f} s and owed no "
-                    f"progress: after a restart {' and '.join(back)} may not lead until {' or '.join(away)} is back."
-                )
+    voters, done = meta.groups[group].electors, _sends(facts, group)[0]
+    starting = [restart for restart in restarts(facts) if restart[0] in voters]
+    for window in facts.cluster_windows:
+        end = min(window.heal_begin, _last_send(facts))
+        back = {node: since for node, since, until in starting if window.inject_begin <= since < end <= until}
+        away = [node for node in window.targets if node in voters and node not in back]
+        if back and away and (silent := gaps(done, max(back.values()), end, round(meta.progress.window_s * 1e9))):
+            return (
+                f"For {(silent[-1][1] - silent[-1][0]) / 1e9:.0f} s {group} owed no progress: "
+                f"{' and '.join(sorted(back))} had restarted, and needed {' or '.join(away)} to catch up."
+            )
     return ""
 
 

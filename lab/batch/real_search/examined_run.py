@@ -91,12 +91,16 @@ class _Anomaly(msgspec.Struct, frozen=True):
     text: str
 
 
+class _Counts(msgspec.Struct, frozen=True):
+    endless_stalls: int = msgspec.field(default=0, name=ENDLESS_STALLS)
+
+
 class _Record(msgspec.Struct, frozen=True):
     checker: str
     valid: bool | str
     reasons: tuple[str, ...] = ()
     anomalies: tuple[_Anomaly, ...] = ()
-    counts: dict[str, int] = {}
+    counts: _Counts = _Counts()
 
     def anomalies_of(self, severity: str) -> list[_Anomaly]:
         return [anomaly for anomaly in self.anomalies if anomaly.severity == severity]
@@ -136,7 +140,7 @@ def examine(outcome: Outcome) -> Outcome:
     return ExaminedRun(
         **known,
         symptom=symptom,
-        has_endless_stall=any(record.counts.get(ENDLESS_STALLS) for record in verdict.records),
+        has_endless_stall=any(record.counts.endless_stalls for record in verdict.records),
         evidence=evidence,
         promise=verdict.promise,
         suspects=tuple(fault.id for fault in outcome.faults if fault.rpo and fault.rpo.get("lost SEND_OK")),

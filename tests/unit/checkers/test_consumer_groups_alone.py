@@ -9,6 +9,7 @@ from tests.unit.checkers.partitioned import PartitionedStory
 from tests.unit.checkers.phrases import Teller
 from tests.unit.checkers.raft import declared_story
 from tests.unit.checkers.story import MS, Story, value
+from tests.unit.checkers.test_check_scripts import story_of
 
 MEMBER, READER = 900, 901
 STEP = 100 * MS
@@ -92,9 +93,9 @@ def test_a_delivery_need_not_name_its_partition():
 
 
 @pytest.mark.parametrize(("answer", "has_run"), [(": none", True), ("", False)])
-@pytest.mark.parametrize("story_of", [Story, PartitionedStory], ids=["master and slave", "no stated stall"])
-def test_a_hang_makes_a_run_invalid_although_its_system_promises_no_progress(story_of, answer, has_run):
-    story = story_of()
+@pytest.mark.parametrize("new_story", [Story, PartitionedStory], ids=["master and slave", "no stated stall"])
+def test_a_hang_makes_a_run_invalid_although_its_system_promises_no_progress(new_story, answer, has_run):
+    story = new_story()
     (group,) = story.events[0].value["groups"]
     told(story, f"queue t/{group}/0; load until 2 s; drain begins; step D2 D3; at 65 s; step D4{answer}")
     verdict = judge(told(story, f"step D5 scope=t/{group}/0{answer}; end").events)
@@ -102,10 +103,18 @@ def test_a_hang_makes_a_run_invalid_although_its_system_promises_no_progress(sto
     assert not has_run or "C15" not in verdict.not_applicable
 
 
+@pytest.mark.parametrize(("fault", "is_hang"), [("kill", True), ("destroy", False)])
+def test_a_group_with_controllers_must_serve_again_unless_it_lost_a_store(fault, is_hang):
+    story = told(story_of("controller"), f"load until 2 s; inject {fault} broker-a-0; at 3 s; heal {fault}")
+    told(story, "drain begins; step D2 D3; at 65 s; step D4: none; step D5 scope=t/broker-a/0: none; end")
+    assert any("never served again" in reason for reason in judge(story.events).why) == is_hang
+
+
 @pytest.mark.parametrize(("answer", "is_met"), [("unknown", False), ("failed", True)])
 def test_reads_hide_no_unanswered_sends_before_the_first_fault(answer, is_met):
     story = told(
-        Story(gates={}), f"load until 2 s; load until 2.7 s: {answer}; " + "c900 polls: nothing; " * 200 + "at 4 s"
+        Story(gates={"info_ratio": 0.05}),
+        f"load until 2 s; load until 2.7 s: {answer}; " + "c900 polls: nothing; " * 200 + "at 4 s",
     )
     gates = (
         judge(told(story, "inject pause broker-a-0; at 5 s; heal pause; drain").events).record("C0").details["gates"]

@@ -13,6 +13,7 @@ from lab.plans.planfile import build_plan
 from lab.plans.topology import Group, Queue, Topology, topology_of
 from lab.run.drain import STEPS, DrainPhase, Outcome, render_step
 from lab.run.readiness import RoutedLeaders, reasons_not_ready
+from lab.run.waits import Waits
 from lab.systems.contract import View, Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.cluster import WORDS
@@ -321,6 +322,18 @@ def test_a_group_that_never_recovers_is_reported_and_not_waited_for_again() -> N
     assert set(steps.kept("D6").values()) == {False}
     assert outcome.sentinels == {}
     assert any("0 masters" in detail for _, _, _, detail, _ in steps.all)
+
+
+def test_a_wait_for_the_recovery_says_what_is_missing_and_for_how_long() -> None:
+    cluster, clock, shown = FakeCluster(), LoopClock(), []
+    waits = Waits(clock)
+    cluster.statuses_now = lambda: shown.append(waits.render()) or {MASTER.node: MASTER}
+    bounds = Drain(recover_within=Duration.seconds(4))
+    asyncio.run(
+        DrainPhase(topology(), bounds, cluster, FakeClients(), Steps(), consumes=False, clock=clock, waits=waits).run()
+    )
+    assert f"waiting up to 2 s more: not ready: {GROUP.name}: {SLAVE.node} does not answer" in shown
+    assert (shown[0], waits.render()) == ("", "")
 
 
 def test_single_queues_fail_alone() -> None:

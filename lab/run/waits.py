@@ -1,0 +1,33 @@
+"""What a run is waiting for at present, for the status line: what is missing, and when the lab will give up."""
+
+import math
+from typing import Final
+
+from lab.infrastructure import MACHINE_CLOCK, Clock
+
+NOTICEABLE_NS: Final = 1_000_000_000
+
+
+class Waits:
+    """Holds the present wait. Whoever waits calls `note`, again whenever something changes, and then `end`."""
+
+    def __init__(self, clock: Clock = MACHINE_CLOCK) -> None:
+        self._clock = clock
+        self._missing = ""
+        self._since_ns = self._deadline_ns = 0
+
+    def note(self, missing: str, deadline_ns: int) -> None:
+        """Take note of what is missing, and of the time of the monotonic clock at which the wait will end at last."""
+        if not self._missing:
+            self._since_ns = self._clock.monotonic_ns()
+        self._missing, self._deadline_ns = missing, deadline_ns
+
+    def end(self) -> None:
+        """Take note that the wait is over."""
+        self._missing = ""
+
+    def render(self) -> str:
+        """Return the wait as a status line; empty if there is none, or if it has only just begun."""
+        if not self._missing or (now_ns := self._clock.monotonic_ns()) - self._since_ns < NOTICEABLE_NS:
+            return ""
+        return f"waiting up to {max(math.ceil((self._deadline_ns - now_ns) / 1e9), 0)} s more: {self._missing}"
