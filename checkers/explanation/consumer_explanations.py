@@ -7,8 +7,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+import numpy as np
+
 from checkers.checks.consumers.redeliveries import BY_FAULT, REDELIVERED
-from checkers.checks.consumers.unhandled_messages import KILLED, NEVER_HANDLED, RECEIVED, REFUSED
+from checkers.checks.consumers.unhandled_messages import EXPIRED, KILLED, NEVER_HANDLED, RECEIVED, REFUSED
 from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.responsible_settings import missing_settings
 from checkers.facts.facts import Facts
@@ -48,6 +50,10 @@ def explain_unhandled(facts: Facts, records: Sequence[Record]) -> UnhandledExpla
             sentences.append(
                 f"A consumer held {messages} unhandled when it was killed ({kills}), and no consumer got {them} again."
             )
+        elif cause == EXPIRED:
+            limits = joined(facts.retention.settings(facts.history, np.flatnonzero(facts.retention.too_late)))
+            sentences.append(f"{messages} expired unhandled: {limits} removed {them} before the group got that far.")
+            change = {}
         elif cause == RECEIVED:
             sentences.append(f"A consumer received {messages} and did not handle {them}, and none got {them} again.")
         elif cause == REFUSED:

@@ -13,6 +13,7 @@ import numpy as np
 
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.formatting import joined
+from checkers.explanation.limit_explanations import removal_text
 from checkers.explanation.loss_consequences import is_open, kind_of, separate_consequences
 from checkers.explanation.loss_evidence import Loss
 from checkers.explanation.loss_explanations import LossExplanation
@@ -85,6 +86,7 @@ def explain(
         *loss_sentences,
         folded_sentence,
         *unhandled.sentences,
+        removal_text(facts),
     ]
     if valid is Validity.UNKNOWN:
         why += unknown_reasons(facts, records, missing)
@@ -202,7 +204,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         allowed = f"; the plan allows {bound:,}" if bound else ""
         return f"{unhandled:,} of {promised:,} acknowledged messages {never_handled} by a consumer{allowed}."
     if valid is Validity.VALID:
-        state = "were handled" if facts.history.meta.claims.consuming_removes else "are there"
+        have_left = facts.history.meta.claims.consuming_removes or len(facts.lost.removed)
+        state = "were handled" if have_left else "are there"
         return f"All {promised:,} acknowledged messages {state}."
     missing = f"{undecided:,} of {promised:,} acknowledged messages"
     failing = [record.checker for record in records if record.valid is Validity.INVALID]
@@ -214,6 +217,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         return f"{beginning} the cluster broke other promises: {checks}."
     if undecided and not facts.span.drained:
         return f"{missing} were not looked for: the cluster was not read back."
+    if undecided and undecided == len(facts.lost.removed):
+        return f"No message is known to be lost, but only the newest {promised - undecided:,} could be read back."
     if undecided:
         return f"{missing} are missing, and nothing proves them lost."
     return "No acknowledged message is known to be lost, but the run proves nothing."

@@ -8,7 +8,7 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import name_of
-from checkers.explanation.formatting import at, joined
+from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.loss_consequences import kind_of
 from checkers.explanation.unmet_gates import unmet_gate_reasons
 from checkers.facts.drain import split_queue, unhealed
@@ -124,7 +124,13 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     for group, why in groups.items():
         remedy = "More time would show whether it recovers: recover_within in the plan's [drain]."
         yield f"{group or 'The cluster'} {NOT_RECOVERED} ({why}). {remedy}"
-    if trimmed:
+    undecided = facts.history.sends.value[facts.lost.undecided]
+    if limits := facts.retention.settings(facts.history, undecided[~facts.retention.beyond_limits(undecided)]):
+        if doubtful := int(facts.retention.doubtful[undecided].sum()):
+            yield f"{joined(limits)} may have removed {many(doubtful, 'message')}. A run without that limit decides."
+        elif not meta.consumer_groups:
+            yield "No consumer shows that they were kept until then. A run with consumers or no limit decides."
+    elif trimmed:
         setting = f": {meta.claims.retention_setting}" if meta.claims.retention_setting else ""
         remedy_text = f"A run that keeps them decides{setting}."
         yield f"Retention may have deleted what is missing from {joined(trimmed, 3)}. {remedy_text}"

@@ -129,9 +129,9 @@ def unhealed(windows: Sequence[Window], excluded: frozenset[str]) -> list[Window
     return [window for window in windows if not window.healed.holds and not window.gone_with(excluded)]
 
 
-def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0) -> Drain:
+def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, gone_from: Int | None = None) -> Drain:
     """Work out for which queues a missing message is lost, and what their drains read. `load_end` is when the load
-    ended."""
+    ended. `gone_from` has for each value the time from which a limit of the topic explains that a read lacks it."""
     reads, sends, count = history.reads, history.sends, len(history.queues)
     steps, excluded = read_steps(history), excluded_nodes(history)
     run_wide = _fault_doubts(windows, excluded)
@@ -152,7 +152,7 @@ def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0) 
         first, second = (_drain_round(history, rows, number, sentinel) for number in rounds)
         reasons = [*run_wide, *_rule_doubts(steps, name), *_sentinel_doubts(history, sentinel, last_change)]
         reasons += [one.doubt for one in (first, second) if one.doubt]
-        if difference := _difference(history, queue, first, second):
+        if difference := _difference(history, queue, first, second, gone_from):
             unstable.append(difference)
             reasons.append("D6: the two drains differ")
         entries[queue] = _entry_rows(reads, rows)
@@ -254,7 +254,7 @@ def _drain_round(history: History, rows: Int, number: int, sentinel: int | None)
     return _Round(attempts, complete, sentinel_offset=int(entries.offset[hits].max()))
 
 
-def _difference(history: History, queue: int, first: _Round, second: _Round) -> Unstable | None:
+def _difference(history: History, queue: int, first: _Round, second: _Round, gone_from: Int | None) -> Unstable | None:
     """Return where the reads of two rounds differ up to the sentinel, also those that did not run to their end. None if
     they agree, or if a round proves nothing."""
     if first.doubt or second.doubt:
@@ -269,7 +269,11 @@ def _difference(history: History, queue: int, first: _Round, second: _Round) -> 
         if not np.array_equal(expected, content)
     ]
     offsets, values = np.divmod(distinct(np.concatenate([expected[:0], *differences])), len(history.values) + 1)
-    differing = np.flatnonzero(offsets <= max(-1, first.sentinel_offset, second.sentinel_offset))
+    counts = offsets <= max(-1, first.sentinel_offset, second.sentinel_offset)
+    if gone_from is not None:
+        ended = history.events.time[history.reads.returned[second.complete]].max()
+        counts &= (values == 0) | (gone_from[values - 1] > ended)
+    differing = np.flatnonzero(counts)
     if not len(differing):
         return None
     examples = tuple(int(value) - 1 for value in values[differing][:8])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import numpy as np
@@ -15,6 +15,7 @@ from checkers.facts.node_answers import NodeAnswers
 from checkers.facts.observations import Observed, observe
 from checkers.facts.queue_logs import QueueLogs, queue_logs
 from checkers.facts.replica_dumps import Replicas, load_replicas, values_on_replicas
+from checkers.facts.retention import Retention, judge_retention
 from checkers.facts.topic_readings import judge_readings
 from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.event import DAMAGED
@@ -28,7 +29,8 @@ class Lost:
     `lost` were promised (answered SEND_OK) and no reader ever got them. `vanished` were promised and read, and are no
     longer in the log at the end. Both are proven. `undecided` were promised and are missing at the end, read before or
     not, but the drain proves nothing about their queue. `weak` were answered ok with a weaker status and are proven
-    gone. `weak_undecided` are missing as well, without a proof.
+    gone. `weak_undecided` are missing as well, without a proof. `removed` were promised, and are not lost: a limit of
+    the topic has removed them. In a run without a consumer group these are `undecided`, too.
     """
 
     lost: Int
@@ -36,6 +38,7 @@ class Lost:
     undecided: Int
     weak: Int
     weak_undecided: Int
+    removed: Int
 
 
 @dataclass(frozen=True, slots=True, weakref_slot=True, eq=False)
@@ -58,6 +61,7 @@ class Facts:
     send_term: Int
     lost: Lost
     observed: Observed
+    retention: Retention
     answers: NodeAnswers = field(init=False)
     cluster_windows: tuple[Window, ...] = field(init=False)  # without the faults that only take clients away
 
@@ -87,12 +91,13 @@ class Facts:
     def begins(self) -> Int:
         """Return for each queue the first offset that must still be there: what retention has deleted is no loss.
 
-        It is 0 unless the lab reported that something may have been trimmed (drain rule D10). Then it is the first
-        offset that the final drain read; if it read none, no offset must be there.
+        It is 0 unless the lab reported that something may have been trimmed (drain rule D10), and no declared
+        limit explains that. Then it is the first offset that the final drain read; if it read none, no offset must be
+        there.
         """
         first_offsets = np.zeros(len(self.history.queues), dtype=np.int64)
         for queue in range(len(first_offsets)):
-            if self.step("D10", queue) is False:
+            if self.step("D10", queue) is False and not self.drain.decided[queue]:
                 first_offsets[queue] = self.history.entries.offset[self.drain.entries[queue]].min(initial=NEVER)
         return first_offsets
 
@@ -138,7 +143,14 @@ def _handed_over(history: History, faults: Sequence[Window]) -> Mask:
 
 
 def _losses(
-    history: History, drain: Drain, logs: QueueLogs, replicas: Replicas, queue: Int, promised: Mask, handed_over: Mask
+    history: History,
+    drain: Drain,
+    logs: QueueLogs,
+    replicas: Replicas,
+    retention: Retention,
+    queue: Int,
+    promised: Mask,
+    handed_over: Mask,
 ) -> Lost:
     sends = history.sends
     by_replicas = _decidable_by_replicas(history, drain, replicas)
@@ -159,14 +171,38 @@ def _losses(
         gone |= decided_by_dumps & ~held[sends.value] & ~kept
         decided |= decided_by_dumps
     weak = (sends.type == 1) & ~promised
-    missing = ~kept & ~decided
+    removed = ~kept & retention.removed[sends.value]
+    missing = ~kept & (~decided | retention.doubtful[sends.value] | removed & (not history.meta.consumer_groups))
+    gone &= retention.beyond_limits(sends.value)
     return Lost(
         lost=np.flatnonzero(promised & gone & ~seen),
         vanished=np.flatnonzero(promised & gone & seen),
         undecided=np.flatnonzero(promised & missing),
         weak=np.flatnonzero(weak & gone),
         weak_undecided=np.flatnonzero(weak & missing),
+        removed=np.flatnonzero(promised & removed),
     )
+
+
+def _with_explained_trimming(drain: Drain, queue: Int, removed: Mask, unexplained: Mask) -> Drain:
+    """Return the drain without the doubt that the nodes reported trimming (rule D10), for the queues from which only a
+    declared limit has taken messages. The masks and `queue` have a row for each send."""
+    decided, why = drain.decided.copy(), dict(drain.why)
+    for number, reasons in drain.why.items() if removed.any() else ():
+        if all(reason.startswith("D10: ") for reason in reasons) and not unexplained[queue == number].any():
+            decided[number] = True
+            del why[number]
+    return replace(drain, decided=decided, why=why)
+
+
+def _with_doubts_of_limits(history: History, drain: Drain, retention: Retention, queue: Int, undecided: Int) -> Drain:
+    """Return the drain with rule D10 broken for each queue in which a limit leaves some of these sends undecided."""
+    decided, why, values = drain.decided.copy(), dict(drain.why), history.sends.value
+    rows = undecided[~retention.beyond_limits(values[undecided])]
+    for number in np.unique(queue[rows]).tolist():
+        settings = ", ".join(retention.settings(history, values[rows[queue[rows] == number]]))
+        decided[number], why[number] = False, why.get(number) or (f"D10: {settings} removes old messages",)
+    return replace(drain, decided=decided, why=why)
 
 
 def _send_terms(history: History, replicas: Replicas) -> Int:
@@ -215,27 +251,31 @@ def gather(history: History, dumps: Path | None = None) -> Facts:
     """Work out the facts of a history. `dumps` is the folder of its replica dump files."""
     span = phases(history)
     faults = windows(history, span)
-    drain = (
-        judge_readings(history)
-        if history.meta.workload == APPLICATION
-        else judge_drain(history, faults, span.load_end if "load-end" in span.seen else 0)
-    )
+    load_end = span.load_end if "load-end" in span.seen else 0
+    drain = judge_readings(history) if history.meta.workload == APPLICATION else judge_drain(history, faults, load_end)
     logs = queue_logs(history, cluster_faults(history, faults), drain)
     replicas = load_replicas(history, dumps)
     promised = promises(history)
     sends = history.sends
     queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue).astype(np.int64)
+    retention, handed_over = judge_retention(history, faults, drain, logs), _handed_over(history, faults)
+    if drain.unstable and history.meta.claims.limits:  # messages may have expired between the two reads
+        drain = judge_drain(history, faults, load_end, retention.perhaps_gone)
+    removed = retention.removed[sends.value]
+    drain = _with_explained_trimming(drain, queue, removed, promised & ~logs.drained[sends.value] & ~removed)
+    lost = _losses(history, drain, logs, replicas, retention, queue, promised, handed_over)
     return Facts(
         history=history,
         span=span,
         windows=faults,
-        drain=drain,
+        drain=_with_doubts_of_limits(history, drain, retention, queue, lost.undecided),
         logs=logs,
         replicas=replicas,
         promised=promised,
         weak=(sends.type == 1) & ~promised,
         send_queue=queue,
         send_term=_send_terms(history, replicas),
-        lost=_losses(history, drain, logs, replicas, queue, promised, _handed_over(history, faults)),
+        lost=lost,
         observed=observe(history),
+        retention=retention,
     )

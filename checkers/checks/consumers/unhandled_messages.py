@@ -22,6 +22,7 @@ KILLED: Final = "consumer killed"
 REFUSED: Final = "refused"
 RECEIVED: Final = "received"
 NOT_RECEIVED: Final = "not received"
+EXPIRED: Final = "expired"
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +60,9 @@ def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
     refused = occurrences(history, group, HANDLE, FAIL).last_events(history)[values].tolist()
     result = []
     for row, receipt, refusal in zip(rows.tolist(), received, refused, strict=True):
-        if receipt < 0:
+        if facts.retention.too_late[history.sends.value[row]]:
+            result.append(Unhandled(row, receipt, EXPIRED))
+        elif receipt < 0:
             result.append(Unhandled(row, receipt, NOT_RECEIVED))
         elif refusal >= receipt:
             result.append(Unhandled(row, refusal, REFUSED))
@@ -75,6 +78,8 @@ def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
     claims = facts.history.meta.claims
     if claims.consuming_removes and not facts.logs.drained[facts.history.sends.value[message.row]]:
         return bool(facts.drain.decided[facts.send_queue[message.row]])  # what has left the queue cannot come again
+    if facts.retention.removed[facts.history.sends.value[message.row]] and not _may_be_held(facts, message):
+        return True
     if not claims.redelivery_s:
         return True
     troubles = [w.inject_end if w.only_kills or w.permanent else w.heal_end for w in facts.windows]
@@ -82,6 +87,13 @@ def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
     is_sentinel = facts.history.sends.sentinel[message.row] != 0
     since_ns = max([0 if is_sentinel else facts.history.time_of(last_seen), *troubles])
     return until_ns - since_ns >= claims.redelivery_s * 1e9
+
+
+def _may_be_held(facts: Facts, message: Unhandled) -> bool:
+    """Tell whether a consumer has received a message, and no kill came after that."""
+    if message.last_seen < 0:
+        return False
+    return all(kill.heal_end < facts.history.time_of(message.last_seen) for kill in client_kills(facts))
 
 
 def report_unhandled(
@@ -100,6 +112,8 @@ def report_unhandled(
             if kill is not None:
                 ops += (message.last_seen, *kill.ops)
                 text += f"a consumer had received it before {kill.kind} ({kill.id}); "
+            elif message.cause == EXPIRED:
+                text += f"{facts.retention.settings(history, sends.value[[row]])[0]} removed it; "
             findings.found(
                 Anomaly(
                     kind,

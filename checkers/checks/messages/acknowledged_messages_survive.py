@@ -96,6 +96,8 @@ def _report_losses(facts: Facts, findings: Findings) -> None:
     findings.counts["weaker status"] = int(np.count_nonzero(facts.weak))
     findings.counts["failed"] = int(np.count_nonzero(sends.type == FAIL))
     findings.counts["unknown outcome"] = int(np.count_nonzero(sends.type == INFO))
+    if len(lost.removed):
+        findings.counts["removed by a limit"] = len(lost.removed)
     findings.details["by status"] = status_table(facts)
     judged = np.ones(len(sends), dtype=bool)
     judged[lost.undecided] = False

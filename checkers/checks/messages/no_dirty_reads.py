@@ -48,6 +48,7 @@ def check_dirty_reads(facts: Facts) -> Record:
     final = logs.in_drain
     rows = np.flatnonzero(mask_of(logs.entry_row[usable], len(logs.queue)))
     disowned = rows[~final[rows] & (logs.value[rows] >= 0)]
+    disowned = disowned[facts.retention.beyond_limits(logs.value[disowned])]
     kept = np.flatnonzero(final)
     final_keys = _offset_keys(facts, kept)
     replaced = np.isin(_offset_keys(facts, disowned), final_keys)

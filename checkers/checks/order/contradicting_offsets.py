@@ -241,6 +241,7 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
         (sends.type == OK)
         & (logs.send_row >= 0)
         & ~logs.seen[sends.value]
+        & facts.retention.beyond_limits(sends.value)
         & (sends.offset <= high[sends.queue])
         & (sends.offset >= low[sends.queue])
     )

@@ -240,6 +240,9 @@ def _judge(facts: Facts, stream: Stream) -> _Rows:
     """Judge what was taken by what was put in. Only SEND_OK tells when a send was over; a weaker status does not."""
     sends = facts.history.sends
     to_this_queue = (sends.type != FAIL) & (facts.send_queue == stream.queue)
+    last_read_ns = facts.history.events.time[stream.answered].max()
+    expired = np.flatnonzero(facts.retention.perhaps_gone[sends.value] <= last_read_ns)
+    to_this_queue[expired] &= np.isin(sends.value[expired], stream.value)  # read-as-written judges each such skip
     # If the client library chose the queue, and its answer is missing or belongs to the last of several attempts, the
     # message counts as sent to the queue in which it was read.
     queue_unknown = (facts.send_queue < 0) | ((sends.requested_queue < 0) & (sends.attempts > 1))

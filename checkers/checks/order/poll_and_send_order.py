@@ -12,7 +12,7 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
-from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, Int
+from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 LAG_QUEUES: Final = 64
@@ -25,6 +25,18 @@ def _entry_ranks(facts: Facts) -> Int:
     rank = np.full(len(row), -1, dtype=np.int64)
     rank[row >= 0] = facts.logs.rank[row[row >= 0]]
     return rank
+
+
+def _follows_removal(facts: Facts, entries: Int) -> Mask:
+    """Mark the entries with which their queue may have begun when they were read, because of a limit of the topic."""
+    history, logs = facts.history, facts.logs
+    if not history.meta.claims.limits or not len(logs.value):
+        return np.zeros(len(entries), dtype=bool)
+    row = logs.entry_row[entries]
+    before = logs.value[np.maximum(row - 1, 0)]
+    read_ns = history.events.time[history.reads.returned[history.entries.read[entries]]]
+    result: Mask = (row > 0) & (before >= 0) & (facts.retention.perhaps_gone[before] <= read_ns)
+    return result
 
 
 def _entry_text(facts: Facts, entry: int) -> str:
@@ -47,8 +59,10 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
     delta = np.where((rank[1:] >= 0) & (rank[:-1] >= 0), rank[1:] - rank[:-1], 1)
     placed = (rank[1:] >= 0) & (rank[:-1] >= 0)
     gap = entries.offset[1:] - entries.offset[:-1]
+    skips = together & (delta > 1)
+    skips[skips] = ~_follows_removal(facts, np.flatnonzero(skips) + 1)
     cases = (
-        ("int-poll-skip", together & (delta > 1), "skips messages that stand between them"),
+        ("int-poll-skip", skips, "skips messages that stand between them"),
         ("int-nonmonotonic-poll", together & (delta < 1), "goes backwards"),
         (
             "hole",
@@ -118,7 +132,7 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
     first_rank, last_rank = rank[first_entry], rank[last_entry]
     delta = np.where((first_rank >= 0) & (last_rank >= 0), first_rank - last_rank, 1)
     for kind, bad, description in (
-        ("poll-skip", delta > 1, "skipping what stands between"),
+        ("poll-skip", (delta > 1) & ~_follows_removal(facts, first_entry), "skipping what stands between"),
         ("nonmonotonic-poll", delta < 1, "going backwards"),
     ):
         bad_pairs = np.flatnonzero(bad)
@@ -155,6 +169,7 @@ def report_requested_offsets(facts: Facts, findings: Findings) -> None:
     if not facts.history.meta.abilities.dense_positions:
         # A deposed leader may have given the next message a higher position than its successor gave to others.
         skipped[_entry_ranks(facts)[reads.start[rows]] < 0] = 0
+    skipped[_follows_removal(facts, reads.start[rows])] = 0
     for kind, bad in (("poll-skip", (first > asked) & (skipped > 0)), ("nonmonotonic-poll", first < asked)):
         bad_reads = np.flatnonzero(bad)
         subscribed = reads.mode[rows[bad_reads]] == MODE_SUBSCRIBE

@@ -470,6 +470,8 @@ def _report_missing_copies(facts: Facts, findings: Findings) -> None:
         mine = facts.promised & (strong | ~reported)
         in_group = np.array([facts.group_of(int(queue)) == group for queue in range(len(history.queues))], dtype=bool)
         mine &= (facts.send_queue >= 0) & in_group[facts.send_queue]
+        mine &= facts.retention.due[sends.value] > max(dump.time for dump in dumps)
+        mine &= ~facts.retention.doubtful[sends.value]
         rows = np.flatnonzero(mine)
         copies_of = facts.replicas.holders(group, len(history.values))
         held = copies_of[sends.value[rows]]

@@ -9,6 +9,7 @@ O(entries read + records) time.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -17,7 +18,7 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import value_text
-from checkers.history.columns import Int, Mask
+from checkers.history.columns import NEVER, Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 
@@ -27,9 +28,10 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
     Where a leader's acknowledgement waits for followers, all must have caught up after the recovery. Elsewhere one that
     only lacks the end of the other is a note. Whether each message has its promised copies is judged separately.
     """
-    history, common, ops = facts.history, min(len(left), len(right)), (left.index, right.index)
     if not _has_positions(facts):
         return _compare_unordered(facts, left, right, findings)
+    left, right = _without_trimmed(facts, left, right), _without_trimmed(facts, right, left)
+    history, common, ops = facts.history, min(len(left), len(right)), (left.index, right.index)
     differing = np.flatnonzero(left.digest[:common] != right.digest[:common])
     agreed = int(differing[0]) if len(differing) else common
     severity = Severity.VIOLATION if _had_become_equal(facts, left.group) else Severity.UNDECIDED
@@ -52,6 +54,15 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
     return {"nodes": nodes, "agreed records": agreed, "agreed to": agreed, "ends": ends, "committed": None}
 
 
+def _without_trimmed(facts: Facts, dump: Dump, other: Dump) -> Dump:
+    """Return a dump without its first messages that a limit of the topic may have removed from the other replica."""
+    is_trimmed = (dump.queue_offset < other.queue_offset.min(initial=NEVER)) & (dump.value >= 0)
+    is_trimmed[is_trimmed] = facts.retention.due[dump.value[is_trimmed]] <= other.time
+    count = int(np.append(is_trimmed, False).argmin())
+    rest = {name: column[count:] for name in Dump.__slots__ if isinstance(column := getattr(dump, name), np.ndarray)}
+    return replace(dump, **rest)  # type: ignore[arg-type]
+
+
 def _compare_unordered(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
     """Compare two replicas of a queue without positions, whose messages may come in any order. Only acknowledged ones
     count, since another one may have arrived between the two readings."""
@@ -61,7 +72,8 @@ def _compare_unordered(facts: Facts, left: Dump, right: Dump, findings: Findings
     severity = Severity.VIOLATION if _had_become_equal(facts, left.group) else Severity.UNDECIDED
     only_left, only_right = np.setdiff1d(held[0], held[1]), np.setdiff1d(held[1], held[0])
     for less, more, lacked in ((left, right, only_right), (right, left, only_left)):
-        if len(promised := lacked[facts.logs.promised[lacked]]) and not less.problem:
+        is_owed = facts.logs.promised[lacked] & (facts.retention.due[lacked] > less.time)
+        if len(promised := lacked[is_owed]) and not less.problem:
             text = (
                 f"{less.node} lacks {len(promised)} acknowledged message(s) of {left.group} that {more.node} has, such "
                 f"as {value_text(facts.history, int(promised[0]))}"
@@ -125,6 +137,7 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
             known = np.flatnonzero(dump.value >= 0)
             held[dump.value[known[queue_of[dump.value[known]] == dump.queue[known]]]] = True
         bad = read[(groups[logs.queue[read]] == group) & ~held[logs.value[read]]]
+        bad = bad[facts.retention.due[logs.value[bad]] > min(dump.time for dump in dumps)]
         if bool(logs.promised[logs.value[bad]].any()):
             nowhere = facts.replicas.holders(group, len(history.values)) == 0
             bad = bad[~(logs.promised[logs.value[bad]] & nowhere[logs.value[bad]])]

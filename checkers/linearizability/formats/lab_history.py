@@ -184,6 +184,8 @@ def _skipped(history: History) -> tuple[Int, Int]:
     reads, entries = history.reads, history.entries
     lab_events = [*history.nemesis, *history.lab("drain-step")]
     untrimmed = {_untrimmed_scope(event) for event in lab_events if isinstance(event.process, str)} - {None}
+    if history.meta.claims.limits:  # the lab does not ask a system file what it has trimmed
+        untrimmed.clear()
     drains: list[Int] = []
     skipped: list[Int] = []
     is_complete = (reads.kind == DRAIN) & (reads.type == OK) & (reads.complete == 1) & (reads.stop > reads.start)

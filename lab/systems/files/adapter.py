@@ -386,6 +386,7 @@ class SystemOfFile:
             "term": status.term,
             "leader": leader or None,
             "end": status.end if status.position is None else status.position,
+            **({"evictions": status.evictions} if type(status.evictions) is int and status.evictions else {}),
         }
         return View(
             node, leads, True, leader, status.term, end=status.position, amount=status.end,

@@ -31,6 +31,7 @@ class Settings(dict[str, str]):
     roles: Mapping[str, int] = MappingProxyType({})  # how many nodes each role has
     partitions: int = 1
     given: frozenset[str] = frozenset()  # the names that the plan has set
+    topic: str = ""  # the topic of the load
     group: str = ""  # the consumer group of the load; empty if the plan has no consumers
 
     def below(self, prefix: str) -> dict[str, str]:

@@ -222,7 +222,7 @@ class SystemFile:
         settings = Settings({key: property_text(value) for key, value in {**defaults, **given}.items()})
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
         settings.partitions, settings.given = plan.load.queues, frozenset(given)
-        settings.group = plan.load.group if plan.load.consumes else ""
+        settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""
         return settings
 
     def promise(self, plan: Plan) -> Promise:

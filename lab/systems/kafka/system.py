@@ -21,7 +21,19 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic  # type: ignore[attr-defined,unused-ignore]
 
-from lab.systems.files.api import Delivery, Node, NoSuchTopic, Program, Promise, Role, Settings, Status, Stored, Words
+from lab.systems.files.api import (
+    Delivery,
+    Limit,
+    Node,
+    NoSuchTopic,
+    Program,
+    Promise,
+    Role,
+    Settings,
+    Status,
+    Stored,
+    Words,
+)
 from lab.systems.kafka.protocol import (
     EARLIEST,
     FIRST_IDS,
@@ -65,6 +77,11 @@ ACKS = ("client.acks", "client.request.required.acks", "request.required.acks", 
 MIN_IN_SYNC = ("topic.min.insync.replicas", "min.insync.replicas")
 UNCLEAN = ("topic.unclean.leader.election.enable", "unclean.leader.election.enable")
 FLUSH = ("topic.flush.messages", "log.flush.interval.messages")
+RETENTION_S = {  # the seconds in one unit of each
+    "topic.retention.ms": 0.001, "log.retention.ms": 0.001, "log.retention.minutes": 60, "log.retention.hours": 3600,
+}  # fmt: skip
+RETENTION_BYTES = ("topic.retention.bytes", "log.retention.bytes")
+BATCH_OVERHEAD = 74  # the most bytes of a batch with one record, beside the record's value
 STANDSTILL_S = 20.0  # so long stored() waits for the high watermark; by default a dead follower holds it for 9 s
 BATCH = 20  # a consumer takes up to so many waiting messages at once
 
@@ -135,6 +152,7 @@ class System:
             # stored the message. So only idempotence rules out a second copy.
             resends=not is_on(settings, "enable.idempotence", False),
             why_no_replica=why_unreadable(settings),
+            limits=limits_of(settings),
         )
 
     def program(self, node: Node) -> Program:
@@ -434,6 +452,23 @@ def client_settings(settings: Settings) -> dict[str, Any]:
     once = {} if is_on(settings, "enable.idempotence", False) else {"retries": 0}
     others = {key: value for key, value in given.items() if key not in ACKS}
     return {"linger.ms": 0, **once, **others, "acks": settings[in_force(settings, ACKS)]}
+
+
+def limits_of(settings: Settings) -> list[Limit]:
+    """Return the retention that the plan has set; -1 means none. No run lasts for the default of seven days."""
+    if "delete" not in settings.get("topic.cleanup.policy", settings.get("log.cleanup.policy", "delete")):
+        return []
+    limits = []
+    for names in (RETENTION_S, RETENTION_BYTES):
+        name = next((name for name in names if name in settings), "")
+        if not settings.get(name, "").isdecimal():
+            continue
+        setting, amount = f"{name}={settings[name]}", int(settings[name])
+        if name in RETENTION_S:
+            limits.append(Limit(setting, age_s=amount * RETENTION_S[name]))
+        else:
+            limits.append(Limit(setting, size=amount, overhead=BATCH_OVERHEAD))
+    return limits
 
 
 def why_unreadable(settings: Settings) -> str:

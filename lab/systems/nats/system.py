@@ -25,6 +25,7 @@ from nats.aio.client import Client as Connection
 
 from lab.systems.files.api import (
     Delivery,
+    Limit,
     Node,
     NoSuchTopic,
     NotStored,
@@ -49,6 +50,7 @@ BATCH = 256
 STEP_DOWNS = 12
 RECORD_HEAD = struct.Struct("<IQQH")  # of a stored message: length, sequence number, time, length of the subject
 CHECKSUM_BYTES = 8
+MESSAGE_ID_BYTES = 95  # of the headers of a stored message with the lab's Nats-Msg-Id, and of their length
 HAS_HEADERS, TOMBSTONE, ERASED = 1 << 31, 1 << 62, 1 << 63  # flags in the length and in the sequence number
 SEND_SETTINGS = {
     "retries": 0,  # further attempts of a send; all attempts share the plan's operation_timeout
@@ -102,6 +104,7 @@ class System:
             consuming_removes=stream.get("retention", "limits") != "limits",
             resends=client["retries"] > 0 and not client["message_ids"],
             why_no_replica=why_unreadable(settings, stream),
+            limits=limits_of(settings, stream),
         )
 
     def program(self, node: Node) -> Program:
@@ -354,6 +357,27 @@ def spelled(settings: Settings) -> dict[str, str]:
 def stream_settings(settings: Settings, node_count: int) -> dict[str, Any]:
     given = {name: plain(value) for name, value in settings.below("topic").items()}
     return {"num_replicas": min(node_count, 5), "storage": "file"} | given
+
+
+def limits_of(settings: Settings, stream: Mapping[str, Any]) -> list[Limit]:
+    """Return the limits by which the stream removes old messages. With discard=new, a full stream refuses new ones."""
+    overhead = RECORD_HEAD.size + len(settings.topic) + CHECKSUM_BYTES
+    overhead += MESSAGE_ID_BYTES if client_settings(settings)["message_ids"] else 0
+    discards_old = stream.get("discard") != "new"
+    limits = []
+    for name, amount in stream.items():
+        if type(amount) is not int or amount <= 0:
+            continue
+        setting = f"topic.{name}={settings.get(f'topic.{name}')}"
+        if name == "max_age":
+            limits.append(Limit(setting, age_s=amount / 10**9))
+        elif name == "max_bytes" and discards_old:
+            limits.append(Limit(setting, size=amount, overhead=overhead))
+        elif (name == "max_msgs" and discards_old) or (
+            name == "max_msgs_per_subject" and not stream.get("discard_new_per_subject")
+        ):
+            limits.append(Limit(setting, messages=amount))
+    return limits
 
 
 def client_settings(settings: Settings) -> dict[str, Any]:

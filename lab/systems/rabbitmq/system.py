@@ -9,8 +9,10 @@ import asyncio
 import contextlib
 import inspect
 import json
+import math
 import os
 import re
+import time
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
@@ -23,6 +25,7 @@ from aio_pika.exceptions import PublishError
 
 from lab.systems.files.api import (
     Delivery,
+    Limit,
     NeverComplete,
     Node,
     NoSuchTopic,
@@ -81,6 +84,19 @@ CONSUMED = """
 lists:sum([element(3, Row) + element(5, Row) + element(7, Row) % gets and deliveries without ack, and acks
   || Rows <- element(1, rpc:multicall(ets, tab2list, [channel_queue_metrics], 2000)), is_list(Rows),
      Row <- Rows, element(2, element(1, Row)) == Resource])"""
+LIMITS = """
+Policy = rabbit_policy:effective_definition(Queue),
+Given = [{Key, Value} || {<<"x-", Key/binary>>, _, Value} <- amqqueue:get_arguments(Queue)]
+  ++ [Pair || is_list(Policy), Pair <- Policy],
+Counters = [Row || Rows <- element(1, rpc:multicall(rabbit_global_counters, overview, [], 2000)), is_map(Rows),
+  Row <- maps:values(Rows)],
+Dropped = fun(Name) -> lists:sum([maps:get(Name, Row, 0) || Row <- Counters]) end,
+maps:from_list(lists:reverse(lists:sort([Pair || {Key, _} = Pair <- Given, % of two values, the lower one counts
+    lists:member(Key, [<<"max-length">>, <<"max-length-bytes">>, <<"message-ttl">>, <<"overflow">>])]))
+  ++ [{<<"maxlen">>, Dropped(messages_dead_lettered_maxlen_total)},
+      {<<"expired">>, Dropped(messages_dead_lettered_expired_total)},
+      {<<"uptime">>, element(1, statistics(wall_clock))}])"""
+LOADED = time.monotonic()  # no queue of a cluster that this process has started is older
 DELETE_ALL = """
 User = <<"brokerlab">>,
 [{ok, _} = rabbit_amqqueue:delete(Queue, false, false, User) || Queue <- rabbit_amqqueue:list()],
@@ -145,7 +161,7 @@ class System:
             stall_s=stall_s, successor="majority", redelivery_s=max(silence_s, stall_s if node_count > 1 else 0),
             to_acknowledge_late={"client.auto_ack": "false"} if client.get("auto_ack") == "true" else {},
             consuming_removes=True, written=not to_write, why_no_replica=why_unreadable(settings), replicas=replicas,
-            untried_faults={"destroy": RESET_NODE} if node_count > 1 else {},
+            untried_faults={"destroy": RESET_NODE} if node_count > 1 else {}, limits=limits_of(settings),
         )  # fmt: skip
 
     def program(self, node: Node) -> Program:
@@ -366,14 +382,17 @@ class Client:
         return [(position + number, message.body) for number, message in enumerate(messages)]
 
     async def stored(self, topic: str) -> list[Stored]:
-        """Return what waits in the queue. Consumed messages have left it, and would be taken for lost; the nodes have
-        counted those since their last start."""
+        """Return what waits in the queue. Messages that were consumed or dropped by a limit have left it, and would be
+        taken for lost; the nodes have counted those since their last start."""
         messages: list[Any] = []
         if consumed := self.system.about_queue(self.node, topic, CONSUMED, CONSUMED):
             raise NeverComplete(f"consumers have removed {consumed} message(s) from the queue")
         _, end = self.ends(topic)
         while len(messages) < end:
             messages += await self.take(topic, min(PREFETCH_MAX, end - len(messages)))
+        limits = self.system.about_queue(self.node, topic, LIMITS, LIMITS)
+        if limit := reached_limit(limits, [message.body for message in messages]):
+            raise NeverComplete(f"{limit} may have removed messages from the queue")
         return [Stored(message.body, keys_of(message), position=number) for number, message in enumerate(messages)]
 
     async def take(self, topic: str, count: int) -> list[Any]:
@@ -446,6 +465,38 @@ def why_unreadable(settings: Settings) -> str:
     if settings.get("topic.x-delivery-limit", "-1") != "-1":
         return "reading a replica would count towards x-delivery-limit"
     return "consumers take the messages out of the queue" if settings.group else ""
+
+
+def limits_of(settings: Settings) -> list[Limit]:
+    """Return the limits by which the queue drops old messages. With another x-overflow, a full one refuses new ones."""
+    given = {key: (f"{key}={value}", typed(value)) for key, value in settings.items()}
+    drops_head = settings.get("topic.x-overflow", "drop-head") == "drop-head"
+    limits = []
+    for key, (setting, amount) in given.items():
+        if type(amount) not in (int, float) or amount < 0:
+            continue
+        if key == "topic.x-max-length" and drops_head:
+            limits.append(Limit(setting, messages=int(amount)))
+        elif key == "topic.x-max-length-bytes" and drops_head:
+            limits.append(Limit(setting, size=int(amount)))
+        elif key in ("topic.x-message-ttl", "client.expiration"):  # aio-pika takes the second one in seconds
+            limits.append(Limit(setting, age_s=amount / 1000 if key.startswith("topic.") else amount))
+    return limits
+
+
+def reached_limit(limits: Mapping[str, Any], bodies: Sequence[bytes]) -> str:
+    """Return the limit that may have dropped messages from a queue which has these and was never consumed from; empty
+    if there is none. ``limits`` is the value of LIMITS. The nodes' counts of dropped messages end at a restart, and are
+    not by queue."""
+    drops_head = limits.get("overflow", "drop-head") == "drop-head"
+    if drops_head and len(bodies) >= limits.get("max-length", math.inf):
+        return f"max-length={limits['max-length']}"
+    sizes, room = list(map(len, bodies)), limits.get("max-length-bytes")
+    if drops_head and room is not None and (limits["maxlen"] or sum(sizes) + max(sizes, default=0) > room):
+        return f"max-length-bytes={room}"
+    if max(time.monotonic() - LOADED, limits["uptime"] / 1000) >= limits.get("message-ttl", math.inf) / 1000:
+        return f"message-ttl={limits['message-ttl']}"
+    return "the expiration of messages" if limits["expired"] else ""
 
 
 def group_size(settings: Settings, node_count: int) -> int:

@@ -2,7 +2,8 @@
 
 A Sentinel runs beside each server, unless the plan has `roles = {sentinel = 3}`. The table [broker] takes the settings
 of valkey.conf and those of sentinel.conf for a master; the Sentinels' other settings begin with "sentinel.". The table
-[client] takes `wait`, the arguments of redis.Redis, and for consumers `noack`, `count` and `min-idle-time`.
+[client] takes `wait`, `maxlen` for XADD, the arguments of redis.Redis, and for consumers `noack`, `count` and
+`min-idle-time`.
 """
 
 import contextlib
@@ -18,7 +19,20 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from lab.systems.files.api import Delivery, Node, NotStored, Program, Promise, Role, Settings, Status, Stored, Words
+from lab.systems.files.api import (
+    Delivery,
+    Limit,
+    NeverComplete,
+    Node,
+    NotStored,
+    Program,
+    Promise,
+    Role,
+    Settings,
+    Status,
+    Stored,
+    Words,
+)
 from lab.systems.servers import server_folder
 
 PORT, SENTINEL_PORT, PING = 6379, 26379, b"PING\r\n"
@@ -90,6 +104,8 @@ class System:
             successor="any",
             redelivery_s=number(client, "min-idle-time") / 1000 + 1,
             to_acknowledge_late={f"{table}noack": "false"} if client["noack"] == "true" else {},
+            limits=[Limit(f"maxlen={client['maxlen']}", number(client, "maxlen"))] if "maxlen" in client else [],
+            to_stop_eviction={"maxmemory-policy": "noeviction"} if may_evict(server) else {},
         )
 
     def program(self, node: Node) -> Program:
@@ -132,10 +148,13 @@ class System:
             replicas = len(node.peers) - 1
             if server.pipeline(transaction=False).flushall().wait(replicas, 10_000).execute()[1] < replicas:
                 raise TimeoutError("not all replicas have deleted their keys")
+            if evicted_keys(server):
+                server.config_resetstat()  # the next test has lost nothing by those evictions
 
     def status(self, node: Node, topic: str) -> Status:
         with connect(node.address, PORT) as server:
             replication, stream = server.info("replication"), stream_info(server, topic)
+            evictions = evicted_keys(server)
         leader: str | None = node.address
         if replication["role"] != "master":
             leader = replication["master_host"] if replication["master_link_status"] == "up" else None
@@ -144,7 +163,7 @@ class System:
             master = master_at(node.address)
             is_replaced = leader == node.address and is_failing_over(master)
             leader, epoch = leader if leader == master["ip"] and not is_replaced else None, int(master["config-epoch"])
-        return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1)
+        return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1, evictions=evictions)
 
     def replica(self, node: Node, topic: str) -> list[tuple[int, bytes]]:
         with server_of(node, socket_timeout=60) as server:
@@ -219,6 +238,7 @@ class Client:
     def __init__(self, master: str, options: Mapping[str, str], port: int = PORT, **login: str) -> None:
         arguments = {name: argument(value) for name, value in options.items() if name not in CONSUMER_SETTINGS}
         self.replicas = arguments.pop("wait")
+        self.trimming = {"maxlen": arguments.pop("maxlen"), "approximate": False} if "maxlen" in arguments else {}
         self.server = connect(master, port, **(login | arguments))
         if self.server.role()[0] != b"master":
             self.server.close()
@@ -232,7 +252,7 @@ class Client:
     def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, None]:
         """The keys become further fields, and the server chooses the id."""
         fields = {"body": body} | {f"key-{number}": key for number, key in enumerate(keys, 1)}
-        self.confirmed_id(self.server.pipeline(transaction=False).xadd(topic, fields), timeout_s)
+        self.confirmed_id(self.server.pipeline(transaction=False).xadd(topic, fields, **self.trimming), timeout_s)
         return 0, None
 
     def confirmed_id(self, commands: Any, timeout_s: float) -> Any:
@@ -249,7 +269,7 @@ class Client:
         return name
 
     def add(self, commands: Any, topic: str, body: bytes) -> None:
-        commands.xadd(topic, {"body": body}, id="0-*")  # with such ids, messages are numbered from 1 on
+        commands.xadd(topic, {"body": body}, id="0-*", **self.trimming)  # such ids number the messages from 1 on
 
     def ends(self, topic: str) -> tuple[int, int]:
         last = self.server.xrevrange(topic, count=1)
@@ -272,6 +292,8 @@ class Client:
         stream = stream_info(self.server, topic)
         if removed := stream["entries-added"] - stream["length"]:
             raise LookupError(f"a client has trimmed or deleted {removed} entries of {topic}")
+        if evicted := evicted_keys(self.server):
+            raise NeverComplete(f"the server has evicted {evicted} key(s) by its maxmemory-policy, perhaps {topic}")
         if not count and (databases := self.server.info("keyspace")):
             raise LookupError(f"db0 has no stream {topic}, and there are other keys in {', '.join(databases)}")
 
@@ -282,19 +304,30 @@ class Client:
 def tables(settings: Settings) -> tuple[dict[str, str], dict[str, str], dict[str, str]]:
     """Return the settings of the server, the Sentinel and the client. Raises ValueError for one that cannot work."""
     parts: dict[str, dict[str, str]] = {"server": {}, "sentinel": {}, "client": dict(CONSUMER_SETTINGS)}
-    own = ("wait", *CONSUMER_SETTINGS)  # the settings of the client that redis.Redis does not take
+    own = ("wait", "maxlen", *CONSUMER_SETTINGS)  # the settings of the client that redis.Redis does not take
     for key in sorted(settings, key=lambda key: key in settings.given):  # the plan's own spelling comes last, and wins
         name, value = name_of(key), settings[key]
         usual = "client" if name in own else "sentinel" if name in SENTINEL_SETTINGS else "server"
         part = key.partition(".")[0] if key.startswith(("topic.", "client.", "sentinel.")) else usual
         if part == "topic":
-            raise ValueError(f"{key}: a stream has no settings")
+            raise ValueError(f"{key}: a stream has no settings; client.maxlen trims it")
         if name in RESERVED[part].split() or not f"{name}{value}".isprintable():
             raise ValueError(f"{key}={value!r}: the lab cannot run Valkey with this setting")
         if part == "client" and name not in (*own, *inspect.signature(redis.Redis.__init__).parameters):
             raise ValueError(f"{key}: redis.Redis has no such argument")
         parts[part][name] = value if part == "client" else {"true": "yes", "false": "no"}.get(value, value)
     return parts["server"], parts["sentinel"], parts["client"]
+
+
+def may_evict(server: Mapping[str, str]) -> bool:
+    """Return whether a server that lacks memory deletes keys without a time to live, and so whole streams."""
+    return server.get("maxmemory-policy", "").lower().startswith("allkeys-")
+
+
+def evicted_keys(server: Any) -> int:
+    """Return how many keys a server has evicted since its start, if streams may be among them."""
+    is_at_risk = may_evict({"maxmemory-policy": server.info("memory").get("maxmemory_policy", "")})
+    return int(server.info("stats")["evicted_keys"]) if is_at_risk else 0
 
 
 def failover_s(sentinel: Mapping[str, str]) -> float:

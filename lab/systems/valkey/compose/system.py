@@ -42,6 +42,8 @@ class ValkeyInContainers(shipped.System):
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         """Return the shipped promise. Without Sentinels any node may be the master, and none replaces it."""
+        if "maxlen" in shipped.tables(settings)[2]:
+            raise ValueError("maxlen: with a compose file the lab numbers the messages by the length of their stream")
         if self._sentinels:
             return super().promise(settings, node_count)
         timers = {key: shipped.System.settings[key] for key in ("down-after-milliseconds", "failover-timeout")}
@@ -62,6 +64,7 @@ class ValkeyInContainers(shipped.System):
         """Return the master that a server follows, unless the Sentinels that it reaches name another."""
         with shipped.server_of(node) as server:
             replication, stream = server.info("replication"), shipped.stream_info(server, topic)
+            evictions = shipped.evicted_keys(server)
         leader: str | None = node.name
         if replication["role"] != "master":
             followed = self._server_at(node, replication["master_host"], replication["master_port"])
@@ -73,7 +76,7 @@ class ValkeyInContainers(shipped.System):
                 self._epochs[named] = int(newest["config-epoch"])
             leader = leader if leader == named else None
         epoch = self._epochs.get(leader or "", 0)
-        return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1)
+        return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1, evictions=evictions)
 
     read_settings = None  # type: ignore[assignment]  # the servers' settings are surveyed, and never changed
 

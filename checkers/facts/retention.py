@@ -1,0 +1,207 @@
+"""Decides which missing messages the topic's own limits have removed. Those are not lost.
+
+With `max_msgs=100`, the final read of 400 messages may lack the first 300. If it lacks 350, then 50 are lost, and so is
+one that it lacks between two others. A message counts as removed only if no older one has stayed, and if a limit was
+reached for it before anything showed that it was gone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import numpy as np
+
+from checkers.claims import Limit
+from checkers.facts.drain import Drain
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.queue_logs import QueueLogs
+from checkers.history.columns import FAIL, HANDLE, NEVER, OK, POLL, History, Int, Mask
+from checkers.history.meta import APPLICATION
+
+LONGEST_NS: Final = int(NEVER) // 2
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Retention:
+    """What the limits did. Everything is indexed by value number.
+
+    `due` is the time from which a limit allows the removal of a message (or NEVER), and `limit` the number of that
+    limit in the claims. `perhaps_gone` is the same time if all sends with an unknown outcome were stored and the nodes'
+    clocks were wrong; it is NEVER for a message that the last read has found.
+
+    `removed` marks the missing messages that a limit explains, and `doubtful` those that it may or may not explain.
+    `too_late` marks those for which a consumer group came too late, as opposed to those that it went past.
+    """
+
+    due: Int
+    limit: Int
+    perhaps_gone: Int
+    removed: Mask
+    doubtful: Mask
+    too_late: Mask
+
+    def beyond_limits(self, values: Int) -> Mask:
+        """Mark the values of which it is certain that no limit explains their absence from the final read."""
+        result: Mask = ~(self.removed | self.doubtful)[values]
+        return result
+
+    def settings(self, history: History, values: Int) -> list[str]:
+        """Return the settings that removed these values, or may have."""
+        limits = history.meta.claims.limits
+        return [limits[number].setting for number in np.unique(self.limit[values]).tolist() if number >= 0]
+
+
+def judge_retention(history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs) -> Retention:
+    """Compare what is missing from each queue with the limits that the system has declared."""
+    count = len(history.values)
+    never, nothing = np.full(count, NEVER, dtype=np.int64), np.zeros(count, dtype=bool)
+    result = Retention(never, np.full(count, -1, dtype=np.int64), never.copy(), *(nothing.copy() for _ in range(3)))
+    if (
+        history.meta.claims.limits and history.meta.workload != APPLICATION
+    ):  # a test's topic is read whole or not at all
+        for number in np.flatnonzero(~logs.alias).tolist():
+            if len((queue := _Queue(history, windows, drain, logs, number)).values):
+                queue.judge(result)
+    return result
+
+
+class _Queue:
+    """The messages that one queue is known to have stored. All arrays have a row for each of them.
+
+    Message B is certainly newer than message A if `place[B] > last_place[A]`. These are positions, or in a system
+    without positions the times at which a send began and ended.
+    """
+
+    def __init__(self, history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs, number: int) -> None:
+        self.history, self.windows, self.drain, self.logs, self.number = history, windows, drain, logs, number
+        sends, time = history.sends, history.events.time
+        self.has_positions = history.meta.abilities.has_positions
+        self.log_rows = np.arange(*logs.span(number))
+        self.log_rows = self.log_rows[logs.value[self.log_rows] >= 0]
+        offset = np.full(len(history.values), -1, dtype=np.int64)
+        np.maximum.at(offset, logs.value[self.log_rows], logs.offset[self.log_rows])
+        mine = (np.where(sends.queue >= 0, sends.queue, sends.requested_queue) == number) & (sends.type != FAIL)
+        is_stored = offset[sends.value] >= 0 if self.has_positions else (sends.type == OK) | logs.seen[sends.value]
+        rows = np.flatnonzero(mine & is_stored)
+        self.unknown_sends = int(np.count_nonzero(mine & ~is_stored))
+        self.values = sends.value[rows].astype(np.int64)
+        self.sent = time[sends.invoked[rows]]
+        answered = np.where(sends.type[rows] == OK, time[sends.returned[rows]], NEVER)
+        self.place: Int = offset[self.values] if self.has_positions else self.sent
+        self.last_place: Int = self.place if self.has_positions else answered
+
+    def judge(self, result: Retention) -> None:
+        """Fill in the rows of this queue's messages."""
+        history, values, claims = self.history, self.values, self.history.meta.claims
+        certain, possible = np.array([self._due(limit) for limit in claims.limits]).swapaxes(0, 1)
+        due, earliest = certain.min(axis=0), possible.min(axis=0)
+        result.due[values], result.perhaps_gone[values] = due, earliest
+        result.limit[values] = np.where(due < NEVER, certain.argmin(axis=0), possible.argmin(axis=0))
+        reads = history.reads
+        final = np.flatnonzero(self.drain.final & (reads.queue == self.number) & (reads.complete == 1))
+        final = final[reads.type[final] == OK]
+        if not len(final) or earliest.min() > history.events.time[-1]:
+            return
+        last = final[reads.returned[final].argmax()]
+        has_stayed = np.isin(values, history.entries.value[reads.start[last] : reads.stop[last]])
+        result.perhaps_gone[values[has_stayed]] = NEVER
+        is_oldest = self.place <= self.last_place[has_stayed].min(initial=NEVER)
+        read_ns = history.events.time[reads.returned[final]]
+        gone_ns = np.where(self.logs.drained[values], read_ns.max(), read_ns.min())
+
+        received = self._first_reads((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
+        passed = self._first_of_newer(received)
+        requeued = np.zeros(len(values), dtype=bool)
+        missing = ~has_stayed
+        if claims.consuming_removes:  # only what waits counts towards a limit, and the group takes the oldest first
+            requeued = missing & self._may_drop_requeued(possible <= gone_ns, received, has_stayed)
+            missing &= received == NEVER
+            gone_ns = np.minimum(gone_ns, passed)
+        gone_ns = np.minimum(gone_ns, self._missed_by_readers())
+        removed = missing & is_oldest & (due <= gone_ns) & ~self._shares_position()
+        result.removed[values] = removed
+        result.doubtful[values] = missing & ~removed & (is_oldest & (earliest <= gone_ns) | requeued)
+        too_late = removed & (earliest <= np.maximum(passed, self._redelivered_by(passed)))
+        result.too_late[values] = too_late | requeued & (received < NEVER) & (not claims.to_acknowledge_late)
+
+    def _due(self, limit: Limit) -> tuple[Int, Int]:
+        """Return from when on a limit certainly allows the removal of each message, and from when on it may."""
+        if limit.messages is None:
+            due = self.sent + int(min(LONGEST_NS, LONGEST_NS if limit.age_s is None else limit.age_s * 1e9))
+            shifted = min((w.inject_begin for w in self.windows if w.has(Effect.SHIFTS_CLOCK)), default=NEVER)
+            return due, np.minimum(due, np.maximum(self.sent, shifted))
+        newer = min(limit.messages, LONGEST_NS)
+        if self.has_positions:
+            places, rank = np.unique(self.place, return_inverse=True)
+            began = np.full(len(places), NEVER, dtype=np.int64)
+            np.minimum.at(began, rank, self.sent)
+            began = np.maximum.accumulate(began)  # a position is filled after all earlier ones
+        else:
+            began, rank = np.sort(self.sent), np.searchsorted(np.sort(self.last_place), self.place)
+        least = rank + max(0, newer - self.unknown_sends)
+        if self.has_positions and not self.logs.rewound[self.number]:  # each unknown message needs a free position
+            by_position = np.searchsorted(places, self.place + newer, side="right") - 1
+            least = np.where(self.place + newer > places[-1], len(began), np.maximum(least, by_position))
+        began = np.append(began, NEVER)
+        certain, possible = (began[np.minimum(ranks, len(began) - 1)] for ranks in (rank + newer, least))
+        return np.maximum(certain, self.sent), np.maximum(possible, self.sent)
+
+    def _first_reads(self, reads: Mask) -> Int:
+        """Return when one of these rows of `Reads` first returned each message; NEVER if none did."""
+        history, entries = self.history, self.history.entries
+        rows = np.flatnonzero((reads & (history.reads.queue == self.number))[entries.read] & (entries.value >= 0))
+        first = np.full(len(history.values), NEVER, dtype=np.int64)
+        np.minimum.at(first, entries.value[rows], history.events.time[history.reads.returned[entries.read[rows]]])
+        return first[self.values]
+
+    def _first_of_newer(self, times: Int) -> Int:
+        """Return for each message the earliest of these times among the messages that are certainly newer."""
+        order = np.argsort(self.place, kind="stable")
+        earliest = np.append(np.minimum.accumulate(times[order][::-1])[::-1], NEVER)
+        return earliest[np.searchsorted(self.place[order], self.last_place, side="right")]
+
+    def _missed_by_readers(self) -> Int:
+        """Return for each message that nobody ever read when the lab's own readers, which read in order and had begun
+        before it, got a newer one. It is NEVER for all other messages."""
+        reads = self.history.reads
+        read = self._first_reads((reads.group < 0) & (reads.kind == POLL) & (reads.gaps_allowed == 0))
+        is_missed = ~self.logs.seen[self.values] & (self.place > self.last_place[read < NEVER].min(initial=NEVER))
+        passed = self._first_of_newer(read)  # it may precede the send, if a deposed leader had been further ahead
+        return np.where(is_missed & (passed > self.sent), passed, NEVER)
+
+    def _shares_position(self) -> Mask:
+        """Mark the messages whose position another message may have taken from them."""
+        logs, rows = self.logs, self.log_rows
+        if not self.has_positions:
+            return np.zeros(len(self.values), dtype=bool)
+        slot = np.unique(logs.offset[rows], return_inverse=True)[1]
+        promises = logs.holds_promise[rows]
+        has_promised_rival = np.bincount(slot, weights=promises)[slot] > promises
+        is_contested = has_promised_rival | (np.bincount(slot)[slot] > 1) & ~logs.observed[rows]
+        return np.isin(self.values, logs.value[rows[is_contested]])
+
+    def _may_drop_requeued(self, is_due: Mask, received: Int, has_stayed: Mask) -> Mask:
+        """Mark the messages that a fault may have returned from a consumer to a queue whose limit then dropped them.
+
+        `is_due` has a row for each limit. A limit of the length needs a backlog of that length at some later time.
+        """
+        waited = (received < NEVER) | has_stayed
+        sent, taken = np.sort(self.sent[waited]), np.sort(received[waited])
+        backlog = np.arange(1, len(sent) + 1) - np.searchsorted(taken, sent)
+        longest = np.append(np.maximum.accumulate(backlog[::-1])[::-1], 0)[np.searchsorted(sent, self.sent)]
+        lengths = np.array([min(limit.messages or 0, LONGEST_NS) for limit in self.history.meta.claims.limits])
+        is_reached = (is_due & (longest >= lengths[:, np.newaxis])).any(axis=0)
+        result: Mask = is_reached & (self.sent <= max((window.heal_end for window in self.windows), default=-1))
+        return result
+
+    def _redelivered_by(self, passed: Int) -> Int:
+        """Return until when the group may have waited for each message, because a member that a fault hit held it."""
+        meta, until = self.history.meta, np.zeros(len(passed), dtype=np.int64)
+        for window in self.windows:
+            if window.touches(meta.clients) and not meta.claims.to_acknowledge_late:
+                again = window.heal_end + int((meta.claims.redelivery_s or 0) * 1e9)
+                until = np.where(self.sent <= window.heal_end, np.maximum(until, again), until)
+        return until
