@@ -16,6 +16,8 @@ ALL_PARTS += $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
 # a valid run of another system, and one of Kafka
 HEADLINES := tests/live/test_other_systems.py::test_nats_keeps_them_if_it_syncs
 HEADLINES += 'tests/live/test_kafka.py::test_safe_settings_are_valid[kafka-kill]'
+# an assessment of NATS
+HEADLINES += tests/live/test_assess.py::test_nats_survives_a_killed_leader_and_loses_messages_without_power
 # load over gRPC
 HEADLINES += 'tests/live/test_grpc_runs.py::test_promises_hold_while_the_leader_and_a_proxy_are_killed[transactions]'
 # Apache RocketMQ 5.3.3

@@ -43,6 +43,7 @@ from lab.run.meta_event import meta_value
 from lab.run.monitoring_process import MonitoringProcess
 from lab.run.overtime import Overtime
 from lab.run.progress_line import ProgressLine, leaders_of
+from lab.run.service_watch import ServiceWatch
 from lab.run.status_polling import StatusPoller
 from lab.run.store_evidence import STORE_EFFECTS, store_evidence
 from lab.run.system_copy import with_copied_system_file
@@ -207,6 +208,9 @@ class Run:
         self._overtime = Overtime(
             self._acknowledged, self._clock.monotonic_ns, declaration.recover_s if plan.is_open_ended else None
         )
+        self._service = None
+        if plan.awaits_service:
+            self._service = ServiceWatch(self.cluster, lambda: self.pool.progress.values(), self._report_operator)
         self._schedule: FaultScheduler | None = None
         self._exited_statuses: dict[str, Views] = {}  # the last answer before a node's exit
         self._interrupts = 0
@@ -358,6 +362,8 @@ class Run:
         self.pool.on_trouble, self._line.is_overtime = clock.stopped.set, True
         await faults
         if not schedule.open:
+            if self._service is not None:
+                await self._service.recovery(clock)
             await self._overtime.wait(clock, self._gates, len(self.topology.groups), self._waits)
         clock.stopped.set()
         self._line.is_overtime = False
@@ -434,6 +440,7 @@ class Run:
             after_permanent=self._after_permanent,
             say=self.show.line,
             after_healing=self._overtime.note_healing,
+            service=self._service,
         )
 
     def _first_leader(self) -> str:
@@ -448,8 +455,11 @@ class Run:
         await self._load_clock.rest(self.plan.cluster.replace_after.s)
         returning = () if self._schedule is None else self._schedule.open
         for replacement in await self.cluster.operator.replace_destroyed(returning):
-            self.record.note("replace", replacement)
-            self.show.line(replacement)
+            self._report_operator(replacement)
+
+    def _report_operator(self, done: str) -> None:
+        self.record.note("replace", done)
+        self.show.line(done)
 
     async def _wait_until_ready(self) -> None:
         limit = WORKER_READY_S + self._clients.start_s

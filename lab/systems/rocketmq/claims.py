@@ -14,6 +14,10 @@ from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
 from lab.systems.rocketmq.send_ok import send_ok_guarantee, settings_of
 
 SHRINKING_KEYS: Final = ("enableAutoInSyncReplicas", "enableSlaveActingMaster")
+VENDOR_ADVICE: Final = {
+    "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and SYNC_MASTER with a slave for safety."
+}
+IN_SYNC_CHECK_S: Final = 5.0  # how often a master looks for slaves that lag (checkSyncStateSetPeriod)
 
 
 def claims_of(plan: Plan) -> Claims:
@@ -38,12 +42,19 @@ def claims_of(plan: Plan) -> Claims:
         successor=_successor(plan, settings),
         election_s=failover_s(plan, settings),
         recovery_s=recovery_s(plan, settings),
+        lag_s=_lag_s(settings) if mode == CONTROLLER else 0.0,
+        vendor_advice=dict(VENDOR_ADVICE),
         retention_setting="fileReservedTime",
         to_copy=to_copy,
         to_copy_after_promotion=_after_promotion(plan, to_copy),
         to_sync=_to_sync(plan),
         to_write=to_write if is_transient else None,
     )
+
+
+def _lag_s(settings: Mapping[str, str]) -> float:
+    allowed_ms = settings.get("haMaxTimeSlaveNotCatchup", "")
+    return (int(allowed_ms) if allowed_ms.isdecimal() else 15_000) / 1000 + IN_SYNC_CHECK_S
 
 
 def _abilities(plan: Plan) -> Abilities:

@@ -1,0 +1,89 @@
+"""Faults that wait for the cluster: they last until it has reacted, and to their limit if it does not."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from lab.errors import PlanError
+from lab.plan_checks.checked_plan import NOWHERE, check_tables
+from lab.plans.planfile import build_plan, read_plan, write_plan
+from lab.run.runner import run_plan
+from lab.run.service_watch import SteadyCounts
+from tests.simulated import SMALL
+
+
+def first_steady_second(counts_at):
+    """Return the first second at which the counts have grown for three seconds; None if there is none."""
+    now = 0
+    steady = SteadyCounts(lambda: counts_at(now), from_ns=1, longest_round_ns=2)
+    return next((second for second in range(30) if steady.have_grown_for(3, now := second)), None)
+
+
+@pytest.mark.parametrize(
+    ("counts_at", "second"),
+    [
+        (lambda now: {"a": now, "b": now}, 4),
+        (lambda now: {"a": now, "b": 0}, None),  # one group is down
+        (lambda now: {"a": now, "b": max(now, 10)}, 14),
+        (lambda now: {"a": min(now, 3) + max(now - 10, 0)}, 14),  # the time before an interruption does not count
+        (lambda now: {"a": now // 5}, None),  # a trickle is no service
+    ],
+)
+def test_a_cluster_serves_when_every_group_has_kept_acknowledging(counts_at, second):
+    assert first_steady_second(counts_at) == second
+
+
+def faults_of(folder: Path, *steps, **cluster):
+    tables = {
+        **SMALL,
+        "simulated": True,
+        "cluster": cluster,
+        "fault": list(steps),
+        "judge": {"gates": {"attempts_per_fault": 2}},
+    }
+    result = run_plan(check_tables(tables, NOWHERE), folder)
+    assert result.verdict.valid.word == "valid", result.verdict.why
+    return {fault["id"]: fault for fault in json.loads(result.folder.verdict.read_text())["faults"]}
+
+
+KILL = {"id": "kill", "kind": "kill:leader", "at": "0s", "await_service": "60s", "until": "failover", "for": "12s"}
+
+
+def test_a_fault_ends_soon_after_the_failover_and_one_before_it_when_it_begins(tmp_path):
+    lag = {"id": "lag", "kind": "pause:follower", "at": "0s", "await_service": "60s", "until": "kill"}
+    faults = faults_of(tmp_path, lag, KILL | {"during": "lag", "for": "100s"}, mode="dledger")
+    lag, kill = faults["lag"], faults["kill"]
+    assert 3 < lag["from"][0] < kill["from"][0] - 3
+    assert kill["from"][1] <= lag["to"][0] < kill["from"][1] + 1
+    assert kill["evidence"]["inject"]["service"]["behind"] == lag["targets"]
+    assert kill["evidence"]["heal"]["reaction"] == {"failover": True, "producers": True, "consumers": True}
+    assert 3 < kill["to"][0] - kill["from"][1] < 12
+
+
+def test_without_a_failover_the_fault_lasts_to_its_limit_and_the_load_until_the_cluster_serves(tmp_path):
+    kill = faults_of(tmp_path, KILL, mode="master-slave")["kill"]
+    assert kill["to"][0] - kill["from"][1] == pytest.approx(12, abs=0.5)
+    assert kill["evidence"]["heal"]["reaction"] == {"failover": False}
+    assert kill["rto"]["state"] == "after heal"
+
+
+@pytest.mark.parametrize(
+    ("step", "words"),
+    [
+        ({"kind": "kill:leader", "until": "failover"}, "needs for"),
+        ({"kind": "kill:leader", "until": "failovr", "for": "3s"}, "did you mean 'failover'"),
+        ({"kind": "kill:leader", "until": "f1"}, "no fault with that id has during"),
+        ({"kind": "destroy:leader", "until": "failover", "for": "3s"}, "is never healed"),
+        ({"kind": "kill:leader", "until": "service", "for": "6s", "every": "2s"}, "is repeated"),
+    ],
+)
+def test_an_end_that_cannot_come_is_refused(step, words):
+    with pytest.raises(PlanError, match=words):
+        check_tables({**SMALL, "fault": [{"at": "1s", **step}]}, NOWHERE)
+
+
+def test_the_stored_plan_keeps_the_waits(tmp_path):
+    plan = build_plan({"fault": [KILL]}, "test")
+    (tmp_path / "plan.toml").write_text(write_plan(plan))
+    assert build_plan(read_plan(tmp_path / "plan.toml"), "stored") == plan
