@@ -139,6 +139,12 @@ class Promise:
     untried_faults: Mapping[str, str] = field(default_factory=dict)
     """Kinds of faults that the vendor does not support as the lab makes them, each with the reason. A search leaves
     them out."""
+    lag_s: float = 0.0
+    """How long a leader may wait for a silent follower before it counts that as out of sync."""
+    replication_port: int | None = None
+    """The port through which followers copy, if the same nodes elect through another one."""
+    vendor_advice: Mapping[str, str] = field(default_factory=dict)
+    """For each advised setting against which the vendor advises, a sentence with what the vendor recommends."""
     limits: Sequence[Limit] = ()
     """The settings by which the topic removes old messages. What they removed is not lost."""
     to_stop_eviction: Mapping[str, str] = field(default_factory=dict)

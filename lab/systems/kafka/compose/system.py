@@ -55,7 +55,8 @@ class KafkaInContainers(shipped.System):
             to_copy[REPLICAS] = to_copy.pop(DEFAULT_REPLICAS)
         in_sync = shipped.in_force(settings, shipped.MIN_IN_SYNC)
         to_copy[in_sync] = max(to_copy[in_sync], settings[in_sync], key=int)
-        return replace(promise, to_copy=to_copy, needs={REPLICA: promise.needs[REPLICA], **self._needed_voters()})
+        needs = {REPLICA: promise.needs[REPLICA], **self._needed_voters()}
+        return replace(promise, to_copy=to_copy, needs=needs, replication_port=None)  # the survey does not tell it
 
     def _effective(self, settings: Settings, node_count: int) -> Settings:
         """Return the settings as the shipped system spells them."""
