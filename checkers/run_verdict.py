@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -11,6 +12,7 @@ from checkers.check_names import code_of, name_of
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, explain
 from checkers.explanation.promise import promise_text
+from checkers.explanation.service_explanations import service_remarks
 from checkers.facts.facts import Facts
 from checkers.history.columns import History
 from checkers.verdict import Record, Validity, Verdict, worst
@@ -84,7 +86,8 @@ def _explained(
 ) -> Explanation:
     """Explain a verdict. If the explanation crashes, the verdict stays the same and has the reasons of the checks."""
     try:
-        return explain(facts, records, valid, missing, folder=folder)
+        explanation = explain(facts, records, valid, missing, folder=folder)
+        return replace(explanation, why=(*explanation.why, *service_remarks(facts, records)))
     except Exception as error:
         plain = _why(facts, records, missing, False, valid)
         return Explanation((*plain, f"the run could not be explained: {crash_text(error)}"))
