@@ -6,23 +6,21 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 import numpy as np
 
+from checkers.explanation.loss_times import IN_FLIGHT_NS, surviving_sends
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TAKES_COPIES, Effect
+from checkers.facts.fault_effects import STOPS_WORK, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.leaderships import Leadership, leaderships
-from checkers.facts.serving_conditions import is_process_fault, merge_spans, surely_disconnected, surely_down
-from checkers.history.columns import OK, Int, Mask
+from checkers.facts.serving_conditions import merge_spans, surely_disconnected, surely_down
+from checkers.history.columns import NEVER, OK, Int, Mask, mask_of
 
 BEHIND_NS: Final = 2_000_000_000
 """How far a connected replica may lag behind its leader. If it lacks older messages, slowness is not the reason."""
-
-IN_FLIGHT_NS: Final = 1_000_000_000
-"""An acknowledgement that was on its way when a fault struck reaches its client at most this much later."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -35,6 +33,8 @@ class Loss:
 
     If acknowledgements name no node (`is_anonymous`), `holder` is the node that called itself the leader at their time,
     and `next_leader` the other node that did so after it.
+
+    The other times are those of `LossTimes`, each as it holds for all the messages.
     """
 
     group: str
@@ -46,6 +46,12 @@ class Loss:
     in_every_log: bool = False
     is_anonymous: bool = False
     next_leader: Leadership | None = None
+    stored: int = 0
+    last_read: int = -1
+    missing_by: int = int(NEVER)
+    gone_by: int = int(NEVER)
+    gap_begin: int = 0
+    is_displaced: bool = False
 
     @property
     def acknowledger(self) -> str:
@@ -65,64 +71,42 @@ class Successor:
     by_hand: bool
 
 
-def losses(facts: Facts) -> list[Loss]:
-    """Return the acknowledged messages that are lost, grouped by the node that acknowledged them, the largest loss
-    first.
-
-    Messages that all logs still hold are a separate loss, since they have another cause.
-    """
-    lost_rows = np.concatenate([facts.lost.lost, facts.lost.vanished])
-    sends, time = facts.history.sends, facts.history.events.time
-    in_all_logs = {group: in_every_log(facts, group) for group in facts.replicas.final} if len(lost_rows) else {}
-    is_anonymous = not facts.history.meta.abilities.acknowledgements_name_node
-    leaders: dict[str, list[tuple[Leadership, Leadership | None]]] = {}
-    rows_by_holder: dict[tuple[str, str, bool, Leadership | None], list[int]] = {}
-    for row in np.sort(lost_rows).tolist():
-        group = facts.group_of(int(facts.send_queue[row]))
-        holder, next_leader = node_of(facts, int(sends.node[row])), None
-        if is_anonymous:
-            if group not in leaders:
-                nodes = facts.history.meta.groups[group].nodes if group in facts.history.meta.groups else ()
-                is_gone = is_topic_missing(facts, group, nodes)  # that is one loss, whoever led
-                leaders[group] = [] if is_gone else _with_next_leaders(leaderships(facts, group))
-            holder, next_leader = _leaders_at(leaders[group], time[sends.invoked[row]], time[sends.returned[row]])
-        hidden = group in in_all_logs and bool(in_all_logs[group][sends.value[row]])
-        rows_by_holder.setdefault((group, holder, hidden, next_leader), []).append(row)
-    result = []
-    for (group, holder, hidden, next_leader), holder_rows in rows_by_holder.items():
-        rows = np.array(holder_rows, dtype=np.int64)
-        sent, answered = time[sends.invoked[rows]], time[sends.returned[rows]]
-        times = int(sent.min()), int(answered.min()), int(answered.max())
-        result.append(Loss(group, holder, rows, *times, hidden, is_anonymous, next_leader))
-    return sorted(result, key=lambda loss: (-len(loss.rows), loss.group, loss.holder, loss.in_every_log))
+def joined_loss(parts: Sequence[Loss]) -> Loss:
+    """Return one loss with the messages of several that have the same group, holder and next leader."""
+    return replace(
+        parts[0],
+        rows=np.sort(np.concatenate([part.rows for part in parts])),
+        sent=min(part.sent for part in parts),
+        first_ack=min(part.first_ack for part in parts),
+        last_ack=max(part.last_ack for part in parts),
+        stored=max(part.stored for part in parts),
+        last_read=max(part.last_read for part in parts),
+        missing_by=min(part.missing_by for part in parts),
+        gone_by=min(part.gone_by for part in parts),
+        gap_begin=max(part.gap_begin for part in parts),
+        is_displaced=all(part.is_displaced for part in parts),
+    )
 
 
-def _with_next_leaders(all_leaders: Sequence[Leadership]) -> list[tuple[Leadership, Leadership | None]]:
-    """Return the leaderships in the order in which they ended, each with the first of another node that outlasted
-    it."""
-    by_end = sorted(all_leaders, key=lambda leader: (leader.last, leader.term))
-    return [
-        (leader, next((later for later in by_end[number:] if later.node != leader.node), None))
-        for number, leader in enumerate(by_end)
-    ]
+def may_have_taken(fault: Window, loss: Loss) -> bool:
+    """Tell whether a fault struck at a time when it can have cut these messages off the end of a log: after all were
+    stored, and before the log went on without any of them. No reader got one of them after its healing."""
+    is_read_later = fault.heal_seen and fault.heal_end < loss.last_read
+    is_in_time = loss.stored <= fault.inject_end and fault.inject_begin <= loss.gone_by
+    return fault.injected.holds and is_in_time and not is_read_later
 
 
-def _leaders_at(
-    leaders: Sequence[tuple[Leadership, Leadership | None]], sent: int, answered: int
-) -> tuple[str, Leadership | None]:
-    """Return the node that led during a send, and its successor. Of two leaders it is the one that was deposed."""
-    during = ((one.node, later) for one, later in leaders if one.after <= answered and sent <= one.before)
-    return next(during, ("", None))
+def faults_in_reach(facts: Facts, loss: Loss, effects: Collection[Effect], nodes: Collection[str]) -> list[Window]:
+    """Return the faults with one of these effects that hit one of these nodes and `may_have_taken` the messages, in the
+    order of time."""
+    faults = [w for w in facts.windows if w.has(*effects) and w.touches(nodes) and may_have_taken(w, loss)]
+    return sorted(faults, key=lambda window: window.inject_begin)
 
 
-def in_every_log(facts: Facts, group: str) -> Mask:
-    """Return a mask of the values that the log of every node of a group holds. If consumers miss one, an index skips
-    it."""
-    nodes = facts.history.meta.groups[group].nodes if group in facts.history.meta.groups else ()
-    dumped_nodes = {dump.node for dump in facts.replicas.final.get(group, ())}
-    count = len(facts.history.values)
-    everywhere: Mask = facts.replicas.holders(group, count) == len(dumped_nodes)
-    return everywhere if dumped_nodes and dumped_nodes >= set(nodes) else np.zeros(count, dtype=bool)
+def may_precede(leader: Leadership, gone_by: int, is_displaced: bool) -> bool:
+    """Tell whether a node may have begun to lead by the time `gone_by`. Its status may lag behind, if positions show
+    that the log was replaced."""
+    return leader.after - (IN_FLIGHT_NS if is_displaced else 0) <= gone_by
 
 
 def copies_in_logs(facts: Facts, loss: Loss) -> dict[str, int]:
@@ -168,10 +152,9 @@ def _answered_by(facts: Facts, node: str) -> Mask:
 def successor(facts: Facts, loss: Loss, after: int | None = None) -> Successor | None:
     """Return the next leader, if the offsets that it assigned prove that its log lacked the lost messages.
 
-    In every queue its log must have ended exactly where the loss begins: all messages with lower offsets that the
-    former leader acknowledged are there, and all with higher offsets are lost. A loss with gaps, or one that begins
-    after a surviving message, has another cause. `after` is the time at which the former leader itself lost the
-    messages; it may then be the next leader, too.
+    In each of their queues its log must have ended before them, and after every surviving message that the former
+    leader had acknowledged. `after` is the time at which the former leader itself lost the messages; it may then be the
+    next leader, too.
     """
     sends, time = facts.history.sends, facts.history.events.time
     answered_by_holder = _answered_by(facts, loss.holder)
@@ -189,14 +172,14 @@ def successor(facts: Facts, loss: Loss, after: int | None = None) -> Successor |
     else:
         later = time[sends.invoked] > after
         answered_later = known & later
-    promised_by_holder = answered_by_holder & facts.promised & ~later
     answers = np.flatnonzero(answered_later)
-    if not loss.holder or not bool(promised_by_holder[loss.rows].all()) or not len(answers):
+    if not loss.holder or not answered_by_holder[loss.rows].all() or not len(answers):
         return None
     first = int(answers[np.argmin(time[sends.returned[answers]])])
     node = node_of(facts, int(sends.node[first]))
-    if not node or not _begins_where_the_loss_does(
-        facts, loss, promised_by_holder, answered_later, answered_later & _answered_by(facts, node), later
+    kept_by_holder = _kept_by(facts, loss.holder) & ~later
+    if not node or not _ends_before_the_loss(
+        facts, loss, kept_by_holder, answered_later, answered_later & _answered_by(facts, node), later
     ):
         return None
     return _successor_from(facts, node, int(time[sends.returned[first]]))
@@ -205,30 +188,22 @@ def successor(facts: Facts, loss: Loss, after: int | None = None) -> Successor |
 def reported_successor(facts: Facts, loss: Loss) -> Successor | None:
     """Return the node that called itself the leader after the holder, if the lost messages are the last ones from
     before its time."""
-    if loss.next_leader is None or not _is_tail(facts, loss, loss.next_leader.after - IN_FLIGHT_NS):
+    if loss.next_leader is None or not may_precede(loss.next_leader, loss.gone_by, loss.is_displaced):
         return None
     return _successor_from(facts, loss.next_leader.node, loss.next_leader.first)
 
 
 def led_again(facts: Facts, loss: Loss, fault: Window) -> bool:
-    """Tell whether the holder was the first to lead after a fault that hit it, and lost just its last messages."""
-    is_back = loss.holder in fault.targets and _first_leader_after(facts, loss.group, fault) == loss.holder
-    return is_back and _is_tail(facts, loss, fault.inject_begin)
+    """Tell whether the holder was the first to lead after a fault that hit it."""
+    return loss.holder in fault.targets and first_leader_after(facts, loss.group, fault) == loss.holder
 
 
-def _first_leader_after(facts: Facts, group: str, fault: Window) -> str:
+def first_leader_after(facts: Facts, group: str, fault: Window) -> str:
     """Return the node that led first after a fault had struck; empty if none did."""
     for leader in leaderships(facts, group):
         if leader.last > (fault.heal_begin if leader.node in fault.targets else fault.inject_end):
             return leader.node
     return ""
-
-
-def _is_tail(facts: Facts, loss: Loss, until: int) -> bool:
-    """Tell whether no message survived that was sent after a lost one, and acknowledged before the time `until`."""
-    sends, time = facts.history.sends, facts.history.events.time
-    rows = _survivors(facts, loss.group)
-    return not ((time[sends.invoked[rows]] > loss.first_ack) & (time[sends.returned[rows]] < until)).any()
 
 
 def _survivors(facts: Facts, group: str) -> Int:
@@ -253,10 +228,10 @@ def _successor_from(facts: Facts, node: str, first_answer: int) -> Successor:
     return Successor(node, min(since, first_answer), bool(promoted))
 
 
-def _begins_where_the_loss_does(
-    facts: Facts, loss: Loss, promised_by_holder: Mask, answered_later: Mask, answered_by_successor: Mask, later: Mask
+def _ends_before_the_loss(
+    facts: Facts, loss: Loss, kept_by_holder: Mask, answered_later: Mask, answered_by_successor: Mask, later: Mask
 ) -> bool:
-    """Tell whether in each queue exactly those messages are lost whose offsets the next leader assigned again.
+    """Tell whether the next leader assigned the offsets of the lost messages again, and none of a message that is kept.
 
     Messages that were stored later but got no response take their offsets from the dumps of the logs.
     """
@@ -265,26 +240,35 @@ def _begins_where_the_loss_does(
     unanswered[sends.value[later & (sends.type != OK)]] = True
     unanswered &= ~share_queue_offset(facts, loss.group)
     dumps = facts.replicas.final.get(loss.group, ())
-    lost = np.zeros(len(sends), dtype=bool)
-    lost[loss.rows] = True
-    for queue in np.unique(sends.queue[promised_by_holder]).tolist():
+    for queue in np.unique(sends.queue[loss.rows]).tolist():
         in_queue = sends.queue == queue
-        answered_offsets = sends.offset[answered_later & in_queue]
+        # Sends that began after the first answer may have met a log that another fault had shortened.
+        first_answer = sends.returned[answered_later & in_queue].min(initial=len(facts.history))
+        answered_offsets = sends.offset[answered_later & in_queue & (sends.invoked < first_answer)]
         unanswered_offsets = [
             dump.queue_offset[(dump.queue == queue) & (dump.value >= 0) & unanswered[dump.value]] for dump in dumps
         ]
         later_offsets = np.concatenate([answered_offsets, *unanswered_offsets])
         if not len(later_offsets):
-            if bool((lost & in_queue).any()):
-                return False
-            continue
-        end = int(later_offsets.min())
-        successor_offsets = sends.offset[answered_by_successor & in_queue]
+            return False
+        successor_offsets = sends.offset[answered_by_successor & in_queue & (sends.invoked < first_answer)]
         if len(successor_offsets) and int(successor_offsets.min()) != int(answered_offsets.min()):
             return False  # it held more than a later leader did
-        if not np.array_equal(lost[promised_by_holder & in_queue], sends.offset[promised_by_holder & in_queue] >= end):
+        if not _is_beyond(facts, loss, queue, int(later_offsets.min()), kept_by_holder):
             return False
     return True
+
+
+def _is_beyond(facts: Facts, loss: Loss, queue: int, end: int, kept_by_holder: Mask) -> bool:
+    """Tell whether a log whose queue ends at the offset `end` lacks all lost messages of it, and none that is kept."""
+    sends = facts.history.sends
+    lost = sends.offset[loss.rows[sends.queue[loss.rows] == queue]]
+    return bool((lost >= end).all() and (sends.offset[kept_by_holder & (sends.queue == queue)] < end).all())
+
+
+def _kept_by(facts: Facts, node: str) -> Mask:
+    """Return a mask of the sends that a node acknowledged with an offset, and whose messages survived."""
+    return _answered_by(facts, node) & mask_of(surviving_sends(facts), len(facts.history.sends))
 
 
 def only_other_replica(facts: Facts, loss: Loss, nodes: Sequence[str], fault: Window) -> Successor | None:
@@ -296,29 +280,17 @@ def only_other_replica(facts: Facts, loss: Loss, nodes: Sequence[str], fault: Wi
     dump = next((dump for dump in facts.replicas.final.get(loss.group, ()) if [dump.node] == other_nodes), None)
     if dump is None or dump.problem is not None:
         return None
-    sends = facts.history.sends
-    promised_by_holder = _answered_by(facts, loss.holder) & facts.promised
-    lost = np.zeros(len(sends), dtype=bool)
-    lost[loss.rows] = True
-    for queue in np.unique(sends.queue[promised_by_holder]).tolist():
-        in_queue = promised_by_holder & (sends.queue == queue)
-        end = int(dump.queue_offset[dump.queue == queue].max(initial=-1)) + 1
-        if not np.array_equal(lost[in_queue], sends.offset[in_queue] >= end):
+    kept = _kept_by(facts, loss.holder)
+    for queue in np.unique(facts.history.sends.queue[loss.rows]).tolist():
+        if not _is_beyond(facts, loss, queue, int(dump.queue_offset[dump.queue == queue].max(initial=-1)) + 1, kept):
             return None
     return Successor(dump.node, fault.inject_end, by_hand=False)
 
 
-def fatal_fault(facts: Facts, loss: Loss) -> Window | None:
-    """Return the first fault that stopped the node which had acknowledged the lost messages, after it had done so."""
-    faults = [
-        window
-        for window in facts.windows
-        if is_process_fault(window)
-        and loss.holder in window.targets
-        and window.injected.holds
-        and window.inject_end >= loss.last_ack
-    ]
-    return min(faults, key=lambda window: window.inject_begin, default=None)
+def fatal_fault(facts: Facts, loss: Loss, effects: Collection[Effect] = STOPS_WORK) -> Window | None:
+    """Return the first fault in reach of the lost messages that stopped the node which had acknowledged them."""
+    faults = faults_in_reach(facts, loss, effects, [loss.holder])
+    return next((fault for fault in faults if loss.holder in fault.targets), None)
 
 
 def proven_faults(facts: Facts, effects: Collection[Effect], nodes: Collection[str], since: int) -> list[Window]:
@@ -336,8 +308,8 @@ def emptying_restart(facts: Facts, loss: Loss, nodes: Sequence[str]) -> tuple[Wi
     reported less."""
     answered = facts.history.events.time[facts.history.sends.returned[_survivors(facts, loss.group)]]
     reporting = {status.node for status in facts.observed.of_group(loss.group) if status.end}
-    for fault in reversed(proven_faults(facts, [Effect.ENDS_PROCESS], nodes, loss.last_ack - IN_FLIGHT_NS)):
-        node = nodes[0] if len(nodes) == 1 else _first_leader_after(facts, loss.group, fault)
+    for fault in reversed(faults_in_reach(facts, loss, [Effect.ENDS_PROCESS], nodes)):
+        node = nodes[0] if len(nodes) == 1 else first_leader_after(facts, loss.group, fault)
         if node not in fault.targets or not fault.heal_seen or (answered < fault.inject_begin).any():
             continue
         if node not in reporting or have_shrunk(facts, loss.group, [node], fault.inject_begin):
@@ -369,14 +341,13 @@ def destroys_disk(window: Window | None) -> bool:
     return window is not None and window.has(Effect.LOSES_STORE)
 
 
-def disks_lost(facts: Facts, since: int) -> dict[str, Window]:
-    """Return the nodes whose disks were certainly destroyed after the time `since`, each with the fault that did it."""
-    return {
-        node: window
-        for window in facts.windows
-        if destroys_disk(window) and window.injected.holds and window.inject_end >= since
-        for node in window.targets
-    }
+def disks_lost(facts: Facts, loss: Loss, nodes: Collection[str]) -> dict[str, Window]:
+    """Return those of the nodes whose disks were destroyed in reach of the lost messages, in the order of time, each
+    with the first fault that did it."""
+    first: dict[str, Window] = {}
+    for fault in faults_in_reach(facts, loss, [Effect.LOSES_STORE], nodes):
+        first |= {node: fault for node in fault.targets if node in nodes and node not in first}
+    return first
 
 
 def may_have_lost_disk(facts: Facts, node: str, before: int, since: int) -> bool:

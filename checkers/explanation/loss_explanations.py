@@ -14,10 +14,9 @@ from typing import Final
 
 import numpy as np
 
-from checkers.explanation.formatting import at, between, capitalized, joined
+from checkers.explanation.formatting import at, capitalized, joined
 from checkers.explanation.loss_evidence import (
     BEHIND_NS,
-    IN_FLIGHT_NS,
     AbsenceReason,
     Loss,
     Successor,
@@ -27,11 +26,14 @@ from checkers.explanation.loss_evidence import (
     disks_lost,
     emptying_restart,
     fatal_fault,
+    faults_in_reach,
+    first_leader_after,
     have_shrunk,
     is_topic_missing,
     led_again,
     may_have_lost_disk,
-    node_of,
+    may_have_taken,
+    may_precede,
     only_other_replica,
     proven_faults,
     reported_successor,
@@ -39,13 +41,26 @@ from checkers.explanation.loss_evidence import (
     successor,
     truncated_messages_file,
 )
+from checkers.explanation.loss_sentences import (
+    last_seen_text,
+    promised_to_programs,
+    pronoun,
+    sent_text,
+    struck_text,
+    takeover_story,
+    takeover_text,
+)
 from checkers.explanation.responsible_settings import Weakness, responsible_settings
+from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TAKES_COPIES, Effect
+from checkers.facts.fault_effects import LOSES_DATA, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
-from checkers.history.columns import DRAIN, OK
+from checkers.facts.serving_conditions import surely_down
 from checkers.history.meta import APPLICATION, GroupMeta
 from checkers.summary import TOPIC_GONE
+
+UNKNOWN: Final = "unknown"
+"""The name of the cause if none is proven."""
 
 UNSYNCED_NS: Final = 5_000_000_000
 """How long a replica may keep a message that it has confirmed in memory before it is synced to disk."""
@@ -70,39 +85,39 @@ class LossExplanation:
 
 
 def explain_loss(facts: Facts, loss: Loss) -> LossExplanation:
-    """Return the explanation of the first cause in CAUSES that is proven; without one, who held the last known copy."""
+    """Return the explanation of the first cause in CAUSES that is proven, unless a change of the leader had taken the
+    messages before; without one, who held the last known copy."""
     meta = facts.history.meta
     group = meta.groups.get(loss.group)
-    if meta.flaws:  # no setting is named, since a planted flaw may have caused any loss
-        by = f" and acknowledged by {loss.acknowledger}" if loss.acknowledger else ""
-        return LossExplanation("planted-flaw", (f"{sent_text(loss)}{by}.",))
+    if meta.flaws:
+        return unexplained(facts, loss)
     if group is None:  # a user's program need not say where a message went; all groups have the same settings
         proven = (allowed_by_setting(facts, loss, first) for first in list(meta.groups.values())[:1])
     else:
         proven = (cause(facts, loss, group) for cause in CAUSES)
-    explanation = next(filter(None, proven), None) or LossExplanation(
-        "unknown", (_last_seen(facts, loss), *_promised_to_programs(facts))
-    )
-    if group is None or not is_topic_missing(facts, loss.group, group.nodes):
-        return explanation
-    missing = f"The {meta.words.topic} {TOPIC_GONE}"
-    return replace(explanation, afterword=(*explanation.afterword, missing))
+    explanation = next(filter(None, proven), None)
+    if explanation is None:
+        return unexplained(facts, loss)
+    if group is not None and explanation.faults:
+        before = min(loss.gone_by, max(fault.inject_begin for fault in explanation.faults) - 1)
+        explanation = taken_over(facts, replace(loss, gone_by=before), group) or explanation
+    return _with_missing_topic(facts, loss, explanation)
 
 
-def _promised_to_programs(facts: Facts) -> list[str]:
-    """Return what an acknowledgement meant, if a user's program reported it: few causes can be proven then, and the
-    program may have reported too much."""
+def unexplained(facts: Facts, loss: Loss) -> LossExplanation:
+    """Return what can be said of a loss without a proven cause."""
+    if facts.history.meta.flaws:  # no setting is named, since a planted flaw may have caused any loss
+        by = f" and acknowledged by {loss.acknowledger}" if loss.acknowledger else ""
+        return LossExplanation("planted-flaw", (f"{sent_text(loss)}{by}.",))
+    story = (last_seen_text(facts, loss), *promised_to_programs(facts))
+    return _with_missing_topic(facts, loss, LossExplanation(UNKNOWN, story))
+
+
+def _with_missing_topic(facts: Facts, loss: Loss, explanation: LossExplanation) -> LossExplanation:
     meta = facts.history.meta
-    if meta.workload != APPLICATION or not meta.groups:
-        return []
-    group, answer = next(iter(meta.groups.values())), capitalized(meta.words.an_acknowledgement)
-    meaning = f"{answer} meant {group.copies} of {len(group.nodes)} copies"
-    return [f"{meaning}; check that the program reports a key only after it."]
-
-
-def sent_text(loss: Loss) -> str:
-    """Return the beginning of the first sentence: when the messages were sent."""
-    return f"{'It was' if len(loss.rows) == 1 else 'They were'} sent {between(loss.sent, loss.last_ack)}"
+    if loss.group not in meta.groups or not is_topic_missing(facts, loss.group, meta.groups[loss.group].nodes):
+        return explanation
+    return replace(explanation, afterword=(*explanation.afterword, f"The {meta.words.topic} {TOPIC_GONE}"))
 
 
 def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
@@ -117,6 +132,8 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     weaknesses = responsible_settings(meta, group, is_promoted=is_promoted)
     if next_leader is None or weaknesses.to_copy is None or next_leader.node not in group.nodes:
         return None
+    if not loss.is_anonymous and next_leader.since > loss.gone_by and not destroys_disk(fault):
+        return None
     if may_have_lost_disk(facts, next_leader.node, next_leader.since, loss.sent):
         return None  # it may have had the messages, and have lost them with its disk
     copies, change = weaknesses.to_copy.copies, weaknesses.to_copy.change
@@ -124,12 +141,15 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     reason = f"{meta.words.acknowledged} with {copies_text}{weaknesses.to_copy.because}"
     until = next_leader.since if fault is None else min(fault.inject_begin, next_leader.since)
     absence = absence_reason(facts, loss, next_leader.node, until)
+    if absence is not None and absence.how != "behind" and absence.since > loss.gone_by:
+        return None  # later messages had reached the next leader before it was separated
     if loss.is_anonymous:
-        if weaknesses.to_sync and proven_faults(facts, [Effect.LOSES_UNSYNCED], [next_leader.node], loss.first_ack):
+        if weaknesses.to_sync and faults_in_reach(facts, loss, [Effect.LOSES_UNSYNCED], [next_leader.node]):
             change = {}  # more copies alone may not have kept them
         if absence is None or (absence.how == "behind" and until < loss.first_ack):
-            story = f"{sent_text(loss)}, and {_takeover_text(next_leader)} without {_them(loss)}."
-            return LossExplanation("taken-over", (story,), change, reason=reason)
+            story = f"{sent_text(loss)}, and {takeover_text(next_leader)} without {pronoun(loss)}."
+            faults = (fault,) if fault is not None and fault.inject_begin <= next_leader.since else ()
+            return LossExplanation("taken-over", (story,), change, faults, reason)
     if absence is None:
         return None
     other_nodes = [node for node in group.nodes if node not in (loss.holder, next_leader.node)]
@@ -140,7 +160,7 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     file = truncated_messages_file(facts, loss.holder)
     return LossExplanation(
         "taken-over",
-        _story(loss, next_leader, absence, fault, only_copy=only_copy and absence.how != "behind"),
+        takeover_story(loss, next_leader, absence, fault, only_copy=only_copy and absence.how != "behind"),
         change,
         _takeover_faults(facts, next_leader, absence, fault),
         reason,
@@ -158,14 +178,6 @@ def _next_leader(facts: Facts, loss: Loss, group: GroupMeta, fault: Window | Non
     return next_leader
 
 
-def _takeover_text(next_leader: Successor) -> str:
-    return f"at {at(next_leader.since)} {next_leader.node} {'was promoted' if next_leader.by_hand else 'took over'}"
-
-
-def _them(loss: Loss) -> str:
-    return "it" if len(loss.rows) == 1 else "them"
-
-
 def _takeover_faults(
     facts: Facts, next_leader: Successor, absence: AbsenceReason, fault: Window | None
 ) -> tuple[Window, ...]:
@@ -180,52 +192,6 @@ def _takeover_faults(
         if absence.how != "behind"
         and window.inject_end == absence.since
         and (window.loses_packets or next_leader.node in window.targets)
-    )
-
-
-def _struck(fault: Window) -> str:
-    """Return what a fault did to a node, as the predicate of a sentence."""
-    if fault.has_only(Effect.FREEZES_PROCESS):
-        return "was paused"
-    if fault.effects == {Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED}:
-        return "lost its power"
-    return "was killed" if fault.only_kills else f"was hit by {fault.title}"
-
-
-def _story(
-    loss: Loss, next_leader: Successor, absence: AbsenceReason, fault: Window | None, *, only_copy: bool
-) -> tuple[str, ...]:
-    """Return sentences that say when the messages were sent, why the next leader lacked them, and how they were
-    lost."""
-    sent, node, holder = sent_text(loss), next_leader.node, loss.holder
-    them, copies = ("it", "copy") if len(loss.rows) == 1 else ("them", "copies")
-    takeover = _takeover_text(next_leader)
-    disk_fault = fault if destroys_disk(fault) else None
-    if absence.how == "behind":
-        beginning = f"{sent}, and {node} did not have {them} yet when"
-        if disk_fault is not None:
-            return (f"{beginning} the disk of {holder} was destroyed at {at(disk_fault.inject_end)}.",)
-        if fault is None:
-            return (
-                f"{beginning} it {'was promoted' if next_leader.by_hand else 'took over'} at {at(next_leader.since)}.",
-            )
-        end_of_holder = f"{holder} {_struck(fault)}"
-        return (f"{beginning} {end_of_holder} at {at(fault.inject_end)}.", f"{capitalized(takeover)}.")
-    separation = f"{node} was down" if absence.how == "down" else f"{holder} could not reach {node}"
-    # Messages that were being replicated when the separation began are lost with the others.
-    circumstance = (
-        f"while {separation}"
-        if at(loss.sent) == at(absence.since) or loss.sent >= absence.since
-        else (f"and from {at(absence.since)} on {separation}")
-    )
-    first = f"{sent}, {circumstance}."
-    if disk_fault is None:
-        return (first, f"{capitalized(takeover)}, which never had {them}.")
-    if only_copy:
-        return (first, f"{holder} held the only {copies} when its disk was destroyed at {at(disk_fault.inject_end)}.")
-    return (
-        first,
-        f"The disk of {holder} was destroyed at {at(disk_fault.inject_end)}, and {takeover}, which never had {them}.",
     )
 
 
@@ -270,6 +236,8 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     weaknesses = responsible_settings(meta, group)
     if weaknesses.to_sync is None:
         return None
+    if len(group.nodes) == 1 and weaknesses.to_write and not meta.claims.written and _first_kill(facts, loss, group):
+        return None  # the kill before the cut may have taken them
     change = weaknesses.to_sync.change
     afterword: tuple[str, ...] = ()
     if not loss.is_anonymous:
@@ -278,9 +246,9 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
         cuts = _cuts_of_all_copies(facts, loss, group, weaknesses.to_copy)
         if cuts and change and weaknesses.to_copy is not None:  # or the next leader may lack them, although synced
             change = {**weaknesses.to_copy.change, **change}
-        fault = fatal_fault(facts, loss)
-        if not cuts and fault is not None and fault.has(Effect.LOSES_UNSYNCED) and led_again(facts, loss, fault):
-            cuts, afterword = [fault], (f"{loss.holder} led again without {_them(loss)}, before any other replica.",)
+        fault = fatal_fault(facts, loss, LOSES_DATA)
+        if not cuts and fault is not None and not destroys_disk(fault) and led_again(facts, loss, fault):
+            cuts, afterword = [fault], (f"{loss.holder} led again without {pronoun(loss)}, before any other replica.",)
         nodes = [node for node in group.nodes if any(cut.touches([node]) for cut in cuts)]
         whose = f" of {'all nodes' if len(nodes) == len(group.nodes) > 1 else joined(nodes)}"
     copies = copies_in_logs(facts, loss)
@@ -294,8 +262,8 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
 
 def _cut_of_holder(facts: Facts, loss: Loss) -> list[Window]:
     """Return the power cut of the node that had acknowledged the messages, if the next leader's log lacked them."""
-    fault = fatal_fault(facts, loss)
-    if fault is None or not fault.has(Effect.LOSES_UNSYNCED):
+    fault = fatal_fault(facts, loss, [Effect.LOSES_UNSYNCED])
+    if fault is None:
         return []
     next_leader = successor(facts, loss, fault.inject_end)
     # Another node that was promoted may never have had the messages: then the power failure is no proven cause.
@@ -304,26 +272,28 @@ def _cut_of_holder(facts: Facts, loss: Loss) -> list[Window]:
 
 
 def _cuts_of_all_copies(facts: Facts, loss: Loss, group: GroupMeta, to_copy: Weakness | None) -> list[Window]:
-    """Return the power cuts after the acknowledgements, if they hit so many replicas that the next leader need not
-    have kept a copy, and nothing else explains that."""
-    cuts = proven_faults(facts, [Effect.LOSES_UNSYNCED], group.nodes, loss.first_ack - IN_FLIGHT_NS)
-    nodes = {node for cut in cuts for node in cut.targets if node in group.nodes}
-    if not nodes or loss.last_ack > max(cut.inject_end for cut in cuts) + IN_FLIGHT_NS:
-        return []
-    if (
-        group.copies - len(nodes) > (len(group.nodes) - 1) // 2
-        or disks_lost(facts, loss.first_ack).keys() & group.nodes
-    ):
-        return []
-    # A change of the leader alone loses messages that have too few copies.
-    return cuts if to_copy is None or len(nodes) == len(group.nodes) else []
+    """Return the first power cut of each node, until so many replicas were hit that the next leader need not have kept
+    a copy; nothing if that never happened, or if something else explains it."""
+    is_deposed = loss.next_leader is not None and may_precede(loss.next_leader, loss.gone_by, loss.is_displaced)
+    cuts: list[Window] = []
+    nodes: set[str] = set()
+    for cut in faults_in_reach(facts, loss, LOSES_DATA, group.nodes):
+        if destroys_disk(cut):
+            return []
+        if hit := set(cut.targets) & set(group.nodes) - nodes:
+            cuts, nodes = [*cuts, cut], nodes | hit
+        # A change of the leader alone loses messages that have too few copies, and a leader that goes on loses none.
+        is_enough = to_copy is None and group.copies - len(nodes) <= (len(group.nodes) - 1) // 2
+        if len(nodes) == len(group.nodes) or (is_enough and (is_deposed or not loss.holder or loss.holder in nodes)):
+            return cuts
+    return []
 
 
 def disk_and_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The disk with one copy was destroyed, and the next leader had lost its power before it had synced its own
     copy."""
     words, next_leader = facts.history.meta.words, successor(facts, loss)
-    disk_fault = disks_lost(facts, loss.last_ack).get(loss.holder)
+    disk_fault = disks_lost(facts, loss, [loss.holder]).get(loss.holder)
     if group.elects is not None or next_leader is None or disk_fault is None:
         return None
     power_fault = next(
@@ -332,15 +302,14 @@ def disk_and_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
             for window in facts.windows
             if window.has(Effect.LOSES_UNSYNCED)
             and next_leader.node in window.targets
-            and window.injected.holds
-            and window.inject_end - loss.last_ack >= 0
+            and may_have_taken(window, loss)
             and window.inject_end - loss.first_ack <= UNSYNCED_NS
         ),
         None,
     )
     if power_fault is None:
         return None
-    power = f"{next_leader.node} lost its power at {at(power_fault.inject_end)}, before it had synced {_them(loss)}"
+    power = f"{next_leader.node} lost its power at {at(power_fault.inject_end)}, before it had synced {pronoun(loss)}"
     confirms = f"a {words.follower} confirms what it has in memory"
     why = confirms if group.copies > 1 else f"{words.an_acknowledgement} did not wait for it"
     disk = f"The disk of {loss.holder} was destroyed at {at(disk_fault.inject_end)}."
@@ -352,23 +321,12 @@ def disk_and_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
 def disks_gone(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """More disks were destroyed than the number of copies can survive; no setting of the brokers helps."""
     meta = facts.history.meta
-    destroyed_disks = {
-        node: window for node, window in disks_lost(facts, loss.last_ack).items() if node in group.electors
-    }
-    elects_by_majority = meta.elects(loss.group) == "majority"
-    too_few_left = (
-        group.copies - len(destroyed_disks) + group.votes <= len(group.electors)
-        if elects_by_majority
-        else len(destroyed_disks) == len(group.nodes)
-    )
-    if not destroyed_disks or not too_few_left:
+    is_majority = meta.elects(loss.group) == "majority"
+    fatal_count = max(1, group.copies + group.votes - len(group.electors)) if is_majority else len(group.nodes)
+    destroyed_disks = disks_lost(facts, loss, group.electors)
+    if not 0 < fatal_count <= len(destroyed_disks):
         return None
-    disks = joined(
-        [
-            f"{node} ({at(window.inject_end)})"
-            for node, window in sorted(destroyed_disks.items(), key=lambda item: item[1].inject_end)
-        ]
-    )
+    disks = joined([f"{node} ({at(window.inject_end)})" for node, window in destroyed_disks.items()])
     destroyed = f"disk of {disks} was" if len(destroyed_disks) == 1 else f"disks of {disks} were"
     meant = f"{capitalized(meta.words.an_acknowledgement)} meant {group.copies} of {len(group.electors)} copies"
     copies_sentence = f"{meant}, and then the {destroyed} destroyed."
@@ -383,7 +341,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     meta = facts.history.meta
     if meta.workload != APPLICATION and not meta.invisible_ns:
         return None
-    later = [window for window in facts.windows if window.injected.holds and window.inject_end >= loss.first_ack]
+    later = [window for window in facts.windows if window.injected.holds and window.inject_end >= loss.gap_begin]
     change: dict[str, str] = {}
     sentences = []
     faults = []
@@ -415,7 +373,7 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     if found is None:
         return None
     (fault, node), words = found, facts.history.meta.words
-    struck = f"the disk of {node} was destroyed" if destroys_disk(fault) else f"{node} {_struck(fault)}"
+    struck = f"the disk of {node} was destroyed" if destroys_disk(fault) else f"{node} {struck_text(fault)}"
     story = f"{sent_text(loss)}, and {struck} at {at(fault.inject_end)}."
     returned = f"{node} came back empty at {at(fault.heal_end)}"
     spared = [other for other in group.nodes if other not in fault.targets]
@@ -433,34 +391,67 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
 
 
 def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """The only replica was killed, and the claims name settings for a loss by a kill."""
+    """The only replica was killed, and the claims name settings for a loss by a kill. If they say that the messages
+    were written, a reader must have seen them: otherwise they may never have been stored."""
     meta = facts.history.meta
     weakness = responsible_settings(meta, group).to_write
-    if len(group.nodes) > 1 or weakness is None or not weakness.change:
+    if len(group.nodes) > 1 or weakness is None or not weakness.change or (meta.claims.written and loss.last_read < 0):
         return None
-    ends = proven_faults(facts, [Effect.ENDS_PROCESS], group.nodes, loss.first_ack - IN_FLIGHT_NS)
-    kills = [fault for fault in ends if fault.only_kills]
-    last = next((kill for kill in kills if kill.inject_end >= loss.last_ack - IN_FLIGHT_NS), None)
-    if last is None or proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], group.nodes, loss.first_ack):
+    kill = _first_kill(facts, loss, group)
+    if kill is None or faults_in_reach(facts, loss, TAKES_COPIES, group.nodes) or _flips(facts, loss, group):
         return None
-    kills = kills[: kills.index(last) + 1]
-    times = joined([at(kill.inject_end) for kill in kills])
-    story = f"{sent_text(loss)}, and the only replica, {group.nodes[0]}, was killed at {times}."
+    story = [f"{sent_text(loss)}, and the only replica, {group.nodes[0]}, was killed at {at(kill.inject_end)}."]
+    slow_disks = proven_faults(facts, [Effect.SLOWS_DISK], group.nodes, 0)
+    if meta.claims.written:
+        story.append(f"A kill should not lose them: {meta.claims.by or 'the system'} claims that they were written.")
+    elif any(slow.covers(kill.inject_begin) for slow in slow_disks):
+        story.append("Its disk was slow then, so writes had to wait.")
     reason = f"{meta.words.acknowledged} without waiting for the disk{weakness.because}"
-    broken = f"A kill should not lose them: {meta.claims.by or 'the system'} claims that they were written."
-    sentences = (story, broken) if meta.claims.written else (story,)
-    return LossExplanation("killed-unsynced", sentences, weakness.change, tuple(kills), reason)
+    return LossExplanation("killed-unsynced", tuple(story), weakness.change, (kill,), reason)
+
+
+def _first_kill(facts: Facts, loss: Loss, group: GroupMeta) -> Window | None:
+    faults = faults_in_reach(facts, loss, [Effect.ENDS_PROCESS], group.nodes)
+    return faults[0] if faults and faults[0].only_kills else None
+
+
+def _flips(facts: Facts, loss: Loss, group: GroupMeta) -> list[Window]:
+    """Return the flipped bits that can have damaged the messages, or an earlier one at which the log was cut off."""
+    flips = proven_faults(facts, [Effect.CORRUPTS_STORE], group.nodes, loss.gap_begin)
+    return [flip for flip in flips if flip.inject_begin <= loss.missing_by]
+
+
+def elected_unclean(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """A node with a flipped bit was restarted while all other replicas were down, and led again before them. No vote of
+    a majority compared its log with theirs."""
+    if facts.history.meta.elects(loss.group) not in ("in-sync", "any") or len(group.nodes) < 2:
+        return None
+    if faults_in_reach(facts, loss, TAKES_COPIES, group.nodes):
+        return None
+    for flip in _flips(facts, loss, group):
+        for kill in faults_in_reach(facts, loss, [Effect.ENDS_PROCESS], flip.targets):
+            node = first_leader_after(facts, loss.group, kill)
+            is_damaged = node in flip.targets and node in kill.targets and flip.inject_begin <= kill.heal_end
+            others = [other for other in group.nodes if other != node]
+            if is_damaged and all(_is_down(facts, other, kill.heal_begin) for other in others):
+                restarted = f"was restarted at {at(kill.heal_begin)} while all other replicas were down"
+                story = (
+                    f"{sent_text(loss)}, and a bit was flipped in the store of {node} at {at(flip.inject_end)}.",
+                    f"{node} {restarted}, and led with its damaged log: an unclean election.",
+                )
+                return LossExplanation("unclean-election", story, faults=(flip, kill))
+    return None
+
+
+def _is_down(facts: Facts, node: str, time: int) -> bool:
+    return any(begin <= time < end for begin, end in surely_down(facts, node))
 
 
 def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """A bit was flipped in the store of a replica, and no other fault took data that was promised to be on a disk."""
-    flips = proven_faults(facts, [Effect.CORRUPTS_STORE], group.nodes, loss.first_ack)
-    cuts = (
-        proven_faults(facts, [Effect.LOSES_UNSYNCED], group.nodes, loss.first_ack)
-        if _promises_sync(facts, group)
-        else []
-    )
-    if not flips or len(proven_faults(facts, TAKES_COPIES, group.nodes, loss.first_ack)) > len(cuts):
+    flips, takers = _flips(facts, loss, group), proven_faults(facts, TAKES_COPIES, group.nodes, loss.gap_begin)
+    cuts = [fault for fault in takers if fault.has(Effect.LOSES_UNSYNCED) and _promises_sync(facts, group)]
+    if not flips or len(takers) > len(cuts):
         return None
     nodes = sorted({node for flip in flips for node in flip.targets})
     if cuts and set(nodes) <= set(_replicas_with_all(facts, loss)):
@@ -482,14 +473,14 @@ def gap_after_power_cut(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpla
     if any(dump.problem is not None for dump in dumps):
         return None
     lacking = [dump.node for dump in dumps if dump.node not in holders]
-    cuts = proven_faults(facts, [Effect.LOSES_UNSYNCED], lacking, loss.first_ack)
-    is_only_cause = len(proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], lacking, loss.first_ack)) == len(
-        cuts
-    )
+    harms = proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], lacking, 0)
+    harms = [fault for fault in harms if fault.heal_end >= loss.gap_begin and fault.inject_begin <= loss.missing_by]
+    cuts = [fault for fault in harms if fault.has(Effect.LOSES_UNSYNCED)]
+    is_only_cause = len(harms) == len(cuts)
     are_all_cut = bool(lacking) and all(any(cut.touches([node]) for cut in cuts) for node in lacking)
     if len(holders) < group.copies or not is_only_cause or not are_all_cut:
         return None
-    times, them = joined([at(cut.inject_end) for cut in cuts]), _them(loss)
+    times, them = joined([at(cut.inject_end) for cut in cuts]), pronoun(loss)
     return LossExplanation(
         "gap-after-power-cut",
         (
@@ -512,12 +503,25 @@ def _replicas_with_all(facts: Facts, loss: Loss) -> list[str]:
 
 def damaged(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The final read returned all the messages, with other bytes than were sent, and no fault flipped a bit."""
-    if not facts.is_damaged(loss.rows).all() or proven_faults(
-        facts, [Effect.CORRUPTS_STORE], group.nodes, loss.first_ack
-    ):
+    if not facts.is_damaged(loss.rows).all() or proven_faults(facts, [Effect.CORRUPTS_STORE], group.nodes, loss.stored):
         return None
     bodies = "its body is" if len(loss.rows) == 1 else "their bodies are"
     return LossExplanation("damaged", (f"{sent_text(loss)} and can be read, but {bodies} damaged.",))
+
+
+def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """The logs hold the messages only in an internal topic, where transactions and timers wait."""
+    values, dumps = facts.history.sends.value[loss.rows], facts.replicas.final.get(loss.group, ())
+    held = [(dump, np.isin(dump.value, values)) for dump in dumps]
+    if not held or not all(np.isin(values, dump.value[mask]).all() for dump, mask in held):
+        return None
+    queues = np.unique(np.concatenate([dump.queue[mask] for dump, mask in held])).tolist()
+    topics = sorted({split_queue(facts.queue_name(queue))[0] for queue in queues})
+    own = {split_queue(facts.queue_name(queue))[0] for queue in np.unique(facts.send_queue[loss.rows]).tolist()}
+    if min(queues) < 0 or not own.isdisjoint(topics):
+        return None
+    story = f"{sent_text(loss)}, and every log holds {pronoun(loss)} only in {joined(topics)}."
+    return LossExplanation("held-back", (story, f"No log has {pronoun(loss)} in the topic that readers read."))
 
 
 CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], ...]] = (
@@ -531,33 +535,9 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     allowed_by_setting,
     killed_unsynced,
     came_back_empty,
+    elected_unclean,
     corrupted,
     gap_after_power_cut,
+    held_back,
 )
 """All known causes; the first that is proven explains the loss."""
-
-
-def _last_seen(facts: Facts, loss: Loss) -> str:
-    """Return sentences for a loss without a known cause: which node held the last copy that the history shows."""
-    history, time = facts.history, facts.history.events.time
-    reads, entries = history.reads, history.entries
-    lost = np.zeros(len(history.values), dtype=bool)
-    lost[history.sends.value[loss.rows]] = True
-    copies_by_node = copies_in_logs(facts, loss)
-    sent = f"{sent_text(loss)}, and no known cause explains the loss."
-    if copies_by_node:
-        nodes_text = joined([f"{node} ({count:,})" for node, count in copies_by_node.items()])
-        return f"{sent} In the end there are copies in the log of {nodes_text}, out of the readers' reach."
-    sightings = [(loss.last_ack, loss.holder, "acknowledged")] if loss.acknowledger else []
-    is_sighting = (entries.value >= 0) & lost[entries.value] & (reads.kind[entries.read] != DRAIN)
-    rows = entries.read[is_sighting & (reads.node[entries.read] >= 0) & (reads.type[entries.read] == OK)]
-    if len(rows):
-        last_read = int(rows[np.argmax(time[reads.returned[rows]])])
-        sightings.append(
-            (int(time[reads.returned[last_read]]), node_of(facts, int(reads.node[last_read])), "delivered")
-        )
-    if not sightings:
-        return sent
-    when, node, event = max(sightings)
-    message_text = "the last one" if len(loss.rows) > 1 else "it"
-    return f"{sent} {node} held the last copy that was seen: it {event} {message_text} at {at(when)}." if node else sent

@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from checkers.explanation.loss_evidence import IN_FLIGHT_NS, Loss, losses
-from checkers.explanation.loss_explanations import LossExplanation, explain_loss
+from checkers.explanation.loss_evidence import Loss, destroys_disk, joined_loss, may_have_taken
+from checkers.explanation.loss_explanations import UNKNOWN, LossExplanation, explain_loss, unexplained
+from checkers.explanation.loss_parts import loss_parts
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES
-from checkers.facts.fault_windows import Window
-from checkers.facts.loss_causes import Cause, loss_causes
+from checkers.facts.loss_causes import UNATTRIBUTED, Cause, loss_causes
 from checkers.history.columns import Int
 
 
@@ -35,6 +35,7 @@ class _Explained:
     by_cause: Mapping[Cause, Blame]
 
 
+_NO_FAULT: Final = Blame((UNATTRIBUTED,), is_proven=False)
 _EXPLAINED: Final[WeakKeyDictionary[Facts, _Explained]] = WeakKeyDictionary()
 
 
@@ -46,7 +47,7 @@ def explained_losses(facts: Facts) -> Sequence[tuple[Loss, LossExplanation]]:
 def blames(facts: Facts, rows: Int) -> list[Blame]:
     """Return the faults that cost each of these sends its message.
 
-    They are the faults that the explanation names. A message without an explanation, such as one with a weaker answer,
+    They are the faults that the explanation names. A message that is undecided or got a weaker answer has none, and
     goes with the explained ones of the same cause, or else with its cause (`checkers/facts/loss_causes.py`).
     """
     if not len(rows):
@@ -68,30 +69,53 @@ def causing_faults(facts: Facts, rows: Int) -> list[str]:
 
 def _explained(facts: Facts) -> _Explained:
     if facts not in _EXPLAINED:
-        explained = [(loss, explain_loss(facts, loss)) for loss in losses(facts)]
+        parts = [(part, explain_loss(facts, part)) for part in loss_parts(facts)]
         by_row: dict[int, Blame] = {}
         by_cause: dict[Cause, set[Blame]] = {}
-        for loss, explanation in explained:
-            if not explanation.faults:
-                continue
+        for part, explanation in parts:
             named = sorted(explanation.faults, key=lambda window: window.inject_begin)
-            answered = facts.history.events.time[facts.history.sends.returned[loss.rows]].tolist()
-            for row, at, cause in zip(loss.rows.tolist(), answered, loss_causes(facts, loss.rows), strict=True):
-                by_row[row] = Blame(_first_on_each_node(named, at), is_proven=True)
-                by_cause.setdefault(cause, set()).add(by_row[row])
+            blame = Blame(tuple(dict.fromkeys(window.id for window in named)), is_proven=True)
+            causes = loss_causes(facts, part.rows)
+            blames_by_cause = {cause: blame if named else _by_time(facts, part, cause) for cause in set(causes)}
+            by_row |= {row: blames_by_cause[cause] for row, cause in zip(part.rows.tolist(), causes, strict=True)}
+            for cause in blames_by_cause if named else ():
+                by_cause.setdefault(cause, set()).add(blame)
+        # A fault has one figure, so messages that are only near it must not add to those that it has cost.
+        proven = {fault for blame in set(by_row.values()) if blame.is_proven for fault in blame.faults}
+        by_row |= {row: _NO_FAULT for row, blame in by_row.items() if not blame.is_proven and blame.faults[0] in proven}
         sole = {cause: found.pop() for cause, found in by_cause.items() if len(found) == 1}
-        _EXPLAINED[facts] = _Explained(explained, by_row, sole)
+        _EXPLAINED[facts] = _Explained(_joined(facts, parts), by_row, sole)
     return _EXPLAINED[facts]
 
 
-def _first_on_each_node(named: Sequence[Window], answered: int) -> tuple[str, ...]:
-    """Return the ids of the named faults that hit a message: on each node, the first of each kind after its answer. Of
-    two power cuts of the same nodes, each costs the messages before it."""
-    hit: set[tuple[str, str]] = set()
-    ids = []
-    for window in named:
-        targets = {(window.family, node) for node in window.targets}
-        if window.inject_end + IN_FLIGHT_NS >= answered and not targets <= hit:
-            hit |= targets
-            ids.append(window.id)
-    return tuple(ids or dict.fromkeys(window.id for window in named))
+def _by_time(facts: Facts, part: Loss, cause: Cause) -> Blame:
+    """Return the fault for messages whose explanation names none. It is proven if they are known to have been in a log
+    that its change of term replaced or that it shortened, or on the only disk."""
+    fault = next((window for window in facts.windows if window.id == cause.fault), None)
+    if fault is None or fault.inject_begin > part.gone_by:
+        return _NO_FAULT
+    was_read, group = part.last_read >= 0, facts.history.meta.groups.get(part.group)
+    is_replaced = cause.at is not None and cause.at[0] <= part.gone_by and (was_read or part.is_displaced)
+    is_only_disk = destroys_disk(fault) and group is not None and group.copies == 1
+    hit_holder = fault.has(*TAKES_COPIES) and fault.touches([part.holder]) and may_have_taken(fault, part)
+    return Blame((fault.id,), is_replaced or (hit_holder and (was_read or is_only_disk)))
+
+
+def _joined(facts: Facts, parts: Sequence[tuple[Loss, LossExplanation]]) -> list[tuple[Loss, LossExplanation]]:
+    """Join the parts of one holder that have the same cause, faults and advice. Return the largest loss first."""
+    alike: dict[tuple[object, ...], list[tuple[Loss, LossExplanation]]] = {}
+    for part, explanation in parts:
+        key = (part.group, part.holder, part.next_leader, part.in_every_log, *_gist(explanation))
+        alike.setdefault(key, []).append((part, explanation))
+    losses: list[tuple[Loss, LossExplanation]] = []
+    for members in alike.values():
+        loss, first = joined_loss([part for part, _ in members]), members[0][1]
+        if len(members) > 1:
+            whole = unexplained(facts, loss) if first.cause == UNKNOWN else explain_loss(facts, loss)
+            members = [(loss, whole)] if _gist(whole) == _gist(first) else members
+        losses += members
+    return sorted(losses, key=lambda pair: (-len(pair[0].rows), pair[0].group, pair[0].holder, pair[0].sent))
+
+
+def _gist(explanation: LossExplanation) -> tuple[object, ...]:
+    return explanation.cause, *(fault.id for fault in explanation.faults), *explanation.change.items()

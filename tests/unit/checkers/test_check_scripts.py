@@ -24,8 +24,7 @@ from pathlib import Path
 from typing import Any
 
 from checkers.check_names import code_of
-from checkers.explanation.loss_evidence import losses
-from checkers.explanation.loss_explanations import explain_loss
+from checkers.explanation.loss_faults import explained_losses
 from checkers.facts.facts import Facts, gather
 from checkers.history.event import Event
 from checkers.judgement import CHECKERS, judge
@@ -139,9 +138,8 @@ class Script:
         return [f"  advice: {command}" for command in judge(self.events(), self.folder).summary.advice or ["none"]]
 
     def do_explain(self, _: str) -> list[str]:
-        facts = self.facts()
-        explanations = [(explain_loss(facts, loss), loss) for loss in losses(facts)]
-        return [f"cause {one.cause}: {' '.join(one.sentences(loss))}" for one, loss in explanations] or ["no loss"]
+        explanations = explained_losses(self.facts())
+        return [f"cause {one.cause}: {' '.join(one.sentences(loss))}" for loss, one in explanations] or ["no loss"]
 
 
 def rounded(shown: Any) -> Any:

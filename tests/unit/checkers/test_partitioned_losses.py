@@ -30,13 +30,67 @@ def test_an_asynchronous_standby_takes_over_without_terms():
         lambda: failover(nodes=2, group={"copies": 2}),
         lambda: failover(group={"copies": 2, "elects": "majority"}),
         lambda: failover(group={"copies": 2, "elects": "in-sync"}, settings={"acks": "all"}),
-        lambda: failover().forget(0, range(1)),
     ],
-    ids=["every replica had them", "a majority had them", "only replicas in sync are elected", "an older one is lost"],
+    ids=["every replica had them", "a majority had them", "only replicas in sync are elected"],
 )
 def test_a_change_of_leader_is_not_blamed_for_what_it_cannot_have_lost(story):
     why, advice = explained(story())
     assert ("no known cause" in why, "took over" in why, advice) == (True, False, "")
+
+
+def causes(story):
+    return [(cause.name, cause.messages, cause.faults) for cause in judge(story.end().history()).causes]
+
+
+def test_an_older_loss_does_not_void_the_cause_of_the_others():
+    assert causes(failover().forget(0, range(1))) == [("taken-over", 2, ("kill",)), ("unknown", 1, ())]
+
+
+def unsynced(nodes=1, **arguments):
+    return PartitionedStory(1, nodes, {"flush": "ASYNC_FLUSH"}, settings={"sync": "false", "acks": "1"}, **arguments)
+
+
+@pytest.mark.parametrize(("kind", "cause"), [("power", "power-lost"), ("kill", "killed-unsynced")])
+def test_a_crash_takes_only_the_end_of_a_log(kind, cause):
+    story = unsynced().load(1, 2, 3, 4, 5).strike(kind, BROKERS[:1], 6).heal(kind, 7)
+    verdict = judge(story.forget(0, range(1, 2)).forget(0, range(3, 5)).load(8).end().history())
+    assert [(one.name, one.messages) for one in verdict.causes] == [(cause, 2), ("unknown", 1)]
+    assert (verdict.faults[0]["rpo"]["lost SEND_OK"], verdict.advice) == (2, ())
+
+
+def test_a_crash_is_not_blamed_for_what_a_reader_had_missed_before():
+    story, queue = unsynced().load(1, 2, 3), "t/partition-0/0"
+    story.add(7, "invoke", "read", {queue: 0})
+    story.add(7, "ok", "read", {queue: [[0, value("m1")], [2, value("m3")]]})
+    story.strike("power", BROKERS[:1], 4).heal("power", 5).forget(0, range(3)).load(6)
+    assert causes(story) == [("power-lost", 2, ("power",)), ("unknown", 1, ())]
+
+
+def test_the_power_cut_of_a_follower_takes_nothing_from_a_leader_that_goes_on():
+    story = PartitionedStory(1, 3, {"flush": "ASYNC_FLUSH", "copies": 2, "elects": "majority"}, settings={})
+    story.load(1, 2).strike("power", BROKERS[1:2], 3).heal("power", 4).forget(0, range(1, 2)).load(5)
+    assert causes(story) == [("unknown", 1, ())]
+
+
+def test_a_takeover_and_a_later_power_cut_each_have_their_own_messages():
+    story = unsynced(3).load(1, 2).at(3).cut("inject", *BROKERS).load(4, 5, 6)
+    story.at(7).forget(0, range(2, 5), BROKERS[1]).ask().at(8).cut("heal", *BROKERS).load(9, 10, 11)
+    story.strike("power", BROKERS, 12).heal("power", 13).forget(0, range(4, 5)).load(14)
+    verdict = judge(story.end().history())
+    assert [(one.name, one.messages, one.faults, one.settings) for one in verdict.causes] == [
+        ("taken-over", 3, ("cut",), {"acks": "all"}),
+        ("power-lost", 1, ("power",), {"acks": "all", "sync": "true"}),
+    ]
+    assert verdict.advice == ("lab run mine.toml --set acks=all --set sync=true --seed 7",)
+
+
+@pytest.mark.parametrize(("down", "cause"), [(BROKERS[1:], "unclean-election"), (BROKERS[2:], "corrupted")])
+def test_a_damaged_log_leads_again_while_the_other_replicas_are_down(down, cause):
+    story = PartitionedStory(group={"copies": 2, "elects": "in-sync"}, settings={"acks": "all"}).load(1, 2, 3)
+    story.at(4).fault("flip", "corrupt", targets=BROKERS[:1]).fault("flip", "corrupt", "heal", targets=BROKERS[:1])
+    story.strike("kill", down, 5).at(6).fault("restart", "kill", targets=BROKERS[:1])
+    story.fault("restart", "kill", "heal", targets=BROKERS[:1]).forget(0, range(1, 3))
+    assert [one[:2] for one in causes(story.heal("kill", 8).load(9))] == [(cause, 2)]
 
 
 def test_each_partition_has_its_own_cause():
@@ -96,8 +150,8 @@ def test_a_restart_loses_everything():
 
 @pytest.mark.parametrize(
     ("sync", "lost", "is_proven"),
-    [("false", range(3), True), ("false", range(1), True), ("false", range(4), False), ("true", range(1), False)],
-    ids=["all", "the oldest", "also one sent after the kill", "nothing to set"],
+    [("false", range(3), True), ("false", range(1), False), ("false", range(3, 4), False), ("true", range(3), False)],
+    ids=["all", "later ones survived", "sent after the kill", "nothing to set"],
 )
 def test_the_only_replica_is_killed_with_messages_in_memory(sync, lost, is_proven):
     story = PartitionedStory(1, 1, {"flush": "ASYNC_FLUSH"}, settings={"sync": sync}).load(1, 2, 3)

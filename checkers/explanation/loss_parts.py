@@ -1,0 +1,150 @@
+"""Divides the lost messages into parts that have the same evidence, so that each part can have its own cause."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+
+from checkers.explanation.loss_evidence import Loss, is_topic_missing, may_precede, node_of
+from checkers.explanation.loss_times import LossTimes, loss_times, surviving_sends
+from checkers.facts.drain import split_queue
+from checkers.facts.facts import Facts
+from checkers.facts.leaderships import Leadership, leaderships
+from checkers.history.columns import Int, Mask
+
+Leaders = Sequence[tuple[Leadership, Leadership | None]]
+
+
+def loss_parts(facts: Facts) -> list[Loss]:
+    """Return the acknowledged messages that are lost. Those of one part were acknowledged by the same node, lie in the
+    same logs in the end, and were within the reach of the same faults and of the same change of the leader."""
+    rows = np.sort(np.concatenate([facts.lost.lost, facts.lost.vanished]))
+    if not len(rows):
+        return []
+    times, windows = loss_times(facts, rows), facts.windows
+    begins, ends = sorted(w.inject_begin for w in windows), sorted(w.inject_end for w in windows)
+    evidence = np.column_stack(
+        [
+            np.searchsorted(ends, times.stored),
+            np.searchsorted(ends, times.gap_begin),
+            np.searchsorted(sorted(window.heal_end for window in windows), times.last_read),
+            np.searchsorted(begins, times.missing_by, side="right"),
+            np.searchsorted(begins, times.gone_by, side="right"),
+            times.last_read >= 0,
+            times.is_displaced,
+            facts.is_damaged(rows),
+        ]
+    ).tolist()
+    groups = np.array([facts.group_of(queue) for queue in facts.send_queue[rows].tolist()])
+    parts = []
+    for group in dict.fromkeys(groups.tolist()):
+        mine = np.flatnonzero(groups == group)
+        logs = _logs_with(facts, group, rows[mine])
+        nodes = facts.history.meta.groups[group].nodes if group in facts.history.meta.groups else ()
+        members: dict[tuple[str, Leadership | None, tuple[str, ...], tuple[int, ...]], list[int]] = {}
+        for place, (number, (holder, later)) in enumerate(
+            zip(mine.tolist(), _holders(facts, group, rows[mine], times.is_displaced[mine]), strict=True)
+        ):
+            copies = tuple(node for node, has in logs.items() if has[place])
+            is_tail = later is not None and may_precede(later, int(times.gone_by[number]), times.is_displaced[number])
+            members.setdefault((holder, later, copies, (is_tail, *evidence[number])), []).append(number)
+        for (holder, later, copies, _), numbers in members.items():
+            is_everywhere = bool(copies) and len(copies) == len(logs) and set(copies) >= set(nodes)
+            parts.append(_part(facts, group, holder, later, rows, times, np.array(numbers), in_every_log=is_everywhere))
+    return parts
+
+
+def _part(
+    facts: Facts,
+    group: str,
+    holder: str,
+    next_leader: Leadership | None,
+    rows: Int,
+    times: LossTimes,
+    numbers: Int,
+    *,
+    in_every_log: bool,
+) -> Loss:
+    """Return the loss of those of the `rows` that have these numbers."""
+    sends, time = facts.history.sends, facts.history.events.time
+    answered = time[sends.returned[rows[numbers]]]
+    return Loss(
+        group=group,
+        holder=holder,
+        rows=rows[numbers],
+        sent=int(time[sends.invoked[rows[numbers]]].min()),
+        first_ack=int(answered.min()),
+        last_ack=int(answered.max()),
+        in_every_log=in_every_log,
+        is_anonymous=not facts.history.meta.abilities.acknowledgements_name_node,
+        next_leader=next_leader,
+        stored=int(times.stored[numbers].max()),
+        last_read=int(times.last_read[numbers].max()),
+        missing_by=int(times.missing_by[numbers].min()),
+        gone_by=int(times.gone_by[numbers].min()),
+        gap_begin=int(times.gap_begin[numbers].max()),
+        is_displaced=bool(times.is_displaced[numbers].all()),
+    )
+
+
+def _logs_with(facts: Facts, group: str, rows: Int) -> dict[str, Mask]:
+    """Mark for each node the sends whose messages its final log holds in their own topic. A copy in an internal topic,
+    where a transaction or a timer waits, is none that a reader could get."""
+    topics = {split_queue(facts.queue_name(queue))[0] for queue in np.unique(facts.send_queue[rows]).tolist()}
+    own = [number for number, name in enumerate(facts.replicas.queue_names) if split_queue(name)[0] in topics]
+    return {
+        dump.node: np.isin(facts.history.sends.value[rows], dump.value[np.isin(dump.queue, own) | (dump.queue < 0)])
+        for dump in facts.replicas.final.get(group, ())
+    }
+
+
+def _holders(facts: Facts, group: str, rows: Int, is_displaced: Mask) -> list[tuple[str, Leadership | None]]:
+    """Return for each send the node that acknowledged it. If answers name none, that is the node that led during the
+    send, with its successor.
+
+    Of two leaders it is the deposed one, unless the message fits into the log of the other: its client had already
+    been served there, or no surviving message has taken its position.
+    """
+    meta, sends, time = facts.history.meta, facts.history.sends, facts.history.events.time
+    if meta.abilities.acknowledgements_name_node:
+        return [(node_of(facts, node), None) for node in sends.node[rows].tolist()]
+    if is_topic_missing(facts, group, meta.groups[group].nodes if group in meta.groups else ()):
+        return [("", None)] * len(rows)  # that is one loss, whoever led
+    leaders = _with_next_leaders(leaderships(facts, group))
+    sent, answered = time[sends.invoked[rows]], time[sends.returned[rows]]
+    fits = (sends.offset[rows] >= 0) & ~is_displaced
+    served = np.where(fits, sent, _previous_survivors(facts, rows))
+    return [_leaders_at(leaders, *one) for one in zip(sent.tolist(), answered.tolist(), served.tolist(), strict=True)]
+
+
+def _previous_survivors(facts: Facts, rows: Int) -> Int:
+    """Return for each send when its client began its last surviving send to the same queue before it, or -1."""
+    sends, survivors = facts.history.sends, surviving_sends(facts)
+    client = (facts.send_queue + 1) * 2**32 + sends.process
+    begun = np.append(facts.history.events.time[sends.invoked], -1)
+    previous = np.full(len(rows), -1, dtype=np.int64)
+    for one in np.unique(client[rows]).tolist():
+        own, is_mine = survivors[client[survivors] == one], client[rows] == one
+        previous[is_mine] = begun[np.append(-1, own)[np.searchsorted(own, rows[is_mine])]]
+    return previous
+
+
+def _with_next_leaders(all_leaders: Sequence[Leadership]) -> Leaders:
+    """Return the leaderships in the order in which they ended, each with the first of another node that outlasted
+    it."""
+    by_end = sorted(all_leaders, key=lambda leader: (leader.last, leader.term))
+    return [
+        (leader, next((later for later in by_end[number:] if later.node != leader.node), None))
+        for number, leader in enumerate(by_end)
+    ]
+
+
+def _leaders_at(leaders: Leaders, sent: int, answered: int, served: int) -> tuple[str, Leadership | None]:
+    """Return the node that led during a send, and its successor. Of several it is the first whose successor cannot
+    have led yet at the time `served`."""
+    during = [(one.node, later) for one, later in leaders if one.after <= answered and sent <= one.before]
+    for node, later in during:
+        if later is None or served <= (later.after or later.first):
+            return node, later
+    return during[-1] if during else ("", None)

@@ -1,0 +1,111 @@
+"""The sentences of which the explanation of a loss is made, in the system's own words."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from checkers.explanation.formatting import at, between, capitalized, joined
+from checkers.explanation.loss_evidence import AbsenceReason, Loss, Successor, copies_in_logs, destroys_disk, node_of
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.history.columns import DRAIN, OK
+from checkers.history.meta import APPLICATION
+
+
+def sent_text(loss: Loss) -> str:
+    """Return the beginning of the first sentence: when the messages were sent."""
+    return f"{'It was' if len(loss.rows) == 1 else 'They were'} sent {between(loss.sent, loss.last_ack)}"
+
+
+def takeover_text(next_leader: Successor) -> str:
+    """Return a clause that says when a node became the leader."""
+    return f"at {at(next_leader.since)} {next_leader.node} {'was promoted' if next_leader.by_hand else 'took over'}"
+
+
+def pronoun(loss: Loss) -> str:
+    """Return the word for the lost messages as the object of a sentence."""
+    return "it" if len(loss.rows) == 1 else "them"
+
+
+def struck_text(fault: Window) -> str:
+    """Return what a fault did to a node, as the predicate of a sentence."""
+    if fault.has_only(Effect.FREEZES_PROCESS):
+        return "was paused"
+    if fault.effects == {Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED}:
+        return "lost its power"
+    return "was killed" if fault.only_kills else f"was hit by {fault.title}"
+
+
+def takeover_story(
+    loss: Loss, next_leader: Successor, absence: AbsenceReason, fault: Window | None, *, only_copy: bool
+) -> tuple[str, ...]:
+    """Return sentences that say when the messages were sent, why the next leader lacked them, and how they were
+    lost."""
+    sent, node, holder = sent_text(loss), next_leader.node, loss.holder
+    them, copies = ("it", "copy") if len(loss.rows) == 1 else ("them", "copies")
+    takeover = takeover_text(next_leader)
+    disk_fault = fault if destroys_disk(fault) else None
+    if absence.how == "behind":
+        beginning = f"{sent}, and {node} did not have {them} yet when"
+        if disk_fault is not None:
+            return (f"{beginning} the disk of {holder} was destroyed at {at(disk_fault.inject_end)}.",)
+        if fault is None:
+            return (
+                f"{beginning} it {'was promoted' if next_leader.by_hand else 'took over'} at {at(next_leader.since)}.",
+            )
+        end_of_holder = f"{holder} {struck_text(fault)}"
+        return (f"{beginning} {end_of_holder} at {at(fault.inject_end)}.", f"{capitalized(takeover)}.")
+    separation = f"{node} was down" if absence.how == "down" else f"{holder} could not reach {node}"
+    # Messages that were being replicated when the separation began are lost with the others.
+    circumstance = (
+        f"while {separation}"
+        if at(loss.sent) == at(absence.since) or loss.sent >= absence.since
+        else (f"and from {at(absence.since)} on {separation}")
+    )
+    first = f"{sent}, {circumstance}."
+    if disk_fault is None:
+        return (first, f"{capitalized(takeover)}, which never had {them}.")
+    if only_copy:
+        return (first, f"{holder} held the only {copies} when its disk was destroyed at {at(disk_fault.inject_end)}.")
+    return (
+        first,
+        f"The disk of {holder} was destroyed at {at(disk_fault.inject_end)}, and {takeover}, which never had {them}.",
+    )
+
+
+def last_seen_text(facts: Facts, loss: Loss) -> str:
+    """Return sentences for a loss without a known cause: which node held the last copy that the history shows."""
+    history, time = facts.history, facts.history.events.time
+    reads, entries = history.reads, history.entries
+    lost = np.zeros(len(history.values), dtype=bool)
+    lost[history.sends.value[loss.rows]] = True
+    copies_by_node = copies_in_logs(facts, loss)
+    sent = f"{sent_text(loss)}, and no known cause explains the loss."
+    if copies_by_node:
+        nodes_text = joined([f"{node} ({count:,})" for node, count in copies_by_node.items()])
+        return f"{sent} In the end there are copies in the log of {nodes_text}, out of the readers' reach."
+    sightings = [(loss.last_ack, loss.holder, "acknowledged")] if loss.acknowledger else []
+    is_sighting = (entries.value >= 0) & lost[entries.value] & (reads.kind[entries.read] != DRAIN)
+    rows = entries.read[is_sighting & (reads.node[entries.read] >= 0) & (reads.type[entries.read] == OK)]
+    if len(rows):
+        last_read = int(rows[np.argmax(time[reads.returned[rows]])])
+        sightings.append(
+            (int(time[reads.returned[last_read]]), node_of(facts, int(reads.node[last_read])), "delivered")
+        )
+    if not sightings:
+        return sent
+    when, node, event = max(sightings)
+    message_text = "the last one" if len(loss.rows) > 1 else "it"
+    return f"{sent} {node} held the last copy that was seen: it {event} {message_text} at {at(when)}." if node else sent
+
+
+def promised_to_programs(facts: Facts) -> list[str]:
+    """Return what an acknowledgement meant, if a user's program reported it: few causes can be proven then, and the
+    program may have reported too much."""
+    meta = facts.history.meta
+    if meta.workload != APPLICATION or not meta.groups:
+        return []
+    group, answer = next(iter(meta.groups.values())), capitalized(meta.words.an_acknowledgement)
+    meaning = f"{answer} meant {group.copies} of {len(group.nodes)} copies"
+    return [f"{meaning}; check that the program reports a key only after it."]

@@ -1,0 +1,122 @@
+"""For each lost message, the time in which a fault must have struck to be its cause."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+import numpy as np
+
+from checkers.facts.facts import Facts
+from checkers.facts.message_order import first_of_later, passed_by_consumers, skipping_reads
+from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
+from checkers.history.meta import APPLICATION
+
+IN_FLIGHT_NS: Final = 1_000_000_000
+"""An acknowledgement that was on its way when a fault struck reaches its client at most this much later."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class LossTimes:
+    """Columns with a row for each lost message.
+
+    It was not `stored` before this time, and a reader was last given it by a read that began at `last_read` (-1: none).
+    By `missing_by`, readers had been given its queue without it. A crash or a change of the leader takes only the end
+    of a log, so it must have begun by `gone_by`: then a later message of the queue was acknowledged that survived, or
+    the position was assigned again. `gap_begin` is the `stored` of the first message in the unbroken series of lost
+    ones to which it belongs. `is_displaced` says that the log which went on has no room for its position.
+    """
+
+    stored: Int
+    last_read: Int
+    missing_by: Int
+    gone_by: Int
+    gap_begin: Int
+    is_displaced: Mask
+
+
+def surviving_sends(facts: Facts) -> Int:
+    """Return the rows of the acknowledged sends whose messages are neither lost nor missing."""
+    survived = facts.promised.copy()
+    survived[facts.lost.lost] = survived[facts.lost.vanished] = survived[facts.lost.undecided] = False
+    return np.flatnonzero(survived)
+
+
+def loss_times(facts: Facts, rows: Int) -> LossTimes:
+    """Return the times of the lost messages of these sends."""
+    history, queue, survivors = facts.history, facts.send_queue, surviving_sends(facts)
+    sends, time = history.sends, history.events.time
+    stored = np.maximum(time[sends.invoked[rows]], time[sends.returned[rows]] - IN_FLIGHT_NS)
+    never = np.full(len(rows), NEVER, dtype=np.int64)
+    if history.meta.workload == APPLICATION or history.meta.invisible_ns:  # these clients do not learn the queue
+        stored = time[sends.returned[rows]] - IN_FLIGHT_NS
+        gap_begin = _gap_begins(facts, rows, survivors, stored)
+        return LossTimes(stored, np.full(len(rows), -1), never, never, gap_begin, np.zeros(len(rows), dtype=bool))
+    skipping = skipping_reads(history, queue, rows)
+    skipped = never.copy()
+    skipped[skipping >= 0] = time[history.reads.returned[skipping[skipping >= 0]]]
+    passed = np.minimum(passed_by_consumers(history, queue, rows) + IN_FLIGHT_NS, NEVER)
+    missing_by = np.where(facts.logs.seen[sends.value[rows]], NEVER, np.minimum(skipped, passed))
+    followed = first_of_later(history, queue, rows, survivors, time[sends.returned[survivors]])
+    reassigned = _reassigned(facts, rows)
+    return LossTimes(
+        stored=stored,
+        last_read=_last_reads(facts)[sends.value[rows]],
+        missing_by=missing_by,
+        gone_by=np.minimum.reduce([missing_by, followed, reassigned]),
+        gap_begin=_gap_begins(facts, rows, survivors, stored),
+        is_displaced=(reassigned < NEVER) | _is_overwritten(facts, rows, survivors),
+    )
+
+
+def _last_reads(facts: Facts) -> Int:
+    """Return for each value when the last read began that returned it; -1 if none did. Members of a consumer group do
+    not count, since their libraries may have fetched a message long before."""
+    reads, entries = facts.history.reads, facts.history.entries
+    mine = ((reads.group < 0) & (reads.kind != DRAIN) & (reads.invoked >= 0))[entries.read] & (entries.value >= 0)
+    last = np.full(len(facts.history.values), -1, dtype=np.int64)
+    np.maximum.at(last, entries.value[mine], facts.history.events.time[reads.invoked[entries.read[mine]]])
+    return last
+
+
+def _reassigned(facts: Facts, rows: Int) -> Int:
+    """Return for each send when a later one was first answered with its position or a lower one; NEVER if none was."""
+    sends, time = facts.history.sends, facts.history.events.time
+    first = np.full(len(rows), NEVER, dtype=np.int64)
+    for number in np.unique(facts.send_queue[rows]).tolist():
+        placed = np.flatnonzero((facts.send_queue == number) & (sends.type == OK) & (sends.offset >= 0))
+        placed = placed[np.argsort(sends.returned[placed], kind="stable")]
+        previous = np.searchsorted(sends.returned[placed], sends.invoked[placed]) - 1
+        mine = np.flatnonzero(facts.send_queue[rows] == number)
+        positions, answers = sends.offset[rows[mine]], sends.returned[rows[mine]]
+        for row in placed[(previous >= 0) & (sends.offset[placed] <= sends.offset[placed[previous]])].tolist():
+            taken = mine[(positions >= sends.offset[row]) & (answers < sends.invoked[row])]
+            first[taken] = np.minimum(first[taken], time[sends.returned[row]])
+    return first
+
+
+def _is_overwritten(facts: Facts, rows: Int, survivors: Int) -> Mask:
+    """Mark the sends whose position a surviving message has, or had already passed when they began."""
+    sends = facts.history.sends
+    marked = np.zeros(len(rows), dtype=bool)
+    for number in np.unique(facts.send_queue[rows]).tolist():
+        is_mine, theirs = facts.send_queue[rows] == number, survivors[facts.send_queue[survivors] == number]
+        theirs = theirs[np.argsort(sends.returned[theirs], kind="stable")]
+        highest = np.maximum.accumulate(np.append(-1, sends.offset[theirs]))
+        reached = highest[np.searchsorted(sends.returned[theirs], sends.invoked[rows[is_mine]])]
+        positions = sends.offset[rows[is_mine]]
+        marked[is_mine] = (positions >= 0) & ((positions <= reached) | np.isin(positions, sends.offset[theirs]))
+    return marked
+
+
+def _gap_begins(facts: Facts, rows: Int, survivors: Int, stored: Int) -> Int:
+    """Return for each send the least `stored` of the lost sends between the same two survivors of its queue."""
+    answers = facts.history.sends.returned
+    begins = stored.copy()
+    for number in np.unique(facts.send_queue[rows]).tolist():
+        is_mine, theirs = facts.send_queue[rows] == number, survivors[facts.send_queue[survivors] == number]
+        gap = np.searchsorted(np.sort(answers[theirs]), answers[rows[is_mine]])
+        least = np.full(len(theirs) + 1, NEVER, dtype=np.int64)
+        np.minimum.at(least, gap, stored[is_mine])
+        begins[is_mine] = least[gap]
+    return begins
