@@ -5,15 +5,22 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 import numpy as np
 
+from checkers.checks.consumers.delivery_to_consumer_groups import never_handled
 from checkers.checks.consumers.redeliveries import BY_FAULT, REDELIVERED
-from checkers.checks.consumers.unhandled_messages import EXPIRED, KILLED, NEVER_HANDLED, RECEIVED, REFUSED
+from checkers.checks.consumers.unhandled_messages import EXPIRED, KILLED, NEVER_HANDLED, NOT_RECEIVED, RECEIVED, REFUSED
 from checkers.explanation.formatting import at, joined, many
+from checkers.explanation.message_causes import MessageCause
 from checkers.explanation.responsible_settings import missing_settings
+from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import TOLERATED
+from checkers.facts.fault_windows import Window
+from checkers.facts.message_order import passed_by_consumers, receipts
+from checkers.history.columns import NEVER, Int
 from checkers.history.meta import Meta
 from checkers.verdict import Record
 
@@ -21,56 +28,120 @@ EXPLAINED_FINDINGS: Final = ("skipped", "unfinished")
 """The findings of the check "delivery" that these sentences replace, if they are violations."""
 
 
+ON_THE_WAY: Final = "on-the-way"
+SKIPPED: Final = "skipped"
+_NAMES: Final = {KILLED: "consumer-killed", NOT_RECEIVED: SKIPPED}
+"""The names of causes in the verdict, where they differ from those of the check."""
+
+
 @dataclass(frozen=True, slots=True)
 class UnhandledExplanation:
     """`count` messages are proven to be never handled. `change` has the settings that avoid it; it is empty if some
-    cause has none."""
+    cause has none. `messages` has the cause of each."""
 
     count: int
     sentences: tuple[str, ...]
     change: Mapping[str, str]
+    messages: Sequence[MessageCause] = ()
+
+
+def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
+    """Return the cause of each message that a consumer group is proven never to have handled."""
+    history, meta = facts.history, facts.history.meta
+    early_change = missing_settings(meta, meta.claims.to_acknowledge_late)[1]
+    progress_change = missing_settings(meta, meta.claims.to_keep_progress)[1]
+    causes = []
+    for group, messages in never_handled(facts).items():
+        rows = np.array([message.row for message in messages], dtype=np.int64)
+        catching = _catching_faults(facts, group, rows) if early_change else [None] * len(rows)
+        for message, fault, may_reset in zip(messages, catching, _may_follow_reset(facts, group, rows), strict=True):
+            name, faults = _NAMES.get(message.cause, message.cause), [message.kill]
+            change = early_change if message.cause in (KILLED, RECEIVED) else {}
+            if message.cause == NOT_RECEIVED:
+                change = progress_change if may_reset else {}
+                if fault is not None:
+                    name, faults, change = ON_THE_WAY, [fault], change | early_change
+            ids = tuple(window.id for window in faults if window is not None)
+            causes.append(
+                MessageCause(message.row, history.values[history.sends.value[message.row]], name, ids, change)
+            )
+    return causes
+
+
+def _may_reach_consumers(facts: Facts, fault: Window) -> bool:
+    """Tell whether a fault hit the cluster, or the host of a consumer."""
+    return fault in facts.cluster_windows or hits_consumer(facts.history, fault)
+
+
+def _catching_faults(facts: Facts, group: str, rows: Int) -> list[Window | None]:
+    """Return for each send the first fault that may have caught its message on the way to a consumer: one of a
+    consumer's host, of the network, or of a node that has its queue."""
+    meta, first = facts.history.meta, dict[int, Window]()
+    faults = [fault for fault in facts.windows if _may_reach_consumers(facts, fault) and not fault.has_only(*TOLERATED)]
+    masks = under_way(facts.history, faults, facts.send_queue, rows, group)
+    for fault, mask in zip(faults, masks, strict=True):
+        is_between = fault.loses_packets or fault.touches(meta.clients)
+        for row in rows[mask].tolist():
+            replicas = meta.groups.get(facts.group_of(int(facts.send_queue[row])))
+            if is_between or replicas is None or fault.touches(replicas.nodes):
+                first.setdefault(row, fault)
+    return [first.get(row) for row in rows.tolist()]
+
+
+def _may_follow_reset(facts: Facts, group: str, rows: Int) -> list[bool]:
+    """Tell for each send whether the group may have chosen a new position before it went past the message: at its
+    beginning in that queue, or after a fault."""
+    history, queue = facts.history, facts.send_queue
+    passed = passed_by_consumers(history, queue, rows, group)
+    received = receipts(history, group)[0]
+    received = received[facts.promised[received]]
+    answers = history.sends.returned[received]
+    first_answer = {number: answers[queue[received] == number].min() for number in set(queue[received].tolist())}
+    first_fault = min((w.inject_begin for w in facts.windows if _may_reach_consumers(facts, w)), default=NEVER + 1)
+    return [
+        bool(first_fault <= time or history.sends.invoked[row] < first_answer.get(number, NEVER))
+        for row, number, time in zip(rows.tolist(), queue[rows].tolist(), passed.tolist(), strict=True)
+    ]
 
 
 def explain_unhandled(facts: Facts, records: Sequence[Record]) -> UnhandledExplanation:
-    """Explain the messages that the check "delivery" found to be never handled."""
-    rows: list[dict[str, Any]] = [row for record in records for row in record.details.get(NEVER_HANDLED, ())]
-    claims = facts.history.meta.claims
-    early, early_change = _responsible(facts.history.meta, claims.to_acknowledge_late)
-    passed, progress_change = _responsible(facts.history.meta, claims.to_keep_progress)
-    sentences: list[str] = []
-    changes: list[Mapping[str, str]] = []
-    for cause in dict.fromkeys(row["cause"] for row in rows):
-        mine = [row for row in rows if row["cause"] == cause]
-        count = sum(row["messages"] for row in mine)
-        messages, them = many(count, "message"), "it" if count == 1 else "them"
-        change: Mapping[str, str] = early_change
-        if cause == KILLED:
-            faults = {row["fault"] for row in mine}
-            kills = joined([_fault_text(facts, window.id) for window in facts.windows if window.id in faults], 3)
-            sentences.append(
-                f"A consumer held {messages} unhandled when it was killed ({kills}), and no consumer got {them} again."
-            )
-        elif cause == EXPIRED:
-            limits = joined(facts.retention.settings(facts.history, np.flatnonzero(facts.retention.too_late)))
-            sentences.append(f"{messages} expired unhandled: {limits} removed {them} before the group got that far.")
-            change = {}
-        elif cause == RECEIVED:
-            sentences.append(f"A consumer received {messages} and did not handle {them}, and none got {them} again.")
-        elif cause == REFUSED:
-            sentences.append(f"A handler refused {messages}, and no consumer got {them} again.")
-            change = {}
-        elif facts.windows and early_change:  # the history cannot show what a client library or the network held
-            also = f", or the group skipped {them}{passed}" if progress_change else ""
-            sentences.append(f"No consumer received {messages}: a fault may have hit {them} on the way{also}.")
-            change = {**progress_change, **early_change}
-        else:
-            sentences.append(f"The group went past {messages} that no consumer received{passed}.")
-            change = progress_change
-        if early_change and early_change.items() <= change.items():
-            sentences.append(f"A message counts as consumed before its handling has ended{early}.")
-        changes.append(change)
+    """Explain the messages that the check "delivery" found to be never handled, the largest cause first."""
+    if not any(record.details.get(NEVER_HANDLED) for record in records):
+        return UnhandledExplanation(0, (), {})
+    messages = causes_of_unhandled(facts)
+    early, early_change = _responsible(facts.history.meta, facts.history.meta.claims.to_acknowledge_late)
+    alike: dict[tuple[str, ...], list[MessageCause]] = {}
+    for message in messages:
+        alike.setdefault((message.name, *message.settings), []).append(message)
+    causes = sorted(alike.values(), key=len, reverse=True)
+    sentences = [_unhandled_text(facts, mine) for mine in causes]
+    changes = [mine[0].settings for mine in causes]
+    if early_change and any(early_change.items() <= change.items() for change in changes):
+        sentences.append(f"A message counts as consumed before its handling has ended{early}.")
     merged = {key: value for change in changes for key, value in change.items()} if all(changes) else {}
-    return UnhandledExplanation(sum(row["messages"] for row in rows), tuple(sentences), merged)
+    return UnhandledExplanation(len(messages), tuple(sentences), merged, messages)
+
+
+def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
+    """Return the sentence about messages with the same cause and advice."""
+    name, messages, them = alike[0].name, many(len(alike), "message"), "it" if len(alike) == 1 else "them"
+    if name == _NAMES[KILLED]:
+        faults = {fault for message in alike for fault in message.faults}
+        kills = joined([_fault_text(facts, window.id) for window in facts.windows if window.id in faults], 3)
+        return f"A consumer held {messages} unhandled when it was killed ({kills}), and no consumer got {them} again."
+    if name == EXPIRED:
+        limits = joined(facts.retention.settings(facts.history, np.flatnonzero(facts.retention.too_late)))
+        return f"{messages} expired unhandled: {limits} removed {them} before the group got that far."
+    if name == RECEIVED:
+        return f"A consumer received {messages} and did not handle {them}, and none got {them} again."
+    if name == REFUSED:
+        return f"A handler refused {messages}, and no consumer got {them} again."
+    because, progress_change = _responsible(facts.history.meta, facts.history.meta.claims.to_keep_progress)
+    may_reset = bool(progress_change) and progress_change.items() <= alike[0].settings.items()
+    if name == ON_THE_WAY:
+        also = f", or the group skipped {them}{because}" if may_reset else ""
+        return f"No consumer received {messages}: a fault may have hit {them} on the way{also}."
+    return f"The group went past {messages} that no consumer received{because if may_reset else ''}."
 
 
 def _responsible(meta: Meta, advice: Mapping[str, str]) -> tuple[str, dict[str, str]]:

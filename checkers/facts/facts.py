@@ -9,6 +9,7 @@ from pathlib import Path
 import numpy as np
 
 from checkers.facts.client_absences import cluster_faults
+from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
 from checkers.facts.drain import Drain, judge_drain, promises, queue_scopes, split_queue
 from checkers.facts.fault_windows import Phases, Window, phases, windows
 from checkers.facts.node_answers import NodeAnswers
@@ -125,20 +126,19 @@ def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -
     return decided
 
 
-def _handed_over(history: History, faults: Sequence[Window]) -> Mask:
+def _handed_over(history: History, faults: Sequence[Window], queue: Int, answered: Mask) -> Mask:
     """Where consuming removes messages, mark the sends for which the consumer group answers in place of the queue.
 
-    Those are the messages that a consumer received. If a delivery counts as the acknowledgement and only clients were
-    broken, they are also all that were sent until the last healing, since these may have been on the way to a consumer.
-    The check "delivery" demands that each was handled.
+    Those are the messages that a consumer received. If a delivery counts as the acknowledgement, they are also those
+    that a fault of a consumer's host may have caught on their way. The check "delivery" demands that each was handled.
     """
     sends, entries, claims = history.sends, history.entries, history.meta.claims
     if not claims.consuming_removes:
         return np.zeros(len(sends), dtype=bool)
     handed: Mask = np.isin(sends.value, entries.value[history.reads.group[entries.read] >= 0])
-    clients = set(history.meta.clients)
-    if claims.to_acknowledge_late and faults and all(set(w.targets or ["*"]) <= clients for w in faults):
-        handed |= (history.events.time[sends.invoked] <= max(w.heal_end for w in faults)) & (sends.sentinel == 0)
+    rows = np.flatnonzero(answered & ~handed & (sends.sentinel == 0))
+    if claims.to_acknowledge_late and len(rows):
+        handed[rows] = caught_by_fault_of_consumer(history, faults, queue, rows)
     return handed
 
 
@@ -258,7 +258,10 @@ def gather(history: History, dumps: Path | None = None) -> Facts:
     promised = promises(history)
     sends = history.sends
     queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue).astype(np.int64)
-    retention, handed_over = judge_retention(history, faults, drain, logs), _handed_over(history, faults)
+    retention, handed_over = (
+        judge_retention(history, faults, drain, logs),
+        _handed_over(history, faults, queue, sends.type == OK),
+    )
     if drain.unstable and history.meta.claims.limits:  # messages may have expired between the two reads
         drain = judge_drain(history, faults, load_end, retention.perhaps_gone)
     removed = retention.removed[sends.value]

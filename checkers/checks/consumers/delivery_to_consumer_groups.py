@@ -37,9 +37,8 @@ def check_delivery(facts: Facts) -> Record:
     """Judge each consumer group."""
     findings = Findings(NAME, TITLE)
     history = facts.history
-    finals = _final_states(facts)
-    groups = list(dict.fromkeys([*history.meta.consumer_groups, *sorted({*finals, *_handling(facts)})]))
-    proven = {group: _judge_group(facts, group, finals.get(group), findings) for group in groups}
+    proven = _judge_groups(facts, findings)
+    groups = list(proven)
     count, bound = sum(map(len, proven.values())), history.meta.bounds.never_handled or 0
     for group, messages in proven.items():
         report_unhandled(facts, findings, group, messages, Severity.VIOLATION if count > bound else Severity.NOTE)
@@ -54,6 +53,17 @@ def check_delivery(facts: Facts) -> Record:
     if not groups and history.meta.bounds.redelivered is None:
         findings.judged_nothing = "the run had no consumer group"
     return findings.record()
+
+
+def never_handled(facts: Facts) -> dict[str, list[Unhandled]]:
+    """Return for each consumer group the messages that it is proven never to have handled."""
+    return _judge_groups(facts, Findings(NAME, TITLE))
+
+
+def _judge_groups(facts: Facts, findings: Findings) -> dict[str, list[Unhandled]]:
+    finals = _final_states(facts)
+    groups = dict.fromkeys([*facts.history.meta.consumer_groups, *sorted({*finals, *_handling(facts)})])
+    return {group: _judge_group(facts, group, finals.get(group), findings) for group in groups}
 
 
 def _final_states(facts: Facts) -> dict[str, dict[str, Any]]:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.facts.deliveries_under_way import hit_processes
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import client_kills, deliveries_to, occurrences
@@ -67,8 +68,9 @@ def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
         elif refusal >= receipt:
             result.append(Unhandled(row, refusal, REFUSED))
         else:
-            kill = next((kill for kill in kills if history.time_of(receipt) <= kill.inject_end), None)
-            kill = kill or next((kill for kill in kills if kill.covers(history.time_of(receipt))), None)
+            own = [kill for kill in kills if hit_processes(history, kill, history.events.process[[receipt]])[0]]
+            kill = next((kill for kill in own if history.time_of(receipt) <= kill.inject_end), None)
+            kill = kill or next((kill for kill in own if kill.covers(history.time_of(receipt))), None)
             result.append(Unhandled(row, receipt, RECEIVED if kill is None else KILLED, kill))
     return result
 

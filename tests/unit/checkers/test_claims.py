@@ -8,6 +8,7 @@ from checkers.history.meta import parse_meta
 from checkers.judgement import judge
 from checkers.verdict import Validity
 from tests.unit.checkers.partitioned import BROKERS, PartitionedStory, failover
+from tests.unit.checkers.story import value
 
 ABILITIES = Abilities(reports_terms=True, one_leader_per_term=True, owes_progress=True)
 FIRST, SECOND, THIRD = BROKERS[:3]
@@ -26,7 +27,9 @@ def findings(story, check):
 def test_a_kill_excuses_a_loss_only_if_copies_may_be_unwritten(written, finding):
     said = claims(replicas=1, written=written, to_write=Remedy({"sync": "true"}))
     story = PartitionedStory(nodes=1, group={"flush": "ASYNC_FLUSH"}, claims=said, settings={"sync": "false"})
-    story.load(1, 2).strike("kill", [FIRST], 3).forget(0, range(1, 2)).heal("kill", 4).load(5).end()
+    story.load(1, 2).add(7, "invoke", "read", {"t/partition-0/0": 1})
+    story.add(7, "ok", "read", {"t/partition-0/0": [[1, value("m2")]]})  # so it was stored before the kill
+    story.strike("kill", [FIRST], 3).forget(0, range(1, 2)).heal("kill", 4).load(5).end()
     assert findings(story, "C10") == [finding]
     verdict = judge(story.history())
     assert ("a kill may lose it" in verdict.record("C10").details["durability"][0]["promise"]) != written
