@@ -13,6 +13,12 @@ def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     in which no progress was owed."""
     details = {record.checker: record.details for record in records}
     standstill = details.get("C14", {}).get("standstill")
+    if (
+        standstill
+        and standstill["seconds"][1] is None
+        and any(record.counts.get("never handled") for record in records)
+    ):
+        standstill = None  # the explanation of the unhandled messages says more
     if standstill and standstill["seconds"][0] > facts.history.meta.progress.window_s:
         begin, end = standstill["from"], standstill["to"]
         is_first = all(begin * 1e9 < window.inject_begin for window in facts.windows)
