@@ -33,6 +33,7 @@ class Settings(dict[str, str]):
     given: frozenset[str] = frozenset()  # the names that the plan has set
     topic: str = ""  # the topic of the load
     group: str = ""  # the consumer group of the load; empty if the plan has no consumers
+    library: str = "python"  # the plan's load.client; only a shipped system can have another one
 
     def below(self, prefix: str) -> dict[str, str]:
         """Return the settings whose names begin with this word and a dot, without that beginning."""

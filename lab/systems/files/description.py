@@ -33,10 +33,11 @@ def description(
     meaning = f"synced to disk by {held}" if promise.synced else f"held by {held}, and not yet synced to disk"
     deciding = [key for key in settings if key in {*promise.to_sync, *promise.to_copy, *settings.given}]
     shown_settings = ", ".join(f"{key}={settings[key]}" for key in deciding)
+    library = "Java " if plan.load.client == "java" else ""
     longest_stall_s = stall_s(file, promise) or 0.0
     return {
         "mode": "",
-        "client": f"the client of {file.name}",
+        "client": f"the {library}client of {file.name}",
         "groups": groups,
         "topics": {plan.load.topic: dict.fromkeys(groups, 1)},
         **({"consumer_groups": [settings.group]} if settings.group else {}),

@@ -223,6 +223,7 @@ class SystemFile:
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
         settings.partitions, settings.given = plan.load.queues, frozenset(given)
         settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""
+        settings.library = plan.load.client
         return settings
 
     def promise(self, plan: Plan) -> Promise:

@@ -1,7 +1,31 @@
 """Apache Kafka as a product."""
 
-from typing import Final
+from __future__ import annotations
 
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from lab.plans.mistakes import Mistake
+from lab.plans.plan import Load
 from lab.systems.files.product import ShippedProduct
 
-PRODUCT: Final = ShippedProduct("kafka")
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from lab.plans.plan import Plan
+
+
+class Kafka(ShippedProduct):
+    """Its load can also use the Java client of the servers' release."""
+
+    def mistakes(self, plan: Plan) -> Iterator[Mistake]:
+        if plan.load.client == "java":
+            if plan.load.client_version:
+                words = "load.client_version is for RocketMQ; Kafka's Java client has the version of the servers"
+                yield Mistake(words, ("load", "client_version"))
+            plan = replace(plan, load=replace(plan.load, client=Load().client))
+        yield from super().mistakes(plan)
+
+
+PRODUCT: Final = Kafka("kafka")

@@ -1,21 +1,17 @@
 """Apache Kafka in KRaft mode, with the client library confluent-kafka (librdkafka).
 
 Every broker is also a controller, unless the plan has `roles = {controller = 3}`. The tables [broker], [topic] and
-[client] take the settings of Kafka's servers, of its topics and of librdkafka.
+[client] take the settings of Kafka's servers, of its topics and of librdkafka. With load.client = "java" the producer
+and the consumer group use Kafka's Java client, and [client] has its settings.
 """
 
 import contextlib
 import difflib
-import functools
 import json
-import os
 import re
-import shutil
-import subprocess
 import time
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from dataclasses import replace
-from decimal import Decimal
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -34,6 +30,9 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
+from lab.systems.kafka.java import settings as java_settings
+from lab.systems.kafka.java.clients import JavaMember, JavaProducer
+from lab.systems.kafka.java.process import java_command
 from lab.systems.kafka.protocol import (
     EARLIEST,
     FIRST_IDS,
@@ -48,10 +47,9 @@ from lab.systems.kafka.protocol import (
     own_offsets,
     request,
 )
-from lab.systems.servers import server_folder
+from lab.systems.kafka.setting_names import consumer_table, documented_names, java, jvm, parsed, table
 
 CLUSTER_ID = "YnJva2VybGFiLWthZmthMQ"
-JVM = ("-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-XX:-UsePerfData")
 SMALL_CLUSTER = {  # where the lab differs from Kafka's defaults, unless the plan says otherwise
     "auto.create.topics.enable": "false",
     "auto.leader.rebalance.enable": "false",
@@ -69,11 +67,8 @@ RESERVED = {  # the settings that the lab must set itself
     "client": "bootstrap.servers metadata.broker.list security.protocol transactional.id delivery.report.only.error "
     "group.id enable.partition.eof",
 }
-SHARED_NAMES = ("compression.type", "message.max.bytes", "fetch.max.bytes", "request.timeout.ms",
-                "connections.max.idle.ms", "socket.connection.setup.", "socket.receive.buffer.bytes",
-                "socket.send.buffer.bytes", "ssl.", "sasl.", "client.quota.")  # fmt: skip
-"""Beginnings of names that librdkafka has, too. Outside of [client] they mean the servers' setting."""
-ACKS = ("client.acks", "client.request.required.acks", "request.required.acks", "acks")  # the first that is set counts
+ACKS = ("client.producer.acks", "client.acks", "client.request.required.acks", "request.required.acks", "acks")
+"""The first of these that is set counts."""
 MIN_IN_SYNC = ("topic.min.insync.replicas", "min.insync.replicas")
 UNCLEAN = ("topic.unclean.leader.election.enable", "unclean.leader.election.enable")
 FLUSH = ("topic.flush.messages", "log.flush.interval.messages")
@@ -83,6 +78,7 @@ RETENTION_S = {  # the seconds in one unit of each
 RETENTION_BYTES = ("topic.retention.bytes", "log.retention.bytes")
 BATCH_OVERHEAD = 74  # the most bytes of a batch with one record, beside the record's value
 STANDSTILL_S = 20.0  # so long stored() waits for the high watermark; by default a dead follower holds it for 9 s
+JAVA = "java"
 BATCH = 20  # a consumer takes up to so many waiting messages at once
 
 
@@ -127,8 +123,10 @@ class System:
         has_eligible = tuple(map(int, re.findall(r"\d+", settings.version or "4.1"))) >= (4, 1)
         candidates = replicas if is_unclean else in_sync if has_eligible else 1
         voter_role = "controller" if settings.roles["controller"] else "broker"
+        is_java, client = settings.library == JAVA, table(settings, "client")
         stores_early = is_on(settings, "enable.auto.commit", True) and is_on(settings, "enable.auto.offset.store", True)
-        rewinds = table(settings, "client").get("auto.offset.reset", "").lower() in (
+        stores_early = stores_early and not is_java  # that client commits only what an earlier poll has returned
+        rewinds = consumer_table(settings).get("auto.offset.reset", "").lower() in (
             "earliest",
             "smallest",
             "beginning",
@@ -153,7 +151,9 @@ class System:
             to_keep_progress={} if rewinds else {client_name(settings, "auto.offset.reset"): "earliest"},
             # Even with retries=0 librdkafka sends again after NOT_LEADER_OR_FOLLOWER, and the old leader may have
             # stored the message. So only idempotence rules out a second copy.
-            resends=not is_on(settings, "enable.idempotence", False),
+            resends=java_settings.resends(client, settings[acks])
+            if is_java
+            else not is_on(settings, "enable.idempotence", False),
             why_no_replica=why_unreadable(settings),
             limits=limits_of(settings),
         )
@@ -264,7 +264,9 @@ class System:
     def client(self, nodes: Sequence[Node]) -> "Client":
         return Client(nodes)
 
-    def consumer(self, nodes: Sequence[Node], topic: str, group: str, name: str) -> "Member":
+    def consumer(self, nodes: Sequence[Node], topic: str, group: str, name: str) -> "Member | JavaMember":
+        if nodes[0].settings.library == JAVA:
+            return JavaMember(*java_client(nodes), topic, group, name)
         return Member(nodes, topic, group, name)
 
 
@@ -274,8 +276,12 @@ class Client:
         self.options = options(nodes) | client_settings(nodes[0].settings)
         self.producer: Any = None
         self.consumer: Any = None
+        # Only the load has a Java producer. It is made here, since a JVM needs more time to start than a send may take.
+        self.java = JavaProducer(*java_client(nodes)) if nodes[0].settings.library == JAVA else None
 
     def send(self, topic: str, body: bytes, timeout_s: float, partition: int) -> int:
+        if self.java is not None:
+            return self.java.send(topic, body, timeout_s, partition)
         return int(self.produce(topic, body, timeout_s, partition=partition).offset())
 
     def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, int | None]:
@@ -425,32 +431,10 @@ def has_topic(node: Node, topic: str) -> bool:
 # --- settings
 
 
-def table(settings: Settings, kind: str) -> dict[str, str]:
-    """Return the settings of the "broker", the "topic" or the "client", as Kafka spells them. A name outside of [topic]
-    and [client] is the servers', unless only librdkafka has it."""
-    tables: dict[str, dict[str, str]] = {"broker": {}, "topic": {}, "client": {}}
-    for key in sorted(settings, key=lambda key: key.startswith("client.")):  # [client] overrules a bare name
-        prefix, _, rest = key.partition(".")
-        if key.startswith(SHARED_NAMES):
-            tables["broker"][key] = settings[key]
-        elif prefix in ("topic", "client"):
-            tables[prefix][rest] = settings[key]
-        else:
-            tables["client" if librdkafka_has(key) else "broker"][key] = settings[key]
-    return tables[kind]
-
-
-@functools.cache
-def librdkafka_has(name: str) -> bool:
-    try:
-        Producer({name: "", "?": ""})  # refuses the first unknown name, so no producer is made
-    except KafkaException as error:
-        return f'No such configuration property: "{name}"' not in error.args[0].str()
-    return True
-
-
 def client_settings(settings: Settings) -> dict[str, Any]:
     """Return the options of the lab's clients. They send once, unless the plan asks for retries or idempotence."""
+    if settings.library == JAVA:  # librdkafka only reads then
+        return {}
     given = table(settings, "client")
     once = {} if is_on(settings, "enable.idempotence", False) else {"retries": 0}
     others = {key: value for key, value in given.items() if key not in ACKS}
@@ -490,7 +474,9 @@ def is_on(settings: Settings, name: str, default: bool) -> bool:
 
 
 def client_name(settings: Settings, name: str) -> str:
-    """Return the spelling with which --set changes a setting of librdkafka."""
+    """Return the spelling with which --set changes a setting of the consumer."""
+    if settings.library == JAVA:
+        return java_settings.spelling(table(settings, "client"), "consumer", name)
     return f"client.{name}" if f"client.{name}" in settings else name
 
 
@@ -508,18 +494,14 @@ def check_settings(settings: Settings) -> None:
                 spelling = f"topic.{key}" if kind == "topic" else key
                 near = difflib.get_close_matches(spelling, [*documented_names(settings.version, "broker"), *others], 1)
                 raise ValueError(f"Kafka has no setting {spelling!r}" + "".join(f"; did you mean {n}?" for n in near))
+    if settings.library == JAVA:
+        command = java_command(jvm(), settings.version)
+        if refusal := java_settings.refusal(tuple(command), tuple(java_table(settings).items())):
+            raise ValueError(refusal)
     try:
         Producer({"log_level": 0} | client_settings(settings))  # without an address it connects to nothing
     except KafkaException as error:
         raise ValueError(f"librdkafka refuses the client's settings: {error.args[0].str()}") from None
-
-
-@functools.cache
-def documented_names(version: str, kind: str) -> list[str]:
-    """Return the names of the settings of a "broker" or a "topic", from the manual that Kafka's classes print."""
-    main = {"broker": "kafka.server.KafkaConfig", "topic": "org.apache.kafka.storage.internals.log.LogConfig"}[kind]
-    manual = subprocess.run([*java(version), main], capture_output=True, text=True, timeout=120, check=True).stdout
-    return re.findall(rf'id="{kind}configs_([^"]+)"', manual)
 
 
 def in_force(settings: Settings, names: Sequence[str]) -> str:
@@ -530,14 +512,6 @@ def number(settings: Settings, name: str) -> int:
     if not settings[name].isdecimal() or int(settings[name]) < 1:
         raise ValueError(f"{name}={settings[name]}: write a whole number above 0")
     return int(settings[name])
-
-
-def parsed(value: str) -> object:
-    """Return a value in a form in which 1 equals 1.0, and "a, b" equals "a,b"."""
-    try:
-        return Decimal(value)
-    except ArithmeticError:
-        return [part.strip() for part in value.split(",")]
 
 
 def replica_count(settings: Settings) -> int:
@@ -556,6 +530,8 @@ def longest_stall_s(settings: Settings, is_unclean: bool) -> float:
     unclean_election = ms["unclean.leader.election.interval"] if is_unclean else 0
     refresh_ms = table(settings, "client").get("topic.metadata.refresh.interval.ms", "300000")
     stale_leader = int(refresh_ms) if settings.group and replica_count(settings) > 1 and refresh_ms.isdecimal() else 0
+    if settings.library == JAVA:
+        stale_leader = java_settings.longest_detour_ms(table(settings, "client"), has_consumers=bool(settings.group))
     return (election + max(fencing, shrinking) + hanging_request + unclean_election + stale_leader) / 1000
 
 
@@ -563,16 +539,24 @@ def longest_takeover_s(settings: Settings) -> float:
     """Add up the time until a dead member's session ends, and two heartbeats, by which the others learn of it. With
     group.protocol=consumer (KIP-848) the brokers set these timers."""
     kind, prefix, heartbeat = "client", "", "3000"
-    if table(settings, "client").get("group.protocol", "").lower() == "consumer":
+    if consumer_table(settings).get("group.protocol", "").lower() == "consumer":
         kind, prefix, heartbeat = "broker", "group.consumer.", "5000"
     session_ms, heartbeat_ms = f"{prefix}session.timeout.ms", f"{prefix}heartbeat.interval.ms"
-    timers = Settings({session_ms: "45000", heartbeat_ms: heartbeat} | table(settings, kind))
+    given = consumer_table(settings) if kind == "client" else table(settings, kind)
+    timers = Settings({session_ms: "45000", heartbeat_ms: heartbeat} | given)
     return (number(timers, session_ms) + 2 * number(timers, heartbeat_ms)) / 1000
 
 
-def java(version: str) -> list[str]:
-    program = shutil.which("java", path=f"{os.environ.get('JAVA_HOME', '/usr')}/bin") or "java"
-    return [program, *JVM, "-cp", f"{server_folder('kafka', version)}/*"]
+def java_table(settings: Settings) -> dict[str, str]:
+    """Return the settings of the Java client, with the value of acks that is in force."""
+    others = {key: value for key, value in table(settings, "client").items() if key not in ACKS}
+    return others | {"producer.acks": settings[in_force(settings, ACKS)]}
+
+
+def java_client(nodes: Sequence[Node]) -> tuple[list[str], list[str], dict[str, str]]:
+    """Return the command of the Java client, the brokers' addresses, and its settings."""
+    settings, servers = nodes[0].settings, options(nodes)["bootstrap.servers"].split(",")
+    return java_command(jvm(), settings.version), servers, java_table(settings)
 
 
 def options(nodes: Sequence[Node]) -> dict[str, Any]:

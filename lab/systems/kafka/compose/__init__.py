@@ -40,7 +40,7 @@ class KafkaDriver(Driver):
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
         """See `Driver`. Controllers get the line, too, because they create topics and elect leaders."""
-        from lab.systems.kafka.system import SHARED_NAMES, librdkafka_has
+        from lab.systems.kafka.setting_names import SHARED_NAMES, librdkafka_has
 
         if not key.startswith(SHARED_NAMES) and (key.startswith(("topic.", "client.")) or librdkafka_has(key)):
             return ""

@@ -86,7 +86,8 @@ def known_by(version: str, kind: str) -> Callable[[str], bool]:
     def names() -> frozenset[str]:
         if not has_client_library("kafka"):
             return frozenset()
-        from lab.systems.kafka.system import System, documented_names
+        from lab.systems.kafka.setting_names import documented_names
+        from lab.systems.kafka.system import System
 
         try:
             return frozenset([*documented_names(version, kind), *(System.settings if kind == "broker" else ())])

@@ -14,7 +14,7 @@ from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, cache_f
 COMPILE_TIMEOUT_S: Final = 300.0
 
 
-def compiled(release: Release, program: Path, *parts: Path) -> Path:
+def compiled(release: Release, program: Path, *parts: Path, product: str = "RocketMQ") -> Path:
     """Return the folder with the classes of a program and its parts. They are compiled once for each version of the
     sources and of the release.
 
@@ -43,7 +43,7 @@ def compiled(release: Release, program: Path, *parts: Path) -> Path:
         if done.returncode != 0:
             raise ReleaseMissing(
                 "javac",
-                f"{program.name} does not compile with RocketMQ {release.version}: {done.stderr.strip()[-800:]}",
+                f"{program.name} does not compile with {product} {release.version}: {done.stderr.strip()[-800:]}",
             )
         try:
             Path(scratch, "classes").rename(folder)

@@ -1,0 +1,85 @@
+"""The table [client] as the settings of Kafka's Java producer and consumer, and what follows from them.
+
+``linger.ms`` goes to whichever of the two has that setting, and ``producer.request.timeout.ms`` to the producer alone.
+"""
+
+import contextlib
+import difflib
+import functools
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from lab.systems.kafka.java.process import JavaClientError, JavaProcess
+
+SIDES: Final = ("producer", "consumer")
+CHECK_S: Final = 120.0
+_REFUSED: Final = re.compile(
+    r"bootstrap\..*|group\.id|group\.instance\.id|transactional\.id|security\..*|ssl\..*|sasl\..*|.*serializer"
+    r"|.*\.class(es)?|metric\.reporters|config\.providers.*"
+)
+"""Addresses, logins and classes, and the identities that several clients cannot share."""
+
+
+def settings_of(client: Mapping[str, str], side: str) -> dict[str, str]:
+    """Return the settings of the "producer" or the "consumer". Each ignores those that only the other has."""
+    own = {key.removeprefix(f"{side}."): value for key, value in client.items() if key.startswith(f"{side}.")}
+    return {key: value for key, value in client.items() if key.partition(".")[0] not in SIDES} | own
+
+
+def spelling(client: Mapping[str, str], side: str, name: str) -> str:
+    """Return the key with which --set changes a setting of the "producer" or the "consumer"."""
+    return f"client.{side}.{name}" if f"{side}.{name}" in client else f"client.{name}"
+
+
+def resends(client: Mapping[str, str], acks: str) -> bool:
+    """Return whether a retry may store a second copy. Idempotence is on by default, unless other settings rule it
+    out."""
+    producer = settings_of(client, "producer")
+    in_flight = _number(producer, "max.in.flight.requests.per.connection", 5)
+    is_idempotent = producer.get("enable.idempotence", "true").lower() == "true" and acks != "1" and in_flight <= 5
+    return not is_idempotent and _number(producer, "retries", 1) > 0
+
+
+def longest_detour_ms(client: Mapping[str, str], *, has_consumers: bool) -> int:
+    """Return for how long a client may stay with a leader that was replaced.
+
+    It waits for the timeouts of a request and of a new connection. A leader that is cut off from the other brokers may
+    go on answering, until the client asks another one for the metadata.
+    """
+    timers = {"request.timeout.ms": 30_000, "socket.connection.setup.timeout.max.ms": 30_000}
+    timers["metadata.max.age.ms"] = 300_000
+    sides = [settings_of(client, side) for side in SIDES[: 1 + has_consumers]]
+    return max(sum(_number(side, name, default) for name, default in timers.items()) for side in sides)
+
+
+@functools.cache
+def refusal(command: tuple[str, ...], client: tuple[tuple[str, str], ...]) -> str:
+    """Return all that is wrong with the settings, as the client that this command runs says; empty if nothing is."""
+    with contextlib.closing(JavaProcess(command)) as java:
+        names = {side: [name.decode() for name in java.ask(f"{side}-names", timeout_s=CHECK_S)] for side in SIDES}
+        reasons = [reason for key, _ in client if (reason := _refusal_of_key(key, names))]
+        for side in SIDES if not reasons else ():
+            given = {"bootstrap.servers": "broker:9092", "group.id": "lab", **settings_of(dict(client), side)}
+            try:
+                java.ask(f"check-{side}", *(f"{key}={value}" for key, value in given.items()), timeout_s=CHECK_S)
+            except JavaClientError as error:
+                reasons.append(f"Kafka's Java {side} refuses its settings: {error}")
+    return "; ".join(reasons)
+
+
+def _refusal_of_key(key: str, names: Mapping[str, Sequence[str]]) -> str:
+    side, _, name = key.partition(".")
+    known = names.get(side) or [*names["producer"], *names["consumer"]]
+    name, client = (name, side) if side in SIDES else (key, "client")
+    if _REFUSED.fullmatch(name):
+        return f"the lab must set {name} itself"
+    if name in known:
+        return ""
+    near = difflib.get_close_matches(name, known, 1)
+    return f"Kafka's Java {client} has no setting {name!r}" + "".join(f" (did you mean {one}?)" for one in near)
+
+
+def _number(settings: Mapping[str, str], name: str, default: int) -> int:
+    value = settings.get(name, "").strip()
+    return int(value) if value.isdecimal() else default
