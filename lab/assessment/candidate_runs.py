@@ -22,11 +22,9 @@ from lab.errors import PlanError, SetupError
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan, write_short_plan
-from lab.plans.system_names import OWN_NODES
 from lab.stored.outcome import Outcome
 from lab.systems.configuration import Configuration
 from lab.systems.registry import product_of
-from lab.version import VERSION
 
 REPEATS: Final = 1
 """How often a run without a result is repeated."""
@@ -156,6 +154,8 @@ class CandidateRuns:
                 refuse_lacking(plan)
         except NotApplicableError as error:
             return EventCell(event, variant, replace(cell, obstacle=str(error)), is_applicable=False)
+        except PlanError as error:  # the event can happen to this cluster, so its row must not pass the gate
+            return EventCell(event, variant, replace(cell, obstacle=f"The lab cannot do this to this cluster: {error}"))
         except SetupError as error:
             return EventCell(event, variant, replace(cell, obstacle=str(error)))
         suffix = f"-{_digest(settings)[:6]}" if settings else ""
@@ -200,9 +200,7 @@ def _title_and_version(plan: Plan) -> tuple[str, str]:
     product = product_of(plan)
     file = product.system_file(plan)
     title = product.title(plan) if file is None else file.title or os.path.basename(plan.cluster.system)
-    if plan.cluster.system == OWN_NODES:  # under that name a plan has the version of the interpreter
-        return title, VERSION
-    return title, plan.versions.get(plan.cluster.system, plan.cluster.version)
+    return title, product.version(plan)
 
 
 def _digest(text: str) -> str:

@@ -153,6 +153,9 @@ def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
         return replace(row, exceeds_downtime=True)
     doubtful = [interval for interval in standstills if interval[1] is None or interval[1] > allowed_s]
     still_waited = any(fault["reaction"].get("consumers") is False for fault in faults.values())
+    if row.verdict == VALID and not standstills:
+        reason = "No standstill of the clients was measured, so --downtime cannot be judged."
+        return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")
     if row.verdict != VALID or not (doubtful or still_waited):
         return row
     length = f"for {outage_text(doubtful[0], 1)}" if doubtful else "until the fault was healed"

@@ -7,7 +7,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers.claims import Claims
-from lab.assessment.events import Event, NotApplicableError, Step, Target
+from lab.assessment.events import Event, Step, Target
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, CheckedPlan, check_tables
 from lab.plan_checks.options import RunOptions, apply_options
@@ -72,15 +72,12 @@ class Variant:
         )
 
     def plan_of(self, event: Event) -> Plan:
-        """Return the checked plan of an event. Raises NotApplicableError."""
+        """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
         steps = event.faults(self.target)
         # The consumer catches up with what was sent while the group waited for its dead member.
         consume_within = Drain().consume_within.s + (self.claims.redelivery_s or 0.0) * bool(event.load)
         drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
-        try:
-            return self._checked_plan(event.name, f"{event.title}.", steps, event.load, drain=drain)
-        except PlanError as error:
-            raise NotApplicableError(f"The lab cannot do this to this cluster: {error}") from None
+        return self._checked_plan(event.name, f"{event.title}.", steps, event.load, drain=drain)
 
     def calm_plan(self, seed: int) -> Plan:
         """Return a short plan without faults, which measures latencies."""

@@ -7,7 +7,7 @@ from typing import Any
 from lab.errors import PlanError
 from lab.plans.mistakes import Source
 from lab.plans.shipped_plans import find_plan
-from lab.plans.system_names import COMPOSE_SUFFIXES, OWN_NODES
+from lab.plans.system_names import OWN_NODES, stands_for_a_plan
 from lab.plans.toml_reader import read_source
 from lab.systems.product import Product
 from lab.systems.registry import product_named
@@ -52,7 +52,7 @@ def tables_of_arguments(
             raise PlanError(f"topic={value!r}: write a list, topics={[value] if isinstance(value, str) else value!r}")
         if key != key.lower():  # RocketMQ's properties are in camelCase, keys of a plan in lower case
             raise PlanError(f"{key} is a property of RocketMQ's: settings={{{key!r}: {value!r}}}")
-    if plan is not None and Path(plan).suffix in COMPOSE_SUFFIXES:
+    if plan is not None and stands_for_a_plan(Path(plan)):
         plan, options = None, {**options, "system": str(plan)}
     source = Source("cluster(…)") if plan is None else read_source(find_plan(Path(plan)))
     tables: dict[str, Any] = {

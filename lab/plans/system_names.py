@@ -4,6 +4,7 @@ It lies here because reading a plan needs the names. Help texts show them too, s
 """
 
 from collections.abc import Mapping
+from pathlib import PurePath
 from typing import Final, NamedTuple
 
 
@@ -40,3 +41,8 @@ def names_text() -> str:
     """Return all that a plan may name as its system, for help texts."""
     names = (f"{name} ({entry.remark})" if entry.remark else name for name, entry in ENTRIES.items())
     return f"{', '.join(names)}, a system file NAME{SYSTEM_FILE_SUFFIX} or a compose file"
+
+
+def stands_for_a_plan(path: PurePath) -> bool:
+    """Return whether a file that is given in place of a plan is the system of a default plan."""
+    return path.suffix in COMPOSE_SUFFIXES

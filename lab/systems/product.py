@@ -86,6 +86,10 @@ class Product(Protocol):
         """Return the losses that the lab has reproduced, in all versions."""
         return ()
 
+    def version(self, plan: Plan) -> str:
+        """Return the version of the servers of a checked plan; empty if only a running cluster can tell it."""
+        return plan.versions.get(plan.cluster.system, plan.cluster.version)
+
     # The making of a plan from options.
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:

@@ -18,6 +18,11 @@ class OwnNodes(RocketMQProduct):
     def title(self, plan: Plan) -> str:
         return "brokerlab's own nodes"
 
+    def version(self, plan: Plan) -> str:
+        from lab.version import VERSION  # under this system's name, a plan has the version of the interpreter
+
+        return VERSION
+
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         if plan.cluster.version:
             mistake = f"cluster.version = {plan.cluster.version!r} is of system rocketmq: --system rocketmq"
