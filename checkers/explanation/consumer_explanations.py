@@ -17,7 +17,7 @@ from checkers.explanation.message_causes import MessageCause
 from checkers.explanation.responsible_settings import missing_settings
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TOLERATED
+from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.message_order import passed_by_consumers, receipts
 from checkers.history.columns import NEVER, Int
@@ -90,14 +90,21 @@ def _catching_faults(facts: Facts, group: str, rows: Int) -> list[Window | None]
 
 def _may_follow_reset(facts: Facts, group: str, rows: Int) -> list[bool]:
     """Tell for each send whether the group may have chosen a new position before it went past the message: at its
-    beginning in that queue, or after a fault."""
+    beginning in that queue, or after a fault that hit a member or can have cost the cluster its position."""
     history, queue = facts.history, facts.send_queue
     passed = passed_by_consumers(history, queue, rows, group)
     received = receipts(history, group)[0]
     received = received[facts.promised[received]]
     answers = history.sends.returned[received]
     first_answer = {number: answers[queue[received] == number].min() for number in set(queue[received].tolist())}
-    first_fault = min((w.inject_begin for w in facts.windows if _may_reach_consumers(facts, w)), default=NEVER + 1)
+    has_losses = bool(len(facts.lost.lost) + len(facts.lost.vanished))
+    resets = [
+        fault.inject_begin
+        for fault in facts.windows
+        if hits_consumer(history, fault)
+        or (fault in facts.cluster_windows and (has_losses or fault.has(Effect.ENDS_PROCESS)))
+    ]
+    first_fault = min(resets, default=NEVER + 1)
     return [
         bool(first_fault <= time or history.sends.invoked[row] < first_answer.get(number, NEVER))
         for row, number, time in zip(rows.tolist(), queue[rows].tolist(), passed.tolist(), strict=True)
