@@ -208,6 +208,20 @@ def test_consumers_that_still_waited_at_the_healing_leave_the_downtime_open(runs
     assert exit_code("--only", "pause-leader", "--downtime", "1h") == 3
 
 
+def test_a_standstill_that_was_not_measured_passes_no_downtime(runs):
+    runs.outcome_of = lambda plan: replace(SURVIVED, rto_s=None)
+    assert exit_code("--only", "pause-leader", "--downtime", "1h") == 3
+
+
+def test_an_event_that_the_lab_cannot_build_is_unknown(runs, monkeypatch):
+    def refuse_power(plan):
+        if plan.name == "power-leader":
+            raise PlanError("it has no such lever")
+
+    monkeypatch.setattr("lab.assessment.candidate_runs.refuse_lacking", refuse_power)
+    assert exit_code("--only", "pause-leader,power-leader") == 3
+
+
 def test_an_event_that_this_machine_cannot_try_is_unknown(runs, monkeypatch):
     def refuse_power(plan):
         if plan.name == "power-leader":
