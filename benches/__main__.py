@@ -4,7 +4,19 @@ from typing import Final
 
 import click
 
-from benches import backlog, checks, engine, growth, history_page, large_cluster, monitor, nodes, proxy, rocketmq
+from benches import (
+    assess,
+    backlog,
+    checks,
+    engine,
+    growth,
+    history_page,
+    large_cluster,
+    monitor,
+    nodes,
+    proxy,
+    rocketmq,
+)
 from benches.bench import Bench
 
 BENCHES: Final[tuple[Bench, ...]] = (
@@ -18,6 +30,7 @@ BENCHES: Final[tuple[Bench, ...]] = (
     growth.BENCH,
     history_page.BENCH,
     backlog.BENCH,
+    assess.BENCH,
 )
 
 main: Final = click.Group(

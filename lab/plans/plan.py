@@ -310,7 +310,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     client: Annotated[
         str,
         key_doc(
-            "the clients' library: python (ours), java (RocketMQ's own) or grpc (RocketMQ 5's Python client)",
+            "the clients' library: python (ours), java (RocketMQ's or Kafka's) or grpc (RocketMQ 5's Python client)",
             "java",
             words=CLIENTS,
         ),
