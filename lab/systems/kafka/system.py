@@ -277,7 +277,8 @@ class Client:
         self.producer: Any = None
         self.consumer: Any = None
         # Only the load has a Java producer. It is made here, since a JVM needs more time to start than a send may take.
-        self.java = JavaProducer(*java_client(nodes)) if nodes[0].settings.library == JAVA else None
+        settings = nodes[0].settings
+        self.java = JavaProducer(*java_client(nodes), settings.topic) if settings.library == JAVA else None
 
     def send(self, topic: str, body: bytes, timeout_s: float, partition: int) -> int:
         if self.java is not None:

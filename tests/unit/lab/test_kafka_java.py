@@ -64,7 +64,7 @@ def test_only_the_version_of_the_servers_can_be_had():
 
 
 def test_the_clients_of_a_host_share_a_jvm_that_outlives_their_failures():
-    producer, member = JavaProducer(COMMAND, ["a:1"], {}), JavaMember(COMMAND, ["a:1"], {}, "t", "g", "one")
+    producer, member = JavaProducer(COMMAND, ["a:1"], {}, "t"), JavaMember(COMMAND, ["a:1"], {}, "t", "g", "one")
     with pytest.raises(JavaClientError, match="NotEnoughReplicas"):
         producer.send("t", b"refuse", 60, 0)
     with pytest.raises(TimeoutError):
@@ -75,7 +75,7 @@ def test_the_clients_of_a_host_share_a_jvm_that_outlives_their_failures():
     java.close()
     with pytest.raises(ConnectionError):
         producer.send("t", b"a", 60, 0)
-    assert JavaProducer(COMMAND, ["a:1"], {}).send("t", b"a", 60, 0) == 7
+    assert JavaProducer(COMMAND, ["a:1"], {}, "t").send("t", b"a", 60, 0) == 7
     shared_process(COMMAND, ["a:1"]).close()
 
 

@@ -78,7 +78,8 @@ public final class KafkaClients {
             case "producer":
                 run(sender, id, () -> {
                     if (producer == null) {
-                        producer = new KafkaProducer<>(producerSettings(fields));
+                        producer = new KafkaProducer<>(producerSettings(fields.subList(1, fields.size())));
+                        producer.partitionsFor(text(fields.get(0))); // so that the first send need not wait for that
                     }
                     return List.of();
                 });

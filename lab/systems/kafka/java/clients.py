@@ -18,9 +18,9 @@ class JavaProducer:
     """All senders of a host share one KafkaProducer, as the threads of an application do. It outlives their failures,
     so it finds a new leader no sooner than an application's would, and it may still deliver a send that timed out."""
 
-    def __init__(self, command: Sequence[str], servers: Sequence[str], client: Mapping[str, str]) -> None:
+    def __init__(self, command: Sequence[str], servers: Sequence[str], client: Mapping[str, str], topic: str) -> None:
         self._java = shared_process(command, servers)
-        self._java.ask("producer", *_fields(settings_of(client, "producer"), servers), timeout_s=START_S)
+        self._java.ask("producer", topic, *_fields(settings_of(client, "producer"), servers), timeout_s=START_S)
 
     def send(self, topic: str, body: bytes, timeout_s: float, partition: int) -> int:
         """Return the offset of the acknowledged message."""
