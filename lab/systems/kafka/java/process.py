@@ -19,6 +19,7 @@ from lab.systems.servers import server_folder
 PROGRAM: Final = Path(__file__).with_name("KafkaClients.java")
 QUIET: Final = "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"
 ENDED: Final = "the JVM of Kafka's Java client has ended"
+_COMPILING: Final = threading.Lock()
 
 
 class JavaClientError(Exception):
@@ -31,7 +32,8 @@ def java_command(java: Sequence[str], version: str) -> list[str]:
     jars = server_folder("kafka", version)
     release = Release(jars.name, jars)
     try:
-        classes = compiled(release, PROGRAM, product="Kafka")
+        with _COMPILING:  # all clients of a host ask at once
+            classes = compiled(release, PROGRAM, product="Kafka")
     except ReleaseMissing as missing:
         raise SetupError(f"Kafka's Java client cannot run: {missing}") from None
     return [*java, QUIET, "-cp", f"{classes}{os.pathsep}{release.classpath}", PROGRAM.stem]
