@@ -21,7 +21,7 @@ DRIFT_MOST = 50
 """Percent: beyond it a clock does not drift."""
 SLEW = 0.1
 """Of each second, by which a skewed clock gains until it is as wrong as it shall be."""
-_STATE = re.compile(r"[0-9]{1,6}")
+_STATE = re.compile(r"1?[0-9]{1,6}")
 _TIME = re.compile(r"(\d{1,6})(ms|s)")
 
 
@@ -56,17 +56,19 @@ def parse_disk_behaviour(text: str, options: Mapping[str, str]) -> DiskBehaviour
     return DiskBehaviour(trouble, parse_seconds(text, "delay", options["delay"]) or DELAY_S)
 
 
-def parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | None:
-    """What a power cut leaves of unsynced data; None for a crash state that is to be drawn."""
+def parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | range:
+    """What a power cut leaves of unsynced data; for a crash state that is to be drawn, the possible numbers."""
     if len(options) > 1:
         raise CatalogueError(f"{text}: tail and state both say what is left of unsynced data; leave one out")
     if (state := options.get("state")) is None:
         if options["tail"] not in vocabulary.TAILS:
             raise CatalogueError(f"{text}: tail={options['tail']}{render_nearest(options['tail'], vocabulary.TAILS)}")
         return Tail(options["tail"])
-    if state != "any" and not _STATE.fullmatch(state):
-        raise CatalogueError(f"{text}: state={state} is neither any nor a number below {vocabulary.STATES}")
-    return None if state == "any" else CrashState(int(state))
+    if state in vocabulary.DRAWN_STATES:
+        return vocabulary.DRAWN_STATES[state]
+    if not _STATE.fullmatch(state):
+        raise CatalogueError(f"{text}: state={state} is neither any, journaled nor a number below {vocabulary.STATES}")
+    return CrashState(int(state))
 
 
 def parse_wrong_time(text: str, options: Mapping[str, str]) -> WrongTime:

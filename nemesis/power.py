@@ -13,7 +13,7 @@ from nemesis.degraded_link import prove_deferred_links
 from nemesis.fault import Done, Proof, UnsupportedError, Verified
 from nemesis.partition import prove_matrix
 from nemesis.process import Kill, TargetNode
-from nemesis.vocabulary import STATES
+from nemesis.vocabulary import DRAWN_STATES
 from nemesis.world import CrashState, DisarmableDisks, Disks, LeverError, NodeState, Pair, Tail, World
 
 FILES_MOST = 40
@@ -22,16 +22,18 @@ FILES_MOST = 40
 
 class Power(Kill):
     """All nodes stand still at one moment, then the links are cut, so that no FIN escapes; healed by links that work
-    again and a start with what the disk kept. With None as ``tail``, a crash state is drawn at the injection."""
+    again and a start with what the disk kept. With a range of numbers as ``tail``, one of these crash states is drawn
+    at the injection; None stands for those of ``state=any``."""
 
     kind = "power"
 
     def __init__(
-        self, asked: str, *, word: str = "", after_s: float = 0.0, tail: Tail | CrashState | None = Tail.GONE
+        self, asked: str, *, word: str = "", after_s: float = 0.0, tail: Tail | CrashState | range | None = Tail.GONE
     ) -> None:
         super().__init__(asked, word=word, after_s=after_s)
-        self._draws_state = tail is None
-        self._tail = CrashState(0) if tail is None else tail
+        tail = DRAWN_STATES["any"] if tail is None else tail
+        self._states = tail if isinstance(tail, range) else None
+        self._tail = CrashState(0) if isinstance(tail, range) else tail
         self._pairs: frozenset[Pair] = frozenset()
         self._stopped: set[str] = set()
 
@@ -42,8 +44,8 @@ class Power(Kill):
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Cut the power. The evidence has the number of a crash state, and the option that repeats it."""
-        if self._draws_state:
-            self._tail = CrashState(world.rng.randrange(STATES))
+        if self._states is not None:
+            self._tail = CrashState(world.rng.randrange(self._states.start, self._states.stop))
         done = await super().inject(world, fault_id)
         if not isinstance(self._tail, CrashState):
             return done
@@ -129,6 +131,8 @@ class Power(Kill):
         if self.damages:
             seen["unsynced_bytes"] = kept.unsynced_bytes
             seen["files"] = dict(itertools.islice(kept.files.items(), FILES_MOST))
+            if kept.arises is not None:
+                seen |= {"arises": kept.arises.value, "because": kept.because}
             # With nothing to damage, a tail was not tried. A store without unsynced data is in every crash state.
             cut = cut and (kept.unsynced_bytes > 0 or isinstance(self._tail, CrashState))
         return dead and cut, {**evidence, **seen}

@@ -11,15 +11,17 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.shapes import Shape, Stand
-from nemesis.world import DiskFailure, Lag, Moment, Tail
+from nemesis.world import FIRST_JOURNALED_STATE, DiskFailure, Lag, Moment, Tail
 
 TROUBLES: Final = tuple(member.value for member in DiskFailure)
 """Ways in which a disk fails."""
 TAILS: Final = tuple(member.value for member in Tail if member is not Tail.GONE)
 SIGNALS: Final = ("KILL", "TERM")
 """By which a process ends."""
-STATES: Final = 1_000_000
+STATES: Final = 2 * FIRST_JOURNALED_STATE
 """The numbers of crash states are below this."""
+DRAWN_STATES: Final = {"any": range(FIRST_JOURNALED_STATE), "journaled": range(FIRST_JOURNALED_STATE, STATES)}
+"""The words for a crash state that is drawn, each with the numbers from which it draws."""
 DEFAULT_TROUBLE: Final = DiskFailure.FAIL_SYNCS
 
 
@@ -129,7 +131,8 @@ KINDS: Final = (
             Option(
                 "state",
                 "any: each unsynced file keeps nothing, all, a prefix, all but holes, or only its length, and a new "
-                "one may lose its name; the record tells the drawn number, which repeats the state in place of any",
+                "one may lose its name; journaled: only what ext4 or XFS can leave; the record tells the drawn number, "
+                "which repeats the state in place of the word",
                 "power:all,state=any",
             ),
         ),

@@ -302,11 +302,27 @@ class Tail(StrEnum):
     FLIPPED = "flipped"  # all of them, with one bit wrong
 
 
+FIRST_JOURNALED_STATE = 1_000_000
+
+
 @dataclass(frozen=True, slots=True)
 class CrashState:
     """One of the many states in which a power cut may leave the unsynced files. The number decides what each keeps."""
 
     number: int
+
+    @property
+    def is_journaled(self) -> bool:
+        """Whether it is one of the states that follow the rules of ext4 and XFS, and not only those of POSIX."""
+        return self.number >= FIRST_JOURNALED_STATE
+
+
+class Arises(StrEnum):
+    """Where a power cut can leave a store as a crash state has left it."""
+
+    ON_EXT4_OR_XFS = "ext4-or-xfs"
+    BY_POSIX = "posix"
+    PERHAPS = "unknown"
 
 
 @dataclass(frozen=True, slots=True)
@@ -317,6 +333,8 @@ class Canaries:
     unsynced: bool
     unsynced_bytes: int = 0  # of the node's own that a part is left of, where that was asked for
     files: Mapping[str, str] = field(default_factory=dict)  # what each file with such bytes has kept, by its path
+    arises: Arises | None = None  # of a crash state, if the disks can tell
+    because: str = ""  # why it may not arise on ext4 or XFS
 
 
 @runtime_checkable

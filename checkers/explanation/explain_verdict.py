@@ -12,8 +12,9 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
+from checkers.explanation.crash_state_text import crash_state_text
 from checkers.explanation.formatting import joined
-from checkers.explanation.limit_explanations import removal_text
+from checkers.explanation.limit_explanations import eviction_text, removal_text
 from checkers.explanation.loss_consequences import is_open, kind_of, separate_consequences
 from checkers.explanation.loss_evidence import Loss
 from checkers.explanation.loss_explanations import LossExplanation
@@ -86,6 +87,8 @@ def explain(
         *loss_sentences,
         folded_sentence,
         *unhandled.sentences,
+        eviction_text(facts),
+        crash_state_text(facts) if valid is Validity.INVALID else "",
         removal_text(facts),
     ]
     if valid is Validity.UNKNOWN:

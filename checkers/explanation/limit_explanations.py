@@ -1,9 +1,22 @@
-"""Says what the limits of a topic have removed."""
+"""Says what the limits of a topic have removed, and whether a node has evicted data."""
 
 from __future__ import annotations
 
-from checkers.explanation.formatting import joined, many
+from checkers.explanation.formatting import at, joined, many
+from checkers.explanation.responsible_settings import missing_settings
 from checkers.facts.facts import Facts
+
+
+def eviction_text(facts: Facts) -> str:
+    """Return which node first reported that it has dropped data for lack of memory, and the settings that allow it."""
+    meta = facts.history.meta
+    for event in facts.history.lab("status") if meta.claims.to_stop_eviction else ():
+        if isinstance(event.value, dict) and event.value.get("evictions"):
+            because, change = missing_settings(meta, meta.claims.to_stop_eviction)
+            remedy = joined([f"{key}={value}" for key, value in change.items()])
+            evicted = f"By {at(event.time)}, {event.value.get('node')} had evicted data for lack of memory{because}"
+            return f"{evicted}. With {remedy} it refuses new messages instead." if remedy else f"{evicted}."
+    return ""
 
 
 def removal_text(facts: Facts) -> str:

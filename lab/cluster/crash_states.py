@@ -3,6 +3,10 @@
 POSIX promises nothing about data that was not synced: each part of it may have reached the disk or not, in any order,
 and so may the file's new length and its name. A numbered crash state is one choice among these. It never invents a
 byte: each one is as the node wrote it, or as the disk had it before.
+
+ext4 and XFS allow less. They write whole pages, so a file that has grown ends where a page or a write ended, and only
+whole pages are missing from its new part. Only ext4 keeps a new length without the data, up to the end of the old last
+page. The journaled states keep to these rules.
 """
 
 from __future__ import annotations
@@ -20,6 +24,7 @@ FORMS: Final = ("nothing", "all", "prefix", "holes", "length")
 MIXES: Final = ((2, 2, 2, 2, 1), (1, 1, 6, 0, 0), (1, 4, 1, 0, 0), (1, 1, 0, 0, 0), (0, 2, 1, 4, 1))
 """The weights of `FORMS`. Each state draws one row for all its files, because some defects need many files alike."""
 NAME_CHANCES: Final = (0.5, 0.8, 1.0)
+COMMIT_CHANCE: Final = 0.8
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +44,7 @@ class Survivor:
     ranges: tuple[tuple[int, int], ...]
     size: int
     description: str
+    only_by_posix: str = ""  # what of it ext4 and XFS do not do, as the end of a sentence about the file
 
 
 def keeps_name(state: CrashState, key: str) -> bool:
@@ -46,10 +52,18 @@ def keeps_name(state: CrashState, key: str) -> bool:
     return random.Random(f"{state.number} name {key}").random() < random.Random(state.number).choice(NAME_CHANCES)
 
 
+def commits_journal(state: CrashState) -> bool:
+    """Return whether, in a journaled state, all changes of names have reached the disk. Otherwise none has, and neither
+    has a new length."""
+    return random.Random(f"{state.number} journal").random() < COMMIT_CHANCE
+
+
 def survivor(state: CrashState, key: str, unsynced: Unsynced) -> Survivor:
     """Return what one file keeps. ``key`` tells it from the other files of the store, and is the same in each run."""
     rng, (begin, end) = random.Random(f"{state.number} data {key}"), (unsynced.begin, unsynced.end)
     (form,) = rng.choices(FORMS, random.Random(f"{state.number} mix").choice(MIXES))
+    if state.is_journaled:
+        return _journaled_survivor(rng, form, unsynced, commits_journal(state))
     longer = max(unsynced.size, unsynced.durable_size)
     if form == "prefix":
         cut = begin + int(rng.random() * (end - begin))
@@ -57,16 +71,60 @@ def survivor(state: CrashState, key: str, unsynced: Unsynced) -> Survivor:
             cut -= cut % SECTOR
         if cut > begin:
             description = f"the first {cut - begin} of {end - begin} unsynced bytes"
-            return Survivor(((begin, cut),), max(cut, unsynced.durable_size), description)
+            is_odd = cut > unsynced.durable_size and cut % PAGE
+            oddity = f"ends at byte {cut}, inside a page, where a write would have had to end" if is_odd else ""
+            return Survivor(((begin, cut),), max(cut, unsynced.durable_size), description, oddity)
     if form == "holes" and begin < end:
-        ranges = _around_holes(rng, begin, end)
-        lost = end - begin - sum(last - first for first, last in ranges)
-        return Survivor(ranges, longer, f"{end - begin} unsynced bytes, with holes of {lost}")
+        ranges = _around_holes(rng, rng.choice((SECTOR, PAGE)), begin, end)
+        return _with_holes(ranges, longer, unsynced)
     if form == "length" and longer > unsynced.durable_size:
-        return Survivor((), longer, f"its new length, and none of {end - begin} unsynced bytes")
+        description = f"its new length, and none of {end - begin} unsynced bytes"
+        return Survivor((), longer, description, _odd_growth((), unsynced))
     if form == "all":
         return Survivor(((begin, end),), unsynced.size, f"all {end - begin} unsynced bytes")
     return Survivor((), unsynced.durable_size, f"none of {end - begin} unsynced bytes")
+
+
+def _journaled_survivor(rng: random.Random, form: str, unsynced: Unsynced, commits: bool) -> Survivor:
+    """Return what one file keeps if its pages are written back one by one. Without ``commits``, its length stays."""
+    begin, end, durable_size = unsynced.begin, unsynced.end, unsynced.durable_size
+    if commits and (form == "all" or unsynced.size < durable_size):  # a truncation is a change in the journal, too
+        return Survivor(((begin, end),), unsynced.size, f"all {end - begin} unsynced bytes")
+    ranges: tuple[tuple[int, int], ...] = ((begin, end),) if form == "all" else ()
+    if form == "prefix":
+        ranges = ((begin, (begin + int(rng.random() * (end - begin))) // PAGE * PAGE),)
+    elif form == "holes":
+        ranges = _around_holes(rng, PAGE, begin, end)
+    most = end if commits else durable_size
+    ranges = tuple((first, min(last, most)) for first, last in ranges if first < min(last, most))
+    size = max([durable_size, *(last for _, last in ranges)])
+    if commits and end < unsynced.size:  # the node has set this length, and has not written up to it
+        size = unsynced.size
+    elif commits and form == "length":
+        size = min(unsynced.size, _page_end(durable_size))
+    kept = sum(last - first for first, last in ranges)
+    return Survivor(ranges, size, f"{kept} of {end - begin} unsynced bytes, and the length {size}")
+
+
+def _with_holes(ranges: tuple[tuple[int, int], ...], size: int, unsynced: Unsynced) -> Survivor:
+    count = unsynced.end - unsynced.begin
+    lost = count - sum(last - first for first, last in ranges)
+    return Survivor(ranges, size, f"{count} unsynced bytes, with holes of {lost}", _odd_growth(ranges, unsynced))
+
+
+def _odd_growth(ranges: tuple[tuple[int, int], ...], unsynced: Unsynced) -> str:
+    """Return what ext4 and XFS do not do, of a file that keeps these ranges and its whole new length; else ""."""
+    if unsynced.end < unsynced.size or unsynced.size <= unsynced.durable_size:
+        return ""  # the length was there before the data
+    edges = [edge for pair in ranges for edge in pair if unsynced.begin < edge < unsynced.end]
+    if any(edge % PAGE and edge > _page_end(unsynced.durable_size) for edge in edges):
+        return "lacks a part of a page by which it has grown"
+    has_end = bool(ranges) and ranges[-1][1] >= unsynced.end
+    return "" if has_end or unsynced.size <= _page_end(unsynced.durable_size) else "has grown by pages that it lacks"
+
+
+def _page_end(size: int) -> int:
+    return -(-size // PAGE) * PAGE
 
 
 def damaged_tail(written: bytes, on_disk: bytes, tail: Tail) -> bytes:
@@ -91,9 +149,9 @@ def describe_cut(node: str, tail: Tail | CrashState, unsynced_bytes: int) -> str
     return f"cut the power of {node}, with {unsynced_bytes} unsynced bytes {fate}"
 
 
-def _around_holes(rng: random.Random, begin: int, end: int) -> tuple[tuple[int, int], ...]:
+def _around_holes(rng: random.Random, unit: int, begin: int, end: int) -> tuple[tuple[int, int], ...]:
     """Return what is left of a range without a few runs of whole sectors or pages."""
-    unit, holes = rng.choice((SECTOR, PAGE)), []
+    holes = []
     for _ in range(rng.randint(1, HOLES_MOST)):
         first = (begin + int(rng.random() * (end - begin))) // unit * unit
         holes.append((first, first + unit * rng.choice((1, 1, 4, 64))))

@@ -118,7 +118,13 @@ class PowerCuts:
         """Return which canary files are on the disk now."""
         canaries = await self._parent_thread.run(_canaries, self._disk(node).mountpoint, self._tokens.get(node, ""))
         damaged = self._damaged.get(node, Damage())
-        return dataclasses.replace(canaries, unsynced_bytes=damaged.unsynced_bytes, files=damaged.files)
+        return dataclasses.replace(
+            canaries,
+            unsynced_bytes=damaged.unsynced_bytes,
+            files=damaged.files,
+            arises=damaged.arises,
+            because=damaged.because,
+        )
 
     def _fuse_mount(self, node: str) -> FuseMount:
         layer = self._layer(node)

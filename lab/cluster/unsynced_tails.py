@@ -14,19 +14,24 @@ import os
 import re
 import shutil
 import stat
+import struct
+import tempfile
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.crash_states import Unsynced, damaged_tail, keeps_name, survivor
+from lab.cluster.crash_states import Unsynced, commits_journal, damaged_tail, keeps_name, survivor
+from lab.cluster.journal_order import Change, judge_order
 from lab.cluster.permissions import open_below
-from nemesis.world import CrashState, Tail
+from nemesis.world import Arises, CrashState, Tail
 
 WINDOW: Final = 1 << 20
 WRITE_AND_WAIT: Final = 7  # SYNC_FILE_RANGE_WAIT_BEFORE | _WRITE | _WAIT_AFTER
 GET_GENERATION: Final = 0x80087601  # FS_IOC_GETVERSION: tells two files apart that had the same inode number
+EMPTY_PATH, BIRTH_TIME = 0x1000, 0x800  # AT_EMPTY_PATH and STATX_BTIME
+STATX: Final = struct.Struct("I76xqI164x")  # which fields are filled, and the seconds and nanoseconds of the birth
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -40,6 +45,7 @@ class Entry:
     path: Path  # relative to the store
     parent: Identity | None  # None for the store itself
     status: os.stat_result
+    born_ns: int  # 0 if the file system does not tell
 
     @property
     def is_folder(self) -> bool:
@@ -58,10 +64,13 @@ class Written:
 
 @dataclass(slots=True)
 class Damage:
-    """How many unsynced bytes a power cut met, and what each file with such bytes has kept."""
+    """How many unsynced bytes a power cut met, and what each file with such bytes has kept. Of a crash state it also
+    says where it can arise, and why not on ext4 or XFS."""
 
     unsynced_bytes: int = 0
     files: dict[str, str] = field(default_factory=dict)
+    arises: Arises | None = None
+    because: str = ""
 
 
 def remember(seen: Path, below: Path, copies: Path) -> Written:
@@ -87,18 +96,23 @@ def damage(written: Written, below: Path, tail: Tail | CrashState) -> Damage:
 
     A `Tail` damages every surviving file from the middle of its lost bytes on. A `CrashState` decides for each file,
     and may also bring back files whose names were not synced. Renames and deletions that the cut has undone stay
-    undone.
+    undone, unless the state is a journaled one that commits all changes of names.
     """
     result, ranks = Damage(), Counter[Identity | None]()
-    paths = {identity: entry.path for identity, entry in _entries(below).items()}
+    after_cut = _entries(below)
+    paths = {identity: entry.path for identity, entry in after_cut.items()}
+    is_journaled = isinstance(tail, CrashState) and tail.is_journaled
+    if isinstance(tail, CrashState) and is_journaled and commits_journal(tail):
+        paths = _redo_names(written, after_cut, below)
+    kept_changes: list[Change] = []
     folders = {identity: n for n, identity in enumerate(i for i, entry in written.entries.items() if entry.is_folder)}
     for identity, entry in written.entries.items():
         if entry.is_folder or entry.parent is None:
             continue
         # Names of files change from run to run, so a file is told by its place among the unsynced files of its folder.
         key = f"{folders[entry.parent]}/{ranks[entry.parent]}"
-        is_new = identity not in paths
-        if is_new and isinstance(tail, CrashState) and keeps_name(tail, key):
+        is_new = identity not in after_cut
+        if is_new and isinstance(tail, CrashState) and not is_journaled and keeps_name(tail, key):
             _create(written, identity, below, paths)
         if identity not in paths:
             ranks[entry.parent] += 1
@@ -108,10 +122,18 @@ def damage(written: Written, below: Path, tail: Tail | CrashState) -> Damage:
             (written.copies / str(identity[0])).open("rb") as old,
             open_below(below, below / paths[identity], os.O_RDWR) as new,
         ):
-            kept = _put_back(old.fileno(), new.fileno(), tail, key, result)
+            durable_size = os.fstat(new.fileno()).st_size
+            kept, oddity = _put_back(old.fileno(), new.fileno(), tail, key, result)
+            kept_changes += _kept_changes(entry, is_new, durable_size, os.fstat(new.fileno()).st_size)
+        if oddity and not result.because:
+            result.arises, result.because = Arises.BY_POSIX, f"{entry.path} {oddity}"
         if kept or is_new:
             ranks[entry.parent] += 1
             result.files[str(paths[identity])] = ", and ".join(filter(None, ("its name" * is_new, kept)))
+    if is_journaled:
+        result.arises = Arises.ON_EXT4_OR_XFS
+    elif isinstance(tail, CrashState) and result.arises is None:
+        result.arises, result.because = judge_order(kept_changes, _lost_changes(written, after_cut, paths))
     shutil.rmtree(written.copies)
     with _opened(below) as store:
         if _libc.syncfs(store):
@@ -119,9 +141,9 @@ def damage(written: Written, below: Path, tail: Tail | CrashState) -> Damage:
     return result
 
 
-def _put_back(old: int, new: int, tail: Tail | CrashState, key: str, result: Damage) -> str:
+def _put_back(old: int, new: int, tail: Tail | CrashState, key: str, result: Damage) -> tuple[str, str]:
     """Give the file ``new`` a part of what it lacks of ``old``; return what it has kept, or an empty string if it
-    lacked nothing."""
+    lacked nothing, and what of that only POSIX allows."""
     size, durable_size = os.fstat(old).st_size, os.fstat(new).st_size
     begin, end = _lost(old, new) or (size, size)
     result.unsynced_bytes += end - begin
@@ -130,13 +152,59 @@ def _put_back(old: int, new: int, tail: Tail | CrashState, key: str, result: Dam
         for first, last in kept.ranges:
             _copy(old, new, first, last)
         os.ftruncate(new, kept.size)
-        return kept.description
+        return kept.description, kept.only_by_posix
     if isinstance(tail, Tail) and begin < end:
         old_data = os.pread(old, end - begin, begin)
         new_data = os.pread(new, end - begin, begin).ljust(len(old_data), b"\0")
         os.pwrite(new, damaged_tail(old_data, new_data, tail), begin)
-        return f"{end - begin} unsynced bytes, {tail.value}"
-    return ""
+        return f"{end - begin} unsynced bytes, {tail.value}", ""
+    return "", ""
+
+
+def _creation(entry: Entry) -> Change:
+    return Change(f"the creation of {entry.path}", entry.born_ns, entry.born_ns or entry.status.st_ctime_ns)
+
+
+def _kept_changes(entry: Entry, is_new: bool, durable_size: int, size: int) -> list[Change]:
+    """Return the changes of a file's name and length that a crash state has brought back."""
+    changes, modified_ns = [_creation(entry)] * is_new, entry.status.st_mtime_ns
+    if size != durable_size:
+        changes.append(Change(f"a new length of {entry.path}", entry.born_ns, modified_ns))
+    return changes
+
+
+def _lost_changes(written: Written, after_cut: dict[Identity, Entry], paths: dict[Identity, Path]) -> list[Change]:
+    """Return the creations, renames and deletions that a store with these ``paths`` lacks."""
+    changes = [_creation(entry) for identity, entry in written.entries.items() if identity not in paths]
+    for identity, old in after_cut.items():
+        if (new := written.entries.get(identity)) is None:
+            if (folder := written.entries.get(old.parent or identity)) is not None:
+                changes.append(Change(f"the deletion of {old.path}", 0, folder.status.st_mtime_ns))
+        elif _has_moved(old, new):
+            changes.append(Change(f"the renaming of {old.path}", 0, new.status.st_ctime_ns))
+    return changes
+
+
+def _has_moved(old: Entry, new: Entry) -> bool:
+    return (old.parent, old.path.name) != (new.parent, new.path.name)
+
+
+def _redo_names(written: Written, after_cut: dict[Identity, Entry], below: Path) -> dict[Identity, Path]:
+    """Repeat the deletions, renames and creations that the cut has undone; return the path of each file and folder."""
+    aside = Path(tempfile.mkdtemp(dir=below))
+    for identity, old in reversed(after_cut.items()):  # the content of a folder comes before the folder
+        if identity not in written.entries or _has_moved(old, written.entries[identity]):
+            (below / old.path).rename(aside / str(identity[0]))
+    paths: dict[Identity, Path] = {}
+    for identity, entry in written.entries.items():
+        if identity not in after_cut:
+            _create(written, identity, below, paths)
+            continue
+        if _has_moved(after_cut[identity], entry):
+            (aside / str(identity[0])).rename(below / entry.path)
+        paths[identity] = entry.path
+    shutil.rmtree(aside)
+    return paths
 
 
 def _create(written: Written, identity: Identity, below: Path, paths: dict[Identity, Path]) -> bool:
@@ -169,12 +237,22 @@ def _entries(store: Path) -> dict[Identity, Entry]:
             status, generation = os.fstat(descriptor), b""
             with contextlib.suppress(OSError):  # ext4 and XFS have it
                 generation = fcntl.ioctl(descriptor, GET_GENERATION, bytes(8))
-            entry = entries.setdefault(identity := (status.st_ino, generation), Entry(path, parent, status))
+            born_ns = _born_ns(descriptor)
+            entry = entries.setdefault(identity := (status.st_ino, generation), Entry(path, parent, status, born_ns))
             if entry.is_folder:
                 with os.scandir(descriptor) as children:
                     names = [c.name for c in children if not c.is_symlink() and (c.is_dir() or c.is_file())]
                 pending += [(path / name, identity) for name in sorted(names, key=_natural_order, reverse=True)]
     return entries
+
+
+def _born_ns(descriptor: int) -> int:
+    """Return when an open file was created; 0 if that is not known."""
+    answer = ctypes.create_string_buffer(STATX.size)
+    if not hasattr(_libc, "statx") or _libc.statx(descriptor, b"", EMPTY_PATH, BIRTH_TIME, answer):
+        return 0
+    filled, seconds, nanoseconds = STATX.unpack(answer.raw)
+    return int(seconds * 10**9 + nanoseconds) if filled & BIRTH_TIME else 0
 
 
 def _natural_order(name: str) -> str:

@@ -17,6 +17,7 @@ from nemesis.targets import THAT_NODE
 from nemesis.vocabulary import kinds_with
 
 CRASH_STATE_SHARE: Final = 0.6  # of the power cuts; the others lose all that was not synced
+JOURNALED_SHARE: Final = 0.45  # of the power cuts; a vendor may dismiss a state that only POSIX allows
 STOPPING: Final = tuple(
     kind
     for kind in kinds_with(Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS, Effect.CUTS_NETWORK)
@@ -179,8 +180,8 @@ class Aiming:
                 return self._partition(nodes, state, is_plain=bool(given) or word.family in self._envelope.alone)
             case "kill" if rng.random() < self._graceful_share:
                 return target, {"signal": "TERM"}
-            case "power" if not given and rng.random() < CRASH_STATE_SHARE:
-                return target, {"state": "any"}
+            case "power" if not given and (draw := rng.random()) < CRASH_STATE_SHARE:
+                return target, {"state": "journaled" if draw < JOURNALED_SHARE else "any"}
             case "destroy":
                 return target, {"rejoin": "yes"}
             case "disk" if "how" not in given:

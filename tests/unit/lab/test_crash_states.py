@@ -5,9 +5,11 @@ import shutil
 
 import pytest
 
+from lab.cluster.crash_states import PAGE, Unsynced, commits_journal, survivor
+from lab.cluster.journal_order import Change, judge_order
 from lab.cluster.unsynced_tails import WINDOW, damage, remember
 from nemesis.catalogue import CatalogueError, parse
-from nemesis.world import CrashState, Tail
+from nemesis.world import Arises, CrashState, Tail
 
 SYNCED = bytes(random.Random(1).choices(range(1, 256), k=3000))
 UNSYNCED = bytes(random.Random(2).choices(range(1, 256), k=20_000))
@@ -72,6 +74,40 @@ def test_crash_states_differ_and_keep_every_synced_byte(tmp_path):
     assert files_after(tmp_path, CrashState(119)) == (files, told)
 
 
+def test_a_journaled_state_has_all_changes_of_names_or_none_and_grows_by_pages(tmp_path):
+    seen = set()
+    for state in map(CrashState, range(1_000_000, 1_000_060)):
+        files, told = files_after(tmp_path, state)
+        assert told.arises is Arises.ON_EXT4_OR_XFS
+        assert files["clean"] == files["appended"][:3000] == files["preallocated"][:3000] == SYNCED
+        assert len(files["preallocated"]) == 28_000
+        if commits_journal(state):
+            assert files.keys() == {"clean", "appended", "preallocated", "new/file", "replaced"}
+            assert len(files["appended"]) in (3000, 23_000) or len(files["appended"]) % PAGE == 0
+            seen.add(form(files["replaced"]))  # the rename is there, with or without the data
+        else:
+            assert (files["replaced"], files["appended"], "new/file" in files) == (SYNCED, SYNCED, False)
+            seen.add("old")
+    assert seen == {"old", "nothing", "all", "prefix", "holes"}
+
+
+def test_only_posix_cuts_an_appended_record_or_grows_a_file_by_pages_without_data():
+    def oddities(unsynced):
+        kept = [survivor(CrashState(number), "0/0", unsynced) for number in range(200)]
+        return {(one.description.split()[1], bool(one.only_by_posix)) for one in kept}
+
+    assert {("first", True), ("new", False), ("40", False)} <= oddities(Unsynced(100, 140, 140, 100))
+    assert ("new", True) in oddities(Unsynced(100, 9000, 9000, 100))
+    assert not any(is_odd for _, is_odd in oddities(Unsynced(100, 9000, 20_000, 20_000)))
+
+
+@pytest.mark.parametrize(
+    ("lost", "arises"), [((1, 4), Arises.BY_POSIX), ((1, 6), Arises.PERHAPS), ((6, 6), Arises.ON_EXT4_OR_XFS)]
+)
+def test_a_journal_loses_no_change_that_came_before_one_that_it_keeps(lost, arises):
+    assert judge_order([Change("a", 5, 5)], [Change("b", *lost)])[0] is arises
+
+
 def test_a_torn_tail_halves_each_surviving_file_and_not_the_one_that_a_lost_rename_had_replaced(tmp_path):
     files, told = files_after(tmp_path, Tail.TORN)
     half = SYNCED + UNSYNCED[:10_000]
@@ -92,7 +128,7 @@ def test_a_sparse_file_stays_sparse(tmp_path):
     assert 0 < (store / "log").stat().st_blocks < 100
 
 
-@pytest.mark.parametrize("options", ["state=-1", "state=1000000", "state=", "state=some", "state=any,tail=torn"])
+@pytest.mark.parametrize("options", ["state=-1", "state=2000000", "state=", "state=some", "state=any,tail=torn"])
 def test_a_state_is_any_or_a_number(options):
     with pytest.raises(CatalogueError, match="state"):
         parse(f"power:one,{options}")
