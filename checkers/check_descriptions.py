@@ -333,7 +333,8 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         "Does each consumer group get every acknowledged message?",
         "every run; required with consumer groups",
         {
-            "skipped": "The group caught up, and the message was neither handled nor is it a retry or dead letter.",
+            "skipped": "The group caught up, and the message was neither handled nor is it a retry or dead letter. "
+            "It may have expired by a limit of the topic; the finding then names that limit.",
             "unfinished": "A consumer had received the message and was killed before it had handled it; the message "
             "never came again. Up to the bound `never_handled`, this and `skipped` are notes.",
             "redelivered-exceeded": "More messages came again than the bound `redelivered` allows.",

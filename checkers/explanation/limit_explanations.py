@@ -19,6 +19,17 @@ def eviction_text(facts: Facts) -> str:
     return ""
 
 
+def last_eviction_ns(facts: Facts) -> int:
+    """Return when a node last reported more evictions than before; -1 if none ever did."""
+    counts: dict[str, object] = {}
+    last_ns = -1
+    for event in facts.history.lab("status") if facts.history.meta.claims.to_stop_eviction else ():
+        if isinstance(event.value, dict) and (count := event.value.get("evictions")):
+            node = str(event.value.get("node"))
+            last_ns, counts[node] = last_ns if counts.get(node) == count else event.time, count
+    return last_ns
+
+
 def removal_text(facts: Facts) -> str:
     """Return how many acknowledged messages are gone without being lost, and by which settings; "" if none."""
     removed = facts.history.sends.value[facts.lost.removed]

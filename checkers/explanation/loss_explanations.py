@@ -15,6 +15,7 @@ from typing import Final
 import numpy as np
 
 from checkers.explanation.formatting import at, capitalized, joined
+from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
 from checkers.explanation.loss_evidence import (
     BEHIND_NS,
     AbsenceReason,
@@ -524,8 +525,18 @@ def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | N
     return LossExplanation("held-back", (story, f"No log has {pronoun(loss)} in the topic that readers read."))
 
 
+def evicted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """A node dropped data for lack of memory after the messages were sent, and no fault can have taken them."""
+    last_sent = facts.history.time_of(int(facts.history.sends.invoked[loss.rows].max()))
+    if facts.cluster_windows or last_eviction_ns(facts) < last_sent:
+        return None
+    change = facts.history.meta.claims.to_stop_eviction
+    return LossExplanation("evicted", (f"{sent_text(loss)}.", eviction_text(facts)), change)
+
+
 CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], ...]] = (
     damaged,
+    evicted,
     past_the_index,
     died_in_memory,
     power_lost,

@@ -152,6 +152,7 @@ class DrainPhase:
 
     ``held_back`` returns why messages that a leader has stored may still appear in their topic. A group is not Ready
     until there is no such reason. With ``consuming_removes`` the consumers are suspended while the queues are read.
+    ``limits`` are the settings by which the topic removes old messages.
     """
 
     def __init__(
@@ -165,6 +166,7 @@ class DrainPhase:
         consumes: bool,
         consuming_removes: bool = False,
         held_back: Callable[[View], Awaitable[list[str]]] | None = None,
+        limits: Sequence[str] = (),
         clock: Clock = MACHINE_CLOCK,
         waits: Waits | None = None,
     ) -> None:
@@ -176,6 +178,7 @@ class DrainPhase:
         self._consumes = consumes
         self._consuming_removes = consumes and consuming_removes
         self._held_back = held_back
+        self._limits = limits
         self._clock = clock
         self._waits = waits or Waits(clock)
         self._counter = 0
@@ -392,7 +395,8 @@ class DrainPhase:
             for group in self._topology.groups
             if not any(node in views[group.name] for node in self._cluster.members(group))
         ]
-        self._step("D10", not trimmed, "; ".join(trimmed) or "nothing was trimmed")
+        limits = f"the checks compare what is missing with {', '.join(self._limits)}" if self._limits else ""
+        self._step("D10", not trimmed, "; ".join(trimmed) or limits or "nothing was trimmed")
 
     def _step(self, rule: str, ok: bool, detail: str) -> None:
         self._record.step(rule, EVERYTHING, ok, detail, self._cluster.excluded())

@@ -414,6 +414,7 @@ class Run:
 
     async def _drain(self, target: DrainTarget) -> Outcome:
         self.show.line("load ends; now all faults are healed, the cluster gets ready, and all messages are read back")
+        claims = self.cluster.system.claims({group.name: group.nodes for group in self.topology.groups})
         phase = DrainPhase(
             self.topology,
             drain_bounds(self.plan.drain, self.cluster.system.declaration),
@@ -423,6 +424,7 @@ class Run:
             consumes=self.plan.load.workload != "log" and self.plan.load.consumers > 0,
             consuming_removes=self.cluster.system.abilities.consuming_removes,
             held_back=self.cluster.system.abilities.held_back,
+            limits=[limit.setting for limit in claims.limits],
             clock=self._clock,
             waits=self._waits,
         )

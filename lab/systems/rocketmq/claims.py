@@ -6,7 +6,7 @@ The rules are those of DefaultMessageStore.calcNeedAckNums and CommitLog in 5.x,
 from collections.abc import Mapping
 from typing import Final
 
-from checkers.claims import Abilities, Claims, Remedy, Successor
+from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.topology import majority
 from lab.systems.rocketmq.description import failover_s, recovery_s
@@ -31,6 +31,7 @@ def claims_of(plan: Plan) -> Claims:
     is_transient = settings.get("transientStorePoolEnable") == "true"
     to_write = Remedy({"transientStorePoolEnable": "false"}, " because transientStorePoolEnable=true")
     to_copy = _to_copy(plan, settings, copies)
+    hours = settings.get("fileReservedTime", "")
     return Claims(
         abilities=_abilities(plan),
         replicas=replicas,
@@ -45,6 +46,7 @@ def claims_of(plan: Plan) -> Claims:
         lag_s=_lag_s(settings) if mode == CONTROLLER else 0.0,
         vendor_advice=dict(VENDOR_ADVICE),
         retention_setting="fileReservedTime",
+        limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
         to_copy=to_copy,
         to_copy_after_promotion=_after_promotion(plan, to_copy),
         to_sync=_to_sync(plan),
