@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from checkers.facts.facts import Facts
 from checkers.verdict import Record
+
+LONG_S: Final = 3.0
+"""A shorter standstill is only a figure."""
 
 
 def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
@@ -19,7 +23,7 @@ def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
         and any(record.counts.get("never handled") for record in records)
     ):
         standstill = None  # the explanation of the unhandled messages says more
-    if standstill and standstill["seconds"][0] > facts.history.meta.progress.window_s:
+    if standstill and standstill["seconds"][0] > LONG_S:
         begin, end = standstill["from"], standstill["to"]
         is_first = all(begin * 1e9 < window.inject_begin for window in facts.windows)
         cause = "before any fault" if is_first else "with no fault"

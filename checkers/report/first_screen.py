@@ -68,6 +68,9 @@ def _figures(summary: Summary) -> Iterator[tuple[str, str, bool]]:
         yield f"{summary.redelivered:,}", "came again", False
     if summary.rto_s is not None:
         yield outage_text(summary.rto_s), "longest outage after a fault", summary.rto_s[1] is None
-    if (standstill := summary.longest_standstill_s) is not None:
+    # Consumers that only waited for the same outage need no figure of their own.
+    outage_s = (summary.rto_s[1] or summary.rto_s[0]) if summary.rto_s else 0.0
+    standstill = summary.longest_standstill_s
+    if standstill is not None and (summary.consumer_standstill_s or standstill[0] > outage_s + 1):
         is_bad = standstill[1] is None or standstill == summary.consumer_standstill_s
         yield outage_text(standstill), "consumers stood still", is_bad

@@ -64,7 +64,7 @@ def test_one_sigterm_ends_a_run_that_waits_for_its_cluster(tmp_path: Path) -> No
     """The lab would wait for half an hour."""
     drain = '[drain]\nready_for = "1800s"\nrecover_within = "1800s"\n'
     before = list_resources(tmp_path)
-    with running(tmp_path, None, drain, "--time-limit", "1s") as process:
+    with running(tmp_path, None, drain, "--time-limit", "10s") as process:
         wait_for(process, "start of what is down")
         process.terminate()
         out, progress = process.communicate(timeout=2 * PATIENCE_S)

@@ -31,7 +31,7 @@ function legend(run, charts) {
     });
     return entry;
   }).reverse();
-  const delivered = run.operations.consumer_groups.length ? "delivered to the consumer group" : "delivered";
+  const delivered = run.operations.consumer_groups.length ? "consumed" : "delivered";
   element("legend").replaceChildren(...entries, make("span.filter", make("i.dot.delivered"), delivered));
 }
 
