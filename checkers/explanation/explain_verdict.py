@@ -20,6 +20,7 @@ from checkers.explanation.loss_evidence import Loss
 from checkers.explanation.loss_explanations import LossExplanation
 from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.message_causes import causes_of_lost, totals
+from checkers.explanation.reader_explanations import late_messages_texts
 from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknown_reasons
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -75,21 +76,20 @@ def explain(
     loss_sentences = _loss_texts(facts.history.meta, explained)
     overload = f"Overloaded: {short}. Latencies and recovery times include that overload." if short else ""
     caveats = facts.history.meta.claims.caveats
-    if (overload or caveats) and loss_sentences and loss_sentences[0].startswith(THEY):  # far from its noun
-        loss_sentences[0] = f"The lost messages were {loss_sentences[0].removeprefix(THEY)}"
     why = [
         _result_text(facts, records, valid, unhandled.count),
+        *loss_sentences,
+        *unhandled.sentences,
+        eviction_text(facts),
+        crash_state_text(facts) if valid is Validity.INVALID else "",
+        removal_text(facts),
+        *late_messages_texts(facts, records),
         *caveats,
         _idle_power_cut_text(facts, valid),
         _planted_flaws_text(facts),
         overload,
         _machine_pause_text(facts),
-        *loss_sentences,
         folded_sentence,
-        *unhandled.sentences,
-        eviction_text(facts),
-        crash_state_text(facts) if valid is Validity.INVALID else "",
-        removal_text(facts),
     ]
     if valid is Validity.UNKNOWN:
         why += unknown_reasons(facts, records, missing)
@@ -108,6 +108,7 @@ def explain(
     changes = [explanation.change for _, explanation in explained] + ([unhandled.change] if unhandled.count else [])
     advice, edits = _advice(facts.history.meta, changes, folder)
     causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
+    causes += totals(facts, unhandled.messages, "never handled")
     return Explanation(tuple(dict.fromkeys(sentence for sentence in why if sentence)), advice, edits, tuple(causes))
 
 
@@ -174,21 +175,25 @@ def _advice(
 def _loss_texts(meta: Meta, losses: Sequence[tuple[Loss, LossExplanation]]) -> list[str]:
     """Return the sentences that explain the losses.
 
-    If there are several, each begins with its number of messages, and a reason that they share comes first.
+    If there are several, each begins with its number of messages, and a reason that they share comes last. The
+    largest loss of each cause comes before further losses of the same cause.
     """
     if len(losses) == 1 and (losses[0][0].acknowledger or len(meta.groups) == 1 or not losses[0][0].group):
         return list(losses[0][1].sentences(losses[0][0]))
     reasons = {explanation.reason for _, explanation in losses}
     shared_reason = reasons.pop() if len(reasons) == 1 else ""
     subject = "The brokers" if all(loss.acknowledger for loss, _ in losses) else "The cluster"
-    sentences = [f"{subject} {shared_reason}."] if shared_reason else []
-    for loss, explanation in losses[:LOSSES_EXPLAINED]:
+    largest = {explanation.cause: loss for loss, explanation in reversed(losses)}
+    sentences = []
+    for loss, explanation in sorted(losses, key=lambda pair: pair[0] is not largest[pair[1].cause])[:LOSSES_EXPLAINED]:
         head, *further = explanation.sentences(loss, with_reason=not shared_reason)
         whose = f" of {loss.group}" if loss.group and len(meta.groups) > 1 else ""
         whose = f" that {loss.acknowledger} had acknowledged" if loss.acknowledger else whose
         pronoun = next((pronoun for pronoun in (THEY, IT) if head.startswith(pronoun)), "")
         verb = f" {pronoun.partition(' ')[2]}" if pronoun else ": "
         sentences.append(" ".join([f"{len(loss.rows):,}{whose}{verb}{head.removeprefix(pronoun)}", *further]))
+    if shared_reason:
+        sentences.append(f"{subject} {shared_reason}.")
     if (hidden := len(losses) - LOSSES_EXPLAINED) > 0:
         sentences.append(f"{hidden} smaller {'loss is' if hidden == 1 else 'losses are'} in the report.")
     return sentences

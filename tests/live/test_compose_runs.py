@@ -78,8 +78,8 @@ def test_a_power_cut_shows_unsynced_messages_and_the_users_things_are_safe(shop)
     assert "recognized Valkey 9.1.0: broker store" in before_start
     assert "not tested: prepare (a job that runs once)" in before_start
     assert "left out: dashboard" in before_start
-    assert judged.verdict["why"][1] == "The cluster ran without dashboard."
-    assert judged.verdict["why"][2].startswith("The lost messages were")
+    assert judged.verdict["why"][1].startswith("They were sent")
+    assert "The cluster ran without dashboard." in judged.verdict["why"][2:]
     assert "when the power of store went" in " ".join(judged.verdict["why"])
     assert judged.verdict["edits"] == ["Change `--appendfsync` to `--appendfsync always` in the command of store."]
     assert "`--appendfsync always`" in judged.out

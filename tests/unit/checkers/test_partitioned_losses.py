@@ -184,3 +184,20 @@ def test_final_reads_that_always_end_early_are_not_blamed_on_the_machine(content
     why = " ".join(judge(story.finish().history()).told)
     assert ("Every final read of t/partition-0/0 ended at offset 1, but 4 was acknowledged." in why) is is_named
     assert ("ends() or read() in mine.py" in why, "decide" in why) == (is_named, not is_named)
+
+
+@pytest.mark.parametrize("is_late", [True, False])
+def test_a_reader_that_passes_a_message_in_flight_is_named_with_its_setting(is_late):
+    story, queue = PartitionedStory().load(1, 2, 3), "t/partition-0/0"
+    answer = next(event for event in story.events if event.type == "ok" and event.value == value("m2"))
+    story.add(7, "invoke", "read", {queue: 0})
+    story.add(7, "ok", "read", {queue: [[0, value("m1")], [2, value("m3")]]})
+    if is_late:
+        story.events[story.events.index(answer) - 1].process = 1
+        story.events.remove(answer)
+        for index, event in enumerate(story.events):
+            event.index = index
+        story.add(1, "ok", "send", value("m2"), offset=1, ack="local", queue=queue)
+    why, _ = explained(story)
+    assert "int-poll-skip" in why
+    assert ("Nothing is lost, but the lab's reader" in why, "load.readers = 0" in why) == (is_late, is_late)

@@ -96,8 +96,8 @@ def test_a_setting_of_the_users_servers_is_advised_as_the_line_to_add(tmp_path):
     assert verdict.to_json()["edits"] == [edit]
     assert verdict.advice[0].startswith("lab run mine.toml --set acks=all")
     assert "sync=" not in verdict.advice[0]
-    assert verdict.summary.why[1] == "It ran without ui."
-    assert verdict.summary.why[2].startswith("The lost messages were")
+    assert verdict.summary.why[1].startswith("They were sent")
+    assert "It ran without ui." in verdict.summary.why[2:]
     assert edit in " ".join(result_text(verdict, None).split())
     assert "<code>SYNC: &lt;always&gt;, without any exception at all</code>" in page
 

@@ -1,0 +1,32 @@
+"""Says why the lab's own reader skipped messages that are not lost, and how to run without that reader."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+
+from checkers.explanation.formatting import many
+from checkers.facts.facts import Facts
+from checkers.facts.message_order import skipping_reads
+from checkers.verdict import Record, Severity
+
+
+def late_messages_texts(facts: Facts, records: Sequence[Record]) -> tuple[str, ...]:
+    """Return sentences if a reader went past messages that were still being sent, and the final read found them."""
+    history, words = facts.history, facts.history.meta.words
+    skips = (found for record in records if record.checker == "C6" for found in record.anomalies)
+    if not any(skip.type.endswith("poll-skip") and skip.severity is Severity.VIOLATION for skip in skips):
+        return ()
+    rows = np.flatnonzero(facts.promised & facts.logs.drained[history.sends.value])
+    reads = skipping_reads(history, facts.send_queue, rows)
+    count = int((history.sends.returned[rows[reads >= 0]] > history.reads.invoked[reads[reads >= 0]]).sum())
+    if not count or not history.meta.claims.by:
+        return ()
+    lost = facts.lost
+    beginning = "The" if len(lost.lost) + len(lost.vanished) + len(lost.undecided) else "Nothing is lost, but the"
+    skipped = f"skipped {many(count, 'message')} that appeared below its {words.position}"
+    return (
+        f"{beginning} lab's reader, which follows the end under load, {skipped}.",
+        "If nobody reads this system that way, set load.readers = 0 in the plan.",
+    )
