@@ -280,6 +280,7 @@ class Server:
             "brokers": brokers,
             "endpoints": environment.get("ROCKETMQ_ENDPOINTS", ""),
             "environment": {name: value for name, value in environment.items() if value},
+            "has_routes": abilities.routes is not None,
             "sends": abilities.sending is not None,
             "empties": abilities.emptying is not None,
             "clients": list(cluster.topology.clients),
