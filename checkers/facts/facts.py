@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
@@ -21,6 +22,8 @@ from checkers.facts.topic_readings import judge_readings
 from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.event import DAMAGED
 from checkers.history.meta import APPLICATION
+
+_NOT_GIVEN: Any = None
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -62,11 +65,13 @@ class Facts:
     send_term: Int
     lost: Lost
     observed: Observed
-    retention: Retention
+    retention: Retention = _NOT_GIVEN  # programs of earlier releases do not give it; it is derived then
     answers: NodeAnswers = field(init=False)
     cluster_windows: tuple[Window, ...] = field(init=False)  # without the faults that only take clients away
 
     def __post_init__(self) -> None:
+        if self.retention is _NOT_GIVEN:
+            object.__setattr__(self, "retention", judge_retention(self.history, self.windows, self.drain, self.logs))
         object.__setattr__(self, "answers", NodeAnswers(self.history, self.observed))
         object.__setattr__(self, "cluster_windows", cluster_faults(self.history, self.windows))
 
