@@ -3,8 +3,7 @@
 The nemesis knows hosts (each has an address), nodes (programs with a role on a host) and roles. How these are made is
 hidden from it: network namespaces or machines, brokerlab's nodes or RocketMQ's. A lever (``cut``, ``kill`` …) only acts
 and must not judge its own success; the observations (``matrix``, ``port`` …) change nothing. Proofs compare the
-observations with what was intended, which the nemesis keeps itself (``World.ledger``), so that a lever that does
-nothing is noticed.
+observations with the intention that the nemesis keeps (``World.ledger``), so a lever that does nothing is noticed.
 """
 
 from __future__ import annotations

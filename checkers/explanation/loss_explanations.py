@@ -352,7 +352,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     meta = facts.history.meta
     if meta.workload != APPLICATION and not meta.invisible_ns:
         return None
-    later = [window for window in facts.windows if window.injected.holds and window.inject_end >= loss.gap_begin]
+    later = [window for window in facts.windows if window.injected.holds and window.inject_end >= loss.first_ack]
     change: dict[str, str] = {}
     sentences = []
     faults = []

@@ -45,7 +45,7 @@ def render_spared(subject: Subject) -> str:
 def spared_by(envelope: Envelope) -> str:
     """Return a clause that says whether the faults of an envelope spare the leader, and the power."""
     reach = envelope.reach
-    hit_leader = {kind for kind in ("kill", "pause", "partition") if reach.get(kind) in (Reach.ANY, Reach.ONE)}
+    hit_leader = {kind for kind, nodes in reach.items() if nodes in (Reach.ANY, Reach.ONE)}
     leader = "" if "kill" in hit_leader else "no leader is killed" if hit_leader else "no fault hits a leader"
     power = {
         None: "no power is cut",

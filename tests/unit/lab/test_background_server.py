@@ -24,7 +24,9 @@ class FakeCluster:
         self.fake = FakeWorld()
         self.fake.world = replace(self.fake.world, patience=ProofTimeouts())
         self.topology = SimpleNamespace(hosts=HOSTS, groups=(), sites=(), target_names=())
-        self.system = SimpleNamespace(declaration=SimpleNamespace(fault_refusal=lambda fault: ""))
+        self.system = SimpleNamespace(
+            declaration=SimpleNamespace(fault_refusal=lambda fault: "", takes_settings_literally=False)
+        )
         self.waits = asyncio.Event()
         self.busy = False
         self.closed_while_busy = None
@@ -68,6 +70,7 @@ def test_a_cluster_is_taken_down_while_somebody_breaks_it(tmp_path):
         cluster = FakeCluster()
         serving = asyncio.create_task(Server(cluster, folder).run())
         while not folder.socket.exists():  # noqa: ASYNC110 - whoever speaks to it looks for its socket
+            assert not serving.done(), serving.result()
             await asyncio.sleep(0)
         hurt = asyncio.create_task(ask(do="hurt", fault="kill:elected"))
         await cluster.waits.wait()

@@ -127,7 +127,9 @@ def test_seed_5955_of_a_small_master_and_slave_is_valid(tmp_path):
     assert run_search(plan, RunOptions(simulated=True), options, tmp_path).verdicts == {"valid": 1}
 
 
-def test_an_unknown_simulated_run_names_its_unanswered_requests_and_not_the_machine():
+def test_an_unknown_simulated_run_names_its_unanswered_requests_and_not_the_machine(monkeypatch):
+    """The unanswered requests of this seed lie in the recovery from its faults, so none is claimed here."""
+    monkeypatch.setattr("lab.systems.rocketmq.claims.recovery_s", lambda plan, settings: 0.0)
     verdict = judge_simulated(plan_of(Path(__file__).with_name("seed-900045.toml"), RunOptions()))
     told = " ".join(verdict.told)
     assert (verdict.valid.word, "× commit" in told, "machine" in told) == ("unknown", True, False), told
