@@ -69,7 +69,7 @@ def test_a_cluster_is_taken_down_while_somebody_breaks_it(tmp_path):
     async def story():
         cluster = FakeCluster()
         serving = asyncio.create_task(Server(cluster, folder).run())
-        while not folder.socket.exists():  # noqa: ASYNC110 - whoever speaks to it looks for its socket
+        while not folder.socket.exists():  # whoever speaks to it looks for its socket
             assert not serving.done(), serving.result()
             await asyncio.sleep(0)
         hurt = asyncio.create_task(ask(do="hurt", fault="kill:elected"))
