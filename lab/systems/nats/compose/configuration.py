@@ -32,7 +32,7 @@ class Parser:
 
     def __init__(self, text_of: Callable[[str], str | None], environment: Mapping[str, str]) -> None:
         self._text_of, self._environment = text_of, environment
-        self._text, self._path, self._at = "", "", 0
+        self._text, self._path, self._at, self._line = "", "", 0, 1
         self._scopes: list[dict[str, Any]] = []
         self._includes = 0
         self.problems: list[tuple[str, int, str]] = []
@@ -41,21 +41,23 @@ class Parser:
     def file(self, path: str, depth: int = 0) -> Block:
         """Return the table of one file; an empty one if the file is missing."""
         self._includes += 1
-        outer, text = (self._text, self._path, self._at), self._text_of(path) if self._includes <= INCLUDES_MAX else ""
+        outer = (self._text, self._path, self._at, self._line)
+        text = self._text_of(path) if self._includes <= INCLUDES_MAX else ""
         if text is None:
             self.problems.append((*self._place(), f"it includes {posixpath.basename(path)}, which is not here"))
         if self._includes > INCLUDES_MAX:
             self.problems.append((*self._place(), f"more than {INCLUDES_MAX} files are included"))
-        self._text, self._path, self._at = text or "", path, 0
+        self._text, self._path, self._at, self._line = text or "", path, 0, 1
         table = self._table(depth, is_file=True)
-        self._text, self._path, self._at = outer
+        self._text, self._path, self._at, self._line = outer
         return table
 
     def _place(self) -> tuple[str, int]:
-        return self._path, self._text.count("\n", 0, self._at) + 1
+        return self._path, self._line
 
     def _token(self, pattern: re.Pattern[str]) -> str:
         while found := pattern.search(self._text, self._at):
+            self._line += self._text.count("\n", self._at, found.end())
             self._at = found.end()
             if not found[0].startswith(("#", "//")):
                 return found[0]
