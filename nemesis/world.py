@@ -4,6 +4,8 @@ The nemesis knows hosts (each has an address), nodes (programs with a role on a 
 hidden from it: network namespaces or machines, brokerlab's nodes or RocketMQ's. A lever (``cut``, ``kill`` …) only acts
 and must not judge its own success; the observations (``matrix``, ``port`` …) change nothing. Proofs compare the
 observations with the intention that the nemesis keeps (``World.ledger``), so a lever that does nothing is noticed.
+
+The Protocols of the network and of disks are in ``network_levers`` and ``disk_levers``, and can be imported from here.
 """
 
 from __future__ import annotations
@@ -12,19 +14,32 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Protocol, runtime_checkable
+from typing import Protocol
 
 from nemesis.active_faults import ActiveFaults
-from nemesis.impairment import Impairment, ProbeResult
+from nemesis.disk_levers import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
+from nemesis.disk_levers import Arises as Arises
+from nemesis.disk_levers import Canaries as Canaries
+from nemesis.disk_levers import Corruption as Corruption
+from nemesis.disk_levers import CrashState as CrashState
+from nemesis.disk_levers import DisarmableDisks as DisarmableDisks
+from nemesis.disk_levers import DiskFailure as DiskFailure
+from nemesis.disk_levers import DiskProbe as DiskProbe
+from nemesis.disk_levers import Disks as Disks
+from nemesis.disk_levers import FailingDisks as FailingDisks
+from nemesis.disk_levers import Tail as Tail
+from nemesis.network_levers import Links as Links
+from nemesis.network_levers import Matrix as Matrix
+from nemesis.network_levers import Network as Network
+from nemesis.network_levers import NetworkInterfaces as NetworkInterfaces
+from nemesis.network_levers import Pair as Pair
+from nemesis.network_levers import PortFilter as PortFilter
 from nemesis.watching import Election as Election
 from nemesis.watching import Elections as Elections
 from nemesis.watching import Lag as Lag
 from nemesis.watching import Moment as Moment
 from nemesis.watching import Sighting as Sighting
 from nemesis.watching import Watch as Watch
-
-Pair = tuple[str, str]
-"""An ordered pair of host names: packets from the first to the second."""
 
 
 class LeverError(Exception):
@@ -92,133 +107,6 @@ class RoleReport:
         Part, ...
     ] = ()  # if it has several, ``role`` and ``epoch`` are of one that it leads, or else the first
     clients: tuple[str, ...] = ()  # of a client host: "producer" and "consumer", if it runs any
-
-
-@dataclass(frozen=True, slots=True)
-class Matrix:
-    """One measurement of who reaches whom, for ordered pairs of hosts; measured in three ways.
-
-    ``datagrams``: a packet of a new flow arrived (one way). ``flows``: a packet of a TCP connection that was
-    established while the network was whole arrived (one way). ``connects``: a new TCP connection opened (both ways).
-    """
-
-    pairs: tuple[Pair, ...]  # all that were probed
-    datagrams: frozenset[Pair]
-    flows: frozenset[Pair]
-    connects: frozenset[Pair]
-    took_ms: float
-
-    def mismatches(self, cut: frozenset[Pair]) -> tuple[str, ...]:
-        """Say in words, sorted, where this measurement differs from a network in which exactly ``cut`` is lost."""
-        differences = []
-        for pair in sorted(self.pairs):
-            one_way = pair not in cut
-            both_ways = one_way and (pair[1], pair[0]) not in cut
-            measurements = (
-                ("new flow", pair in self.datagrams, one_way),
-                ("established flow", pair in self.flows, one_way),
-                ("connect", pair in self.connects, both_ways),
-            )
-            for measurement, passes, should_pass in measurements:
-                if passes != should_pass:
-                    differences.append(f"{pair[0]} -> {pair[1]} {measurement}: {'passes' if passes else 'lost'}")
-        return tuple(differences)
-
-
-class Network(Protocol):
-    """The network between hosts. Cuts of several faults overlap: what is lost is the union of all cuts in force."""
-
-    def hosts(self) -> Sequence[str]:
-        """Names of all hosts, in a fixed order; clients and name servers are hosts too."""
-        ...
-
-    async def cut(self, fault_id: str, pairs: frozenset[Pair]) -> str:
-        """Lose every packet of these ordered pairs from now on, as one fault; return what was done, for the record.
-
-        A second call with the same ``fault_id`` replaces that fault's pairs. Raises LeverError.
-        """
-        ...
-
-    async def restore(self, fault_id: str) -> str:
-        """End this fault's cut; pairs that other faults cut too stay lost. Raises LeverError."""
-        ...
-
-    async def matrix(self, expected_cut: frozenset[Pair]) -> Matrix:
-        """Measure all ordered pairs; may stop early once it equals ``expected_cut`` and had time to differ."""
-        ...
-
-    async def reachable(self, src: str, dst: str) -> bool:
-        """Whether a packet of a new flow gets from ``src`` to ``dst``."""
-        ...
-
-    async def flow(self, src: str, dst: str) -> bool:
-        """Whether a packet of an established TCP connection gets from ``src`` to ``dst``."""
-        ...
-
-    async def baseline(self) -> Sequence[str]:
-        """Filter rules that exist now and did not at the start (or the reverse); empty means as at the start."""
-        ...
-
-
-class Links(Protocol):
-    """The links between hosts, which faults can impair. Impairments of several faults on one link add up."""
-
-    async def worsen(self, fault_id: str, lines: Mapping[Pair, Impairment]) -> str:
-        """Impair the links of these ordered pairs from now on, as one fault; return what was done.
-
-        Raises LeverError.
-        """
-        ...
-
-    async def mend(self, fault_id: str) -> str:
-        """End the impairments of this fault; those of other faults stay. Raises LeverError."""
-        ...
-
-    async def cross(self, lines: Mapping[Pair, Impairment], question: Impairment) -> Mapping[Pair, ProbeResult]:
-        """Send probes over these links; return what arrived of them.
-
-        ``lines`` are the impairments that each link is meant to have. The probes are chosen so that they show whether
-        the impairments that ``question`` has are in force (a burst for a rate, many packets for a loss).
-        """
-        ...
-
-
-class NetworkInterfaces(Protocol):
-    """The network interfaces of hosts. The first one with a carrier is used; ``line`` is the number of one of them.
-
-    Levers raise LeverError."""
-
-    def plugged(self, host: str) -> tuple[bool, ...]:
-        """For each network interface of the host whether the host sees a carrier on it."""
-        ...
-
-    async def unplug(self, host: str, line: int) -> str:
-        """Unplug this network interface; return what was done."""
-        ...
-
-    async def plug(self, host: str, line: int) -> str:
-        """Plug it in again."""
-        ...
-
-
-class PortFilter(Protocol):
-    """Drops the packets of TCP connections to single ports. Levers raise LeverError."""
-
-    async def block(self, fault_id: str, pairs: frozenset[Pair], port: int) -> str:
-        """Block the connections from the first host of each pair to this port of the second; return what was done."""
-        ...
-
-    async def unblock(self, fault_id: str) -> str:
-        """End this fault's block."""
-        ...
-
-    def listens(self, host: str, port: int) -> bool:
-        """Whether a program of the host accepts connections at this port."""
-        ...
-
-    async def is_answered(self, source: str, destination: str, port: int) -> bool:
-        """Whether an attempt to connect is accepted or refused, and not left without an answer."""
-        ...
 
 
 class Processes(Protocol):
@@ -289,146 +177,6 @@ class GracefulTermination(Protocol):
 
     def ending(self, node: str) -> str:
         """What ended the node's last incarnation: the name of a signal, or its exit code in words; "" if it runs."""
-        ...
-
-
-class Tail(StrEnum):
-    """What a power cut leaves of the newest bytes that were not synced; the values are the words of plans."""
-
-    GONE = "gone"
-    TORN = "torn"  # their first half
-    ZEROED = "zeroed"  # all but a sector in their middle, which is zeros
-    FLIPPED = "flipped"  # all of them, with one bit wrong
-
-
-FIRST_JOURNALED_STATE = 1_000_000
-
-
-@dataclass(frozen=True, slots=True)
-class CrashState:
-    """One of the many states in which a power cut may leave the unsynced files. The number decides what each keeps."""
-
-    number: int
-
-    @property
-    def is_journaled(self) -> bool:
-        """Whether it is one of the states that follow the rules of ext4 and XFS, and not only those of POSIX."""
-        return self.number >= FIRST_JOURNALED_STATE
-
-
-class Arises(StrEnum):
-    """Where a power cut can leave a store as a crash state has left it."""
-
-    ON_EXT4_OR_XFS = "ext4-or-xfs"
-    BY_POSIX = "posix"
-    PERHAPS = "unknown"
-
-
-@dataclass(frozen=True, slots=True)
-class Canaries:
-    """Which of two files a node's disk still holds after a power cut: the one that was synced, the one that was not."""
-
-    synced: bool
-    unsynced: bool
-    unsynced_bytes: int = 0  # of the node's own that a part is left of, where that was asked for
-    files: Mapping[str, str] = field(default_factory=dict)  # what each file with such bytes has kept, by its path
-    arises: Arises | None = None  # of a crash state, if the disks can tell
-    because: str = ""  # why it may not arise on ext4 or XFS
-
-
-@runtime_checkable
-class DisarmableDisks(Protocol):
-    """`Disks` that can undo `arm`. It is a protocol of its own, since implementations of `Disks` need not have it."""
-
-    async def disarm(self, node: str) -> None:
-        """Let the node's syncs succeed again, since the power cut for which it was armed does not take place."""
-        ...
-
-
-class Disks(Protocol):
-    """Disks of single nodes, each of which loses with its power whatever was not synced."""
-
-    async def arm(self, node: str, tail: Tail | CrashState = Tail.GONE) -> None:
-        """Write both canaries anew, and sync the first only. Raises LeverError if the node has no disk of its own.
-
-        If a part of what is not synced shall be left, no sync succeeds from now on, so that there is something.
-        """
-        ...
-
-    async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
-        """Stop the node and its disk in one moment; return what was done. The disk is back for the node's next start.
-
-        Raises LeverError if the node does not run.
-        """
-        ...
-
-    async def canaries(self, node: str) -> Canaries:
-        """Look for both files."""
-        ...
-
-
-class DiskFailure(StrEnum):
-    """The ways in which a disk can fail for a time; the values are the words of plans."""
-
-    FAIL_WRITES = "fail-writes"
-    FAIL_SYNCS = "fail-syncs"
-    FULL = "full"
-    READ_ONLY = "read-only"
-    SLOW = "slow"
-    HUNG = "hung"
-
-
-@dataclass(frozen=True, slots=True)
-class DiskProbe:
-    """The result of writing and syncing a test file on the disk of a node."""
-
-    answered: bool
-    error: str = ""  # the errno's name
-    step: str = ""  # at which it came: write or sync
-    took_ms: float = 0.0  # of the sync
-
-    @property
-    def well(self) -> bool:
-        """Whether both succeeded."""
-        return self.answered and not self.error
-
-    def told(self) -> dict[str, object]:
-        """As evidence."""
-        result_text = (
-            "no answer" if not self.answered else f"{self.error} at the {self.step}" if self.error else "synced"
-        )
-        return {"file": result_text, "sync_ms": round(self.took_ms, 3)}
-
-
-class FailingDisks(Protocol):
-    """Disks of single nodes that can be made to fail. Several faults of one disk add up. Levers raise LeverError."""
-
-    async def trouble(self, node: str, fault_id: str, trouble: DiskFailure, delay_s: float) -> str:
-        """Let the node's disk fail in this way from now on; ``delay_s`` is that of each sync of a slow one."""
-        ...
-
-    async def mend(self, node: str, fault_id: str) -> str:
-        """End what this fault did to it."""
-        ...
-
-    async def look(self, node: str, timeout_s: float) -> DiskProbe:
-        """Write and sync a file beside those of the node."""
-        ...
-
-
-class Corruption(Protocol):
-    """Damage to single bits that nodes have stored. Levers raise LeverError."""
-
-    async def corrupt(self, node: str, fault_id: str) -> str:
-        """Flip one bit of a message that the node has synced; return what was done."""
-        ...
-
-    async def restore(self, node: str, fault_id: str) -> str:
-        """Put it right again."""
-        ...
-
-    async def damaged(self, node: str, fault_id: str) -> bool:
-        """Whether the byte, read again, is another one than it was."""
         ...
 
 

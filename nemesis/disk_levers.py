@@ -1,0 +1,148 @@
+"""The nodes' disks as the nemesis acts on them and observes them: Protocols of the `World`, and what they measure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Protocol, runtime_checkable
+
+
+class Tail(StrEnum):
+    """What a power cut leaves of the newest bytes that were not synced; the values are the words of plans."""
+
+    GONE = "gone"
+    TORN = "torn"  # their first half
+    ZEROED = "zeroed"  # all but a sector in their middle, which is zeros
+    FLIPPED = "flipped"  # all of them, with one bit wrong
+
+
+FIRST_JOURNALED_STATE = 1_000_000
+
+
+@dataclass(frozen=True, slots=True)
+class CrashState:
+    """One of the many states in which a power cut may leave the unsynced files. The number decides what each keeps."""
+
+    number: int
+
+    @property
+    def is_journaled(self) -> bool:
+        """Whether it is one of the states that follow the rules of ext4 and XFS, and not only those of POSIX."""
+        return self.number >= FIRST_JOURNALED_STATE
+
+
+class Arises(StrEnum):
+    """Where a power cut can leave a store as a crash state has left it."""
+
+    ON_EXT4_OR_XFS = "ext4-or-xfs"
+    BY_POSIX = "posix"
+    PERHAPS = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Canaries:
+    """Which of two files a node's disk still holds after a power cut: the one that was synced, the one that was not."""
+
+    synced: bool
+    unsynced: bool
+    unsynced_bytes: int = 0  # of the node's own that a part is left of, where that was asked for
+    files: Mapping[str, str] = field(default_factory=dict)  # what each file with such bytes has kept, by its path
+    arises: Arises | None = None  # of a crash state, if the disks can tell
+    because: str = ""  # why it may not arise on ext4 or XFS
+
+
+@runtime_checkable
+class DisarmableDisks(Protocol):
+    """`Disks` that can undo `arm`. It is a protocol of its own, since implementations of `Disks` need not have it."""
+
+    async def disarm(self, node: str) -> None:
+        """Let the node's syncs succeed again, since the power cut for which it was armed does not take place."""
+        ...
+
+
+class Disks(Protocol):
+    """Disks of single nodes, each of which loses with its power whatever was not synced."""
+
+    async def arm(self, node: str, tail: Tail | CrashState = Tail.GONE) -> None:
+        """Write both canaries anew, and sync the first only. Raises LeverError if the node has no disk of its own.
+
+        If a part of what is not synced shall be left, no sync succeeds from now on, so that there is something.
+        """
+        ...
+
+    async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
+        """Stop the node and its disk in one moment; return what was done. The disk is back for the node's next start.
+
+        Raises LeverError if the node does not run.
+        """
+        ...
+
+    async def canaries(self, node: str) -> Canaries:
+        """Look for both files."""
+        ...
+
+
+class DiskFailure(StrEnum):
+    """The ways in which a disk can fail for a time; the values are the words of plans."""
+
+    FAIL_WRITES = "fail-writes"
+    FAIL_SYNCS = "fail-syncs"
+    FULL = "full"
+    READ_ONLY = "read-only"
+    SLOW = "slow"
+    HUNG = "hung"
+
+
+@dataclass(frozen=True, slots=True)
+class DiskProbe:
+    """The result of writing and syncing a test file on the disk of a node."""
+
+    answered: bool
+    error: str = ""  # the errno's name
+    step: str = ""  # at which it came: write or sync
+    took_ms: float = 0.0  # of the sync
+
+    @property
+    def well(self) -> bool:
+        """Whether both succeeded."""
+        return self.answered and not self.error
+
+    def told(self) -> dict[str, object]:
+        """As evidence."""
+        result_text = (
+            "no answer" if not self.answered else f"{self.error} at the {self.step}" if self.error else "synced"
+        )
+        return {"file": result_text, "sync_ms": round(self.took_ms, 3)}
+
+
+class FailingDisks(Protocol):
+    """Disks of single nodes that can be made to fail. Several faults of one disk add up. Levers raise LeverError."""
+
+    async def trouble(self, node: str, fault_id: str, trouble: DiskFailure, delay_s: float) -> str:
+        """Let the node's disk fail in this way from now on; ``delay_s`` is that of each sync of a slow one."""
+        ...
+
+    async def mend(self, node: str, fault_id: str) -> str:
+        """End what this fault did to it."""
+        ...
+
+    async def look(self, node: str, timeout_s: float) -> DiskProbe:
+        """Write and sync a file beside those of the node."""
+        ...
+
+
+class Corruption(Protocol):
+    """Damage to single bits that nodes have stored. Levers raise LeverError."""
+
+    async def corrupt(self, node: str, fault_id: str) -> str:
+        """Flip one bit of a message that the node has synced; return what was done."""
+        ...
+
+    async def restore(self, node: str, fault_id: str) -> str:
+        """Put it right again."""
+        ...
+
+    async def damaged(self, node: str, fault_id: str) -> bool:
+        """Whether the byte, read again, is another one than it was."""
+        ...
