@@ -14,7 +14,7 @@ import os
 import shlex
 import signal
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -33,8 +33,8 @@ from lab.plans.topology import NAMESRV_PORT, has_effect
 from lab.recording.journal import Journal
 from lab.recording.merge import merge_journals, remove_journals
 from lab.recording.rundir import RunDir
-from lab.run.client_workers import ClientWorkers
-from lab.run.drain import DrainPhase, Outcome, drain_bounds, render_step
+from lab.run.drain import DrainPhase, Outcome, drain_bounds
+from lab.run.drain_reporting import PhaseRecordingWorkers, ShownSteps
 from lab.run.drain_target import DrainTarget
 from lab.run.fault_scheduler import FaultRecorder, FaultScheduler
 from lab.run.foreign_programs import render_foreign_programs
@@ -419,8 +419,8 @@ class Run:
             self.topology,
             drain_bounds(self.plan.drain, self.cluster.system.declaration),
             target,
-            _PhaseRecordingWorkers(self.pool, self.plan, self.record),
-            _ShownSteps(self.record, self.show),
+            PhaseRecordingWorkers(self.pool, self.plan, self.record),
+            ShownSteps(self.record, self.show),
             consumes=self.plan.load.workload != "log" and self.plan.load.consumers > 0,
             consuming_removes=self.cluster.system.abilities.consuming_removes,
             held_back=self.cluster.system.abilities.held_back,
@@ -544,34 +544,6 @@ class Run:
 
     def _since(self) -> float:
         return time.monotonic() - self._began
-
-
-class _PhaseRecordingWorkers(ClientWorkers):
-    """Records the end of the load at the moment when no operation is outstanding any more."""
-
-    def __init__(self, pool: WorkerPool, plan: Plan, record: LabJournal) -> None:
-        super().__init__(pool, plan)
-        self._record = record
-
-    async def stop_load(self) -> tuple[bool, str]:
-        """Carry out rule D1, then record the phases."""
-        done = await super().stop_load()
-        self._record.phase("load-end")
-        self._record.phase("drain-begin")
-        return done
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class _ShownSteps:
-    """Records the steps of the drain, and prints them too; successful steps for single queues are not printed."""
-
-    record: LabJournal
-    show: Show
-
-    def step(self, rule: str, scope: str, ok: bool, detail: str, excluded: Sequence[str]) -> None:
-        self.record.step(rule, scope, ok, detail, excluded)
-        if not ok or "/" not in scope:
-            self.show.line(render_step(rule, scope, ok, detail[:160]))
 
 
 class _LogFile(logging.FileHandler):
