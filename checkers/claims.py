@@ -157,6 +157,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """Kinds of faults that a search leaves out whatever the copies allow, each with the reason."""
     caveats: list[str] = msgspec.field(default_factory=list)
     """Sentences about the cluster or the run that every reader of the verdict must know."""
+    differences: list[str] = msgspec.field(default_factory=list)
+    """Sentences that say why the tested cluster is not the one that the user described. With any, no run is valid."""
 
     @property
     def fails_over(self) -> bool:

@@ -10,7 +10,7 @@ from typing import Any, Final
 from checkers.check_budget import crash_text
 from checkers.check_names import code_of, name_of
 from checkers.checks.soundness.history_sound import is_broken
-from checkers.explanation.explain_verdict import Explanation, about_system, explain
+from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain
 from checkers.explanation.promise import promise_text
 from checkers.explanation.service_explanations import service_remarks
 from checkers.facts.facts import Facts
@@ -29,12 +29,13 @@ def not_applicable(history: History) -> dict[str, str]:
 
 def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...], folder: Path | None) -> Verdict:
     """Return the verdict of a run. It is the worst result of its checks, but not valid if one of the `required` checks
-    did not run, and unknown if the history is broken. `folder` is that of the run; the advice may name its plan."""
+    did not run or the cluster was not the user's, and unknown if the history is broken. `folder` is that of the run;
+    the advice may name its plan."""
     history = facts.history
     ran = {record.checker for record in records}
     missing = [name for name in required if name not in ran]
     valid = worst(record.valid for record in records)
-    if missing:
+    if missing or differences_of(history):
         valid = max(valid, Validity.UNKNOWN)
     is_history_broken = is_broken(history)
     if is_history_broken:
@@ -111,6 +112,7 @@ def _why(
         detail = f": {soundness.reasons[0]}" if soundness is not None and soundness.reasons else ""
         reasons.append(f"the history is broken, so nothing it shows can be relied on{detail}")
     reasons.extend(_survival(_record_of(records, "C1"), valid, facts.history.meta.words))
+    reasons.extend(differences_of(facts.history))
     for level in (Validity.INVALID, Validity.UNKNOWN):
         for record in records:
             if record.valid is level:

@@ -72,6 +72,7 @@ class Container:
     groups: tuple[str, ...] = ()  # further groups of that user
     working_folder: str = ""
     host_name: str = ""  # by default the node's name
+    domain_name: str = ""
     mounts: tuple[Mount, ...] = ()  # the image's volumes are added
     read_only: bool = False  # of the root file system
     ulimits: Mapping[str, tuple[int, int]] = field(default_factory=dict)  # soft and hard by name; -1 is no limit
@@ -81,6 +82,7 @@ class Container:
     extra_hosts: Mapping[str, str] = field(default_factory=dict)  # addresses by name, beside those of all `Endpoint`s
     shm_bytes: int = 64 << 20
     stop_signal: str = ""
+    no_new_privileges: bool = False  # programs with the setuid bit or with capabilities gain nothing
     secrets: tuple[str, ...] = field(default=(), repr=False)  # strings that are masked in the container's output
 
     @property

@@ -26,7 +26,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
-from checkers.history.columns import DRAIN
+from checkers.history.columns import DRAIN, History
 from checkers.history.meta import APPLICATION, Meta
 from checkers.summary import Cause
 from checkers.verdict import Record, Severity, Validity
@@ -78,6 +78,7 @@ def explain(
     caveats = facts.history.meta.claims.caveats
     why = [
         _result_text(facts, records, valid, unhandled.count),
+        *differences_of(facts.history),
         *loss_sentences,
         *unhandled.sentences,
         eviction_text(facts),
@@ -110,6 +111,12 @@ def explain(
     causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
     causes += totals(facts, unhandled.messages, "never handled")
     return Explanation(tuple(dict.fromkeys(sentence for sentence in why if sentence)), advice, edits, tuple(causes))
+
+
+def differences_of(history: History) -> list[str]:
+    """Return why the tested cluster is not the user's: as the lab knew it when the load ended, or else at its start."""
+    noted = [event.value for event in history.lab("differences") if isinstance(event.value, list)]
+    return [str(sentence) for sentence in noted[-1]] if noted else history.meta.claims.differences
 
 
 def about_system(meta: Meta) -> dict[str, Any]:
@@ -229,6 +236,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         return f"No message is known to be lost, but only the newest {promised - undecided:,} could be read back."
     if undecided:
         return f"{missing} are missing, and nothing proves them lost."
+    if differences_of(facts.history):
+        return "No acknowledged message is known to be lost, but a part of the cluster was missing."
     return "No acknowledged message is known to be lost, but the run proves nothing."
 
 

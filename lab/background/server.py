@@ -145,6 +145,9 @@ class Server:
             return
         await opening
         await self._refuse_odd_settings()
+        replicas = {group.name: group.nodes for group in self._cluster.topology.groups}
+        if replicas and (differences := self._cluster.system.claims(replicas).differences):
+            raise SetupError(" ".join(differences))  # a test would pass on another cluster than the user's
         world = self._cluster.world(self._journal.now)
         self._fault_scheduler = FaultScheduler(
             (),

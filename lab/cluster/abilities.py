@@ -17,6 +17,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -69,12 +70,24 @@ def ability(name: str) -> Ability:
     """Test one ability, once in the life of this process. Raises KeyError for an unknown name."""
     trial = _TRIALS[name]
     try:
-        trial()
+        _outside_event_loop(trial)
     except (_LackingError, NamespaceError) as lacking:
         return Ability(False, str(lacking))
     except Exception as error:  # `lab doctor` reports every failure as a missing ability
         return Ability(False, f"{type(error).__name__}: {error}")
     return Ability(True)
+
+
+def _outside_event_loop(trial: Callable[[], None]) -> None:
+    """Carry out a trial, which may start an event loop: in a thread of its own if this thread runs one."""
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        pass
+    else:
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(trial).result()
+    return trial()
 
 
 def missing(*names: str) -> str | None:

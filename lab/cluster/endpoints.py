@@ -49,7 +49,10 @@ class Endpoints:
         """
         uses = Counter(name for names in self.names.values() for name in names)
         lines = ["127.0.0.1 localhost", "::1 ip6-localhost ip6-loopback"]
-        lines += [f"{address} {name}" for name, address in first.items()]
+        lines += [  # the first name of a line is the canonical one of the others
+            " ".join([address, *(name for name in first if first[name] == address)])
+            for address in dict.fromkeys(first.values())
+        ]
         for address, names in self.names.items():
             if listed := [name for name in names if name not in first and (with_shared_names or uses[name] == 1)]:
                 lines.append(" ".join([address, *listed]))

@@ -27,6 +27,7 @@ from lab.cluster.cleanup_process import CleanupProcess
 from lab.cluster.containers.bundle import stop_signal_of
 from lab.cluster.containers.runtime import Containers
 from lab.cluster.hosts import Hosts
+from lab.cluster.log_causes import cause_text
 from lab.cluster.machines import Machines
 from lab.cluster.manifest import Manifest, start_ticks
 from lab.cluster.node_cgroups import NodeCgroups
@@ -42,7 +43,6 @@ from nemesis.world import LeverError, NodeState, PortState
 READY_POLL_S = 0.01
 EXIT_WAIT_S = 10.0
 STOPPED_WAIT_S = 2.0
-STDERR_HEAD = 600
 STDERR_TAIL = 2000
 
 
@@ -459,8 +459,8 @@ class Supervisor(NodeTable[NodeProcess]):
             text = read_file(self.spec(node).folder / "stderr").strip()
         except OSError:
             return ""
-        head = text[:-STDERR_TAIL][:STDERR_HEAD] if self.incarnation(node) == 1 else ""  # before a long stack trace
-        beginning = f"; its stderr begins: {head}\n…" if head else ""
+        cause = cause_text(text, node) if len(text) > STDERR_TAIL else ""  # it may stand before a long stack trace
+        beginning = f"; {cause}\n…" if cause else ""
         return f"{beginning}; the end of its stderr: {text[-STDERR_TAIL:]}" if text else "; its stderr is empty"
 
 

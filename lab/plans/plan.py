@@ -19,7 +19,7 @@ from lab.plans.fault_tables import Nemesis as Nemesis
 from lab.plans.key_doc import Setting as Setting
 from lab.plans.key_doc import key_doc
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
-from lab.plans.system_names import OWN_NODES, SYSTEM_FILE_SUFFIX, names_text
+from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
 
 PLAN_NAME = re.compile(r"[^\W_][\w.-]{0,99}")  # it becomes the name of a folder
@@ -237,12 +237,12 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     @property
     def names_file(self) -> bool:
         """Whether ``system`` is the path of a user's own system file or compose file."""
-        return self.system.endswith(SYSTEM_FILE_SUFFIX) or self.names_compose_file
+        return is_system_file(self.system) or self.names_compose_file
 
     @property
     def names_compose_file(self) -> bool:
         """Whether ``system`` is the path of a compose file."""
-        return self.system.endswith(COMPOSE_SUFFIXES)
+        return is_compose_file(self.system)
 
     @property
     def has_system_file(self) -> bool:

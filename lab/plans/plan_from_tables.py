@@ -4,7 +4,7 @@ A wrong value is replaced by its default, so that the other values can be checke
 """
 
 import typing
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -48,6 +48,16 @@ def place_text(place: Place) -> str:
     for step in place:
         text += f" {step + 1}:" if isinstance(step, int) else f" {step}" if text.endswith(":") else f".{step}"
     return text.strip(".").removesuffix(":")
+
+
+def dotted(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield the settings of a table, with the keys of inner tables joined by dots. TOML reads ``retention.ms = -1`` as
+    a table ``retention``."""
+    for key, value in table.items():
+        if isinstance(value, Mapping) and value:
+            yield from dotted(value, f"{prefix}{key}.")
+        else:
+            yield f"{prefix}{key}", value
 
 
 def _by_system(tables: Mapping[str, Any]) -> Mapping[str, Any]:

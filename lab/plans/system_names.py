@@ -28,13 +28,31 @@ ENTRIES: Final[Mapping[str, Entry]] = {
 """The systems by the name that plans give them. A port of a compose file is offered to their drivers in this order."""
 SHIPPED_SYSTEMS: Final = tuple(name for name, entry in ENTRIES.items() if entry.has_system_file)
 """The systems whose system file comes with the lab."""
+OTHER_NAMES: Final = {"redis": "valkey", "jetstream": "nats", "nats-server": "nats", "rabbit": "rabbitmq"}
+"""What people also call these systems."""
 SYSTEM_FILE_SUFFIX: Final = ".py"
 COMPOSE_SUFFIXES: Final = (".yml", ".yaml")
 
 
 def is_system(word: str) -> bool:
     """Return whether a word is the name of a system, or the path of a system file or a compose file."""
-    return word in ENTRIES or word.endswith((SYSTEM_FILE_SUFFIX, *COMPOSE_SUFFIXES))
+    return word in ENTRIES or word.lower().endswith((SYSTEM_FILE_SUFFIX, *COMPOSE_SUFFIXES))
+
+
+def is_system_file(word: str) -> bool:
+    """Return whether a word is the path of a system file."""
+    return word.lower().endswith(SYSTEM_FILE_SUFFIX)
+
+
+def is_compose_file(word: str) -> bool:
+    """Return whether a word is the path of a compose file."""
+    return word.lower().endswith(COMPOSE_SUFFIXES)
+
+
+def system_named(word: str) -> str:
+    """Return the name that the lab has for a system: ``kafka`` for ``Kafka``. Any other word is returned as it is."""
+    name = word.strip().lower()
+    return name if name in ENTRIES else OTHER_NAMES.get(name, word)
 
 
 def names_text() -> str:
@@ -45,4 +63,4 @@ def names_text() -> str:
 
 def stands_for_a_plan(path: PurePath) -> bool:
     """Return whether a file that is given in place of a plan is the system of a default plan."""
-    return path.suffix in COMPOSE_SUFFIXES
+    return is_compose_file(path.name)

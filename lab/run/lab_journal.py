@@ -56,6 +56,11 @@ class LabJournal:
         """Write the beginning of a phase: load-begin, load-end, drain-begin, drain-end or interrupted."""
         self._write("phase", name)
 
+    def differences(self, sentences: Sequence[str]) -> None:
+        """Write why the cluster is not the user's, if it is not. A job may fail after the first event was written."""
+        if sentences:
+            self._write("differences", list(sentences))
+
     def step(self, rule: str, scope: str, ok: bool, detail: str, excluded: Sequence[str]) -> None:
         """Write whether one rule of the drain was kept, in one scope (a group, a queue, or everything)."""
         value = {"rule": rule, "scope": scope, "ok": ok, "detail": detail, "excluded": list(excluded)}

@@ -415,6 +415,7 @@ class Run:
     async def _drain(self, target: DrainTarget) -> Outcome:
         self.show.line("load ends; now all faults are healed, the cluster gets ready, and all messages are read back")
         claims = self.cluster.system.claims({group.name: group.nodes for group in self.topology.groups})
+        self.record.differences(claims.differences)
         phase = DrainPhase(
             self.topology,
             drain_bounds(self.plan.drain, self.cluster.system.declaration),

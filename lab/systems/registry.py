@@ -5,7 +5,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from lab.plans.system_names import COMPOSE_SUFFIXES, ENTRIES, OWN_NODES, SYSTEM_FILE_SUFFIX
+from lab.plans.system_names import ENTRIES, OWN_NODES, is_compose_file, is_system_file, system_named
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -26,12 +26,12 @@ def product_named(system: str) -> Product:
     An unknown name gets the default product, so that the other mistakes of its plan are found together with that one.
     No cluster starts from such a plan.
     """
-    if system.endswith(COMPOSE_SUFFIXES):
+    if is_compose_file(system):
         module = "compose.product"
-    elif system.endswith(SYSTEM_FILE_SUFFIX):
+    elif is_system_file(system):
         module = "files.product"
     else:
-        module = ENTRIES.get(system, ENTRIES[OWN_NODES]).module
+        module = ENTRIES.get(system_named(system), ENTRIES[OWN_NODES]).module
     product: Product = import_module(f"lab.systems.{module}").PRODUCT
     return product
 

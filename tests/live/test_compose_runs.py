@@ -102,6 +102,14 @@ def test_the_advised_line_makes_the_run_valid_although_a_helper_fails(shop):
     assert "appendfsync is a setting of the servers" in refused.err
 
 
+def test_no_run_is_valid_after_a_job_has_failed(shop):
+    job = "  topics: {image: busybox, command: sh -c 'echo no route to store; exit 3'}\n  dashboard:"
+    (shop / "compose.yml").write_text(SHOP.replace("  dashboard:", job))
+    judged = run(shop, "--appendfsync no", "--appendfsync always")
+    assert judged.code == 3, str(judged)
+    assert judged.verdict["why"][1] == "topics ended with exit code 3; the output of topics ends: no route to store."
+
+
 def test_messages_in_a_tmpfs_are_named_and_no_setting_is_advised(shop):
     judged = run(shop, '"./data:/data"]', "]\n    tmpfs: /data")
     assert judged.code == 1, str(judged)

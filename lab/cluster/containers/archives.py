@@ -5,6 +5,7 @@ import hashlib
 import lzma
 import os
 import tarfile
+import tempfile
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,7 +14,7 @@ from typing import IO, Any, Final, TypeVar
 import msgspec
 import zstandard
 
-from lab.cluster.containers.layers import BoundedEntry, Unpacker, resolved
+from lab.cluster.containers.layers import BYTES_MAX, ZSTD_MAGIC, BoundedEntry, Unpacker, resolved
 from lab.errors import SetupError
 
 T = TypeVar("T")
@@ -174,14 +175,31 @@ class Archive:
 
 
 @contextlib.contextmanager
-def opened(path: Path, origin: str) -> Iterator[Archive]:
-    """Open an archive. Whatever is wrong with it raises SetupError, in which it is called ``origin``."""
+def opened(path: Path, origin: str, scratch: Path | None = None) -> Iterator[Archive]:
+    """Open an archive. Whatever is wrong with it raises SetupError, in which it is called ``origin``. One that zstd has
+    compressed needs room in the folder ``scratch``."""
     try:
-        with contextlib.nullcontext() if path.is_dir() else tarfile.open(path, tarinfo=BoundedEntry) as tar:
+        with contextlib.nullcontext() if path.is_dir() else _opened_tar(path, scratch) as tar:
             yield Archive(path, tar)
     except _DAMAGE as error:
         reason = "it is not a complete tar file" if isinstance(error, tarfile.ReadError) else error
         raise SetupError(f"{origin} cannot be unpacked: {reason}") from None
+
+
+@contextlib.contextmanager
+def _opened_tar(path: Path, scratch: Path | None) -> Iterator[tarfile.TarFile]:
+    with contextlib.ExitStack() as files:
+        file: IO[bytes] = files.enter_context(path.open("rb"))
+        is_zstd = file.read(len(ZSTD_MAGIC)) == ZSTD_MAGIC
+        file.seek(0)
+        if is_zstd:  # its stream cannot seek
+            reader = zstandard.ZstdDecompressor().stream_reader(file, read_across_frames=True)
+            file = files.enter_context(tempfile.TemporaryFile(dir=scratch))
+            while data := reader.read(1 << 20):
+                if file.write(data) and file.tell() > BYTES_MAX:
+                    raise ValueError(f"it has more than {BYTES_MAX >> 30} GiB, which is the limit")
+            file.seek(0)
+        yield files.enter_context(tarfile.open(fileobj=file, tarinfo=BoundedEntry))
 
 
 def _id(configuration: bytes) -> str:

@@ -118,6 +118,7 @@ def process_of(container: Container, host_name: str, argv: Sequence[str]) -> dic
         "cwd": os.path.join("/", container.working_folder or container.image.working_folder),
         "user": {"uid": account.uid, "gid": account.gid, "umask": 0o022, "additionalGids": groups},
         "capabilities": {"bounding": bounding, "effective": held, "permitted": held},
+        "noNewPrivileges": container.no_new_privileges,
         "rlimits": [_limit(name, *values) for name, values in {"nofile": (-1, -1), **container.ulimits}.items()],
     }
 

@@ -40,15 +40,17 @@ def leave_relay_outside() -> None:
     os.environ[RELAY_VARIABLE] = f"/proc/{os.getpid()}/fd/{lab_end} pipe:[{os.fstat(lab_end).st_ino}]"
 
 
-def run_engine(argv: Sequence[str], timeout_s: float) -> subprocess.CompletedProcess[str]:
-    """Run a command of docker or podman; one that takes too long counts as failed. Raises OSError."""
+def run_engine(argv: Sequence[str], timeout_s: float, output: Path | None = None) -> subprocess.CompletedProcess[str]:
+    """Run a command of docker or podman; one that takes too long counts as failed. The file ``output`` gets its
+    standard output, if one is given. Raises OSError."""
     try:
-        if argv[0] == "podman" and (relay := _relay()) is not None:
+        if argv[0] == "podman" and output is None and (relay := _relay()) is not None:
             return _relayed(relay, argv, timeout_s)
-        return subprocess.run(
-            argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", timeout=timeout_s,
-            check=False,
-        )  # fmt: skip
+        with contextlib.nullcontext(subprocess.PIPE) if output is None else output.open("wb") as stdout:
+            return subprocess.run(
+                argv, stdin=subprocess.DEVNULL, stdout=stdout, stderr=subprocess.PIPE, text=True, errors="replace",
+                timeout=timeout_s, check=False,
+            )  # fmt: skip
     except subprocess.TimeoutExpired:
         return subprocess.CompletedProcess(argv, 1, "", f"no answer within {timeout_s:g} s")
 

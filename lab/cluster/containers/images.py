@@ -26,8 +26,9 @@ from lab.errors import LabError, SetupError
 
 VARIABLE: Final = IMAGES_VARIABLE
 ENGINES: Final = ("docker", "podman")
-SUFFIXES: Final = (".tar", ".tar.gz", ".tgz", ".tar.xz", ".tar.bz2")
+SUFFIXES: Final = (".tar", ".tar.gz", ".tgz", ".tar.xz", ".tar.bz2", ".tar.zst", ".tar.zstd", ".tzst")
 PLATFORM: Final = f"linux/{ARCHITECTURE}"
+NAMES_SHOWN: Final = 12
 INSPECT_S: Final = 30.0
 SAVE_S: Final = 1800.0
 _REFERENCE: Final = re.compile(r"[A-Za-z0-9][\w.:/@-]{0,400}", re.ASCII)
@@ -80,36 +81,64 @@ def short_name(name: str) -> str:
     return name if ":" in name.rpartition("/")[2] else f"{name}:latest"
 
 
+def _with_tag(name: str) -> str:
+    """Return a name that means one image to `docker save`, which takes one without a tag for all tags."""
+    is_single = re.fullmatch(r"[0-9a-f]{12,64}", name) or ":" in name.rpartition("/")[2]
+    return name if is_single else f"{name}:latest"
+
+
 def _is_named(image: Listed, name: str) -> bool:
     """A digest decides if the archive knows any. Docker's own layout does not, so there the tag beside it decides."""
     tag, _, digest = name.partition("@")
     if digest and any(own.startswith("sha256:") for own in image.names):
         return digest in image.names
-    return name == image.id or (short_name(tag) in map(short_name, image.names) and (not digest or ":" in tag))
+    return name == image.id or (short_name(tag) in map(short_name, image.names) and not _is_bare_digest(name))
 
 
 def _from_folder(name: str, folder: Path) -> tuple[Path, str]:
     if not folder.is_dir():
         raise SetupError(f"{VARIABLE} names {folder}, which is not a folder")
-    damaged, named = [], []
+    damaged, skipped, listed = [], [], []
     for path in sorted(folder.iterdir()):
-        if (path.name.endswith(SUFFIXES) and path.is_file()) or (path / "index.json").is_file():
+        if (path.name.lower().endswith(SUFFIXES) and path.is_file()) or (path / "index.json").is_file():
             try:
-                named += [(path, image) for image in _listing(path) if _is_named(image, name)]
+                listed += [(path, image) for image in _listing(path)]
             except SetupError as error:
                 damaged.append(str(error))
+        elif not path.name.startswith("."):
+            skipped.append(path.name)
+    named = [(path, image) for path, image in listed if _is_named(image, name)]
     if not named and damaged:  # the image may be in there
         raise SetupError(f"the image {name} is in no archive that can be read: {damaged[0]}")
     if not named:
         file = re.sub(r"\W+", "-", name)
         raise MissingImageError(
-            f"the image {name} is in no archive in {folder} ({VARIABLE}): docker save -o {folder}/{file}.tar {name}"
+            f"the image {name} is in no archive in {folder} ({VARIABLE}){_contents_text(listed, skipped)}; save it: "
+            f"docker save -o {folder}/{file}.tar {_with_tag(name)}"
+            + ("; Docker's archives have no digests, so write a tag before the @" if _is_bare_digest(name) else "")
         )
     path, image = _runnable(name, named)
     if not (place := _place(image)).is_dir():
         with _scratch() as scratch:
             _unpack(path, str(path), image, scratch)
     return place, str(path)
+
+
+def _is_bare_digest(name: str) -> bool:
+    tag, at, _ = name.partition("@")
+    return bool(at) and _with_tag(tag) != tag
+
+
+def _contents_text(listed: list[tuple[Path, Listed]], skipped: list[str]) -> str:
+    """Return which names the archives of a folder have and which of its entries are none, as the end of a clause."""
+    names = [
+        f"{name} ({path.name})"
+        for path, image in listed
+        for name in [name for name in image.names if not name.startswith("sha256:")] or ["an image without a name"]
+    ]
+    parts = (("; it has ", [*dict.fromkeys(names)]), ("; skipped, as neither a tar file nor an OCI folder: ", skipped))
+    shown = ((words, [*items[:NAMES_SHOWN], *["…"] * (len(items) > NAMES_SHOWN)]) for words, items in parts if items)
+    return "".join(words + ", ".join(items) for words, items in shown)
 
 
 def _runnable(name: str, named: list[tuple[Path, Listed]]) -> tuple[Path, Listed]:
@@ -131,7 +160,7 @@ def _listing(path: Path) -> list[Listed]:
     if kept is not None:
         with contextlib.suppress(FileNotFoundError, msgspec.DecodeError):
             return msgspec.json.decode(kept.read_bytes(), type=list[Listed])
-    with opened(path, str(path)) as archive:
+    with opened(path, str(path), _cache()) as archive:
         images = archive.images()
     if kept is not None:
         kept.write_bytes(msgspec.json.encode(images))
@@ -148,7 +177,7 @@ def _from_engine(name: str) -> tuple[Path, str]:
             continue
         link = _cache() / f"engine-{engine_id[1]}"  # with containerd's store, Docker's id is that of an index
         if not link.is_dir():
-            _save(engine, name, link)
+            _save(engine, _with_tag(name), link)
         return link.resolve(), engine
     raise MissingImageError(
         f"the image {name} is not on this machine ({'; '.join(answers) or 'it has neither docker nor podman'}): run "
@@ -160,6 +189,8 @@ def _save(engine: str, name: str, link: Path) -> None:
     with _scratch() as scratch:
         path, origin = scratch / "saved.tar", f"what `{engine} save {name}` wrote"
         saved = run_engine([engine, "save", "--output", str(path), name], SAVE_S)
+        if saved.returncode:  # a snap's Docker may not write into hidden folders, nor a user's Podman into root's
+            saved = run_engine([engine, "save", name], SAVE_S, output=path)
         if saved.returncode:
             raise SetupError(f"`{engine} save {name}` failed: {_last_line(saved.stderr)}")
         with opened(path, origin) as archive:
@@ -180,7 +211,7 @@ def _unpack(path: Path, origin: str, image: Listed, scratch: Path) -> None:
     if _place(image).is_dir():  # another process was faster
         return
     (folder := scratch / "image").mkdir()
-    with opened(path, origin) as archive:
+    with opened(path, origin, scratch) as archive:
         archive.unpack(image, folder, keeps_owners=is_machine_root())
     folder.rename(_place(image))
 

@@ -18,6 +18,8 @@ BYTES_MAX: Final = 32 << 30
 ENTRIES_MAX: Final = 2_000_000
 HEADER_BYTES_MAX: Final = 1 << 20
 LINKS_MAX: Final = 40  # as in the kernel
+CAPABILITIES: Final = "security.capability"
+ZSTD_MAGIC: Final = b"\x28\xb5\x2f\xfd"
 WHITEOUT: Final = ".wh."
 OPAQUE: Final = ".wh..wh..opq"
 _HEADERS: Final = (
@@ -158,6 +160,9 @@ class Unpacker:
         if not entry.issym():
             own = 0 if self._keeps_owners else stat.S_IRWXU if entry.isdir() else stat.S_IRUSR
             place.chmod(stat.S_IMODE(entry.mode) | own)
+        if self._keeps_owners and entry.isreg() and (rights := entry.pax_headers.get(f"SCHILY.xattr.{CAPABILITIES}")):
+            with contextlib.suppress(OSError):  # the cache's file system has no extended attributes
+                os.setxattr(place, CAPABILITIES, rights.encode(errors="surrogateescape"))
         with contextlib.suppress(OverflowError, ValueError):
             os.utime(place, (entry.mtime, entry.mtime), follow_symlinks=False)
 
@@ -184,7 +189,7 @@ def _decompressed(layer: IO[bytes]) -> IO[bytes]:
     layer.seek(0)
     if magic.startswith(b"\x1f\x8b"):
         return cast(IO[bytes], gzip.GzipFile(fileobj=layer, mode="rb"))
-    if magic == b"\x28\xb5\x2f\xfd":
+    if magic == ZSTD_MAGIC:
         return zstandard.ZstdDecompressor().stream_reader(layer, read_across_frames=True)
     return layer
 

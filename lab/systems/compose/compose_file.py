@@ -9,7 +9,8 @@ from checkers.explanation.formatting import joined
 from lab.errors import NotSurveyedError, PlanError
 from lab.plans.plan import HELPER, Plan
 from lab.plans.topology import property_text
-from lab.systems.compose.findings import Findings, cached_findings
+from lab.systems.compose.findings import SILENT, Findings, cached_findings
+from lab.systems.compose.needed_services import TO_EXCLUDE, is_needed
 from lab.systems.compose.own_system import OwnDriver, drivers_of
 from lab.systems.compose.passwords import masked
 from lab.systems.compose.project import Project, read_project
@@ -74,6 +75,8 @@ class ComposeFile(SystemFile):
         self.driver = next(driver for driver in drivers_of(project) if driver.name == findings.driver)
         self.in_memory: dict[str, str] = {}
         """The tmpfs mount of each broker that keeps its messages in one; known when the cluster has started."""
+        self.failures = {name: text + findings.causes.get(name, "") for name, text in findings.failures.items()}
+        """How each service has failed, in the survey or in this run: the end of a sentence that its name begins."""
         own = self.driver.file if isinstance(self.driver, OwnDriver) else None
         super().__init__(project.path if own is None else own.path, b"" if own is None else own.source)
         self.digest = project.digest
@@ -119,7 +122,9 @@ class ComposeFile(SystemFile):
     def caveats(self, plan: Plan) -> list[str]:
         """Return what a reader of the verdict must know about the cluster."""
         sentences = self.topic_remarks(plan)
-        if untested := [*self.findings.survey.left_out, *self.findings.other_products]:
+        lacking = self._lacking()
+        untested = [*self.findings.survey.left_out, *self.findings.other_products]
+        if untested := [name for name in untested if name not in lacking]:
             sentences.append(f"The verdict does not cover {joined(untested)}.")
         for folder in dict.fromkeys(self.in_memory.values()):
             brokers = joined([name for name, own in self.in_memory.items() if own == folder])
@@ -127,9 +132,33 @@ class ComposeFile(SystemFile):
                 f"The messages of {brokers} lie in the tmpfs {folder}, which every restart empties. "
                 "Mount a volume there instead."
             )
-        if absent := [*self.project.without_image, *self.findings.failures]:
+        if absent := [name for name in (*self.project.without_image, *self.failures) if name not in lacking]:
             sentences.append(f"The cluster ran without {joined(absent)}.")
         return sentences
+
+    def differences(self) -> list[str]:
+        """Return why the cluster that is tested is not the one in the file, and the way out; nothing if it is."""
+        names_by_reason: dict[str, list[str]] = {}
+        for name, reason in self._lacking().items():
+            names_by_reason.setdefault(reason, []).append(name)
+        if not (names := [name for group in names_by_reason.values() for name in group]):
+            return []
+        sentences = [f"{joined(group, len(group))}{reason.rstrip('.')}." for reason, group in names_by_reason.items()]
+        them = "that service" if len(names) == 1 else "these services"
+        return [*sentences, TO_EXCLUDE.format(names=joined(names), them=them)]
+
+    def _lacking(self) -> dict[str, str]:
+        """Return the services that the cluster needs and lacks, each with the words that follow its name."""
+        project, survey = self.project, self.findings.survey
+        services, drivers = {**project.without_image, **project.services}, drivers_of(project)
+        images = {services[name].image for name in survey.members}
+        reasons = {name: f" {failure}" for name, failure in self.failures.items()}
+        for name, service in project.without_image.items():
+            reasons[name] = f" did not run, because the image {service.image} is missing"
+        untested = {name: why for name, why in survey.left_out.items() if name not in survey.forwarders}
+        untested |= dict.fromkeys(self.findings.silent_servers, SILENT)
+        needed = {name: reason for name, reason in reasons.items() if is_needed(services[name], drivers, images)}
+        return needed | {name: f": not tested, because {why}" for name, why in untested.items()}
 
     def masked(self, text: str) -> str:
         """See `SystemFile`."""

@@ -4,9 +4,10 @@ import hashlib
 import os
 from collections import defaultdict
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
@@ -16,6 +17,8 @@ from lab.plans.plan import BROKER, HELPER
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.project import Project
 from lab.systems.downloading import cache_root
+
+SILENT: Final = "it starts a server, and no port answers"
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +31,8 @@ class Findings:
     jobs: tuple[str, ...]  # the services that have ended with exit code 0
     failures: Mapping[str, str]  # for each that has failed, the end of a sentence that begins with its name
     other_products: Mapping[str, str]  # for each service that another driver has recognized, that driver's name
+    causes: Mapping[str, str] = field(default_factory=dict)  # for each that has failed, what its output says of that
+    silent_servers: tuple[str, ...] = ()  # they run a server of the product, or did, and no port of theirs answers
 
     def roles(self, project: Project) -> dict[str, tuple[str, ...]]:
         """Return the nodes of each role, the brokers first and the helpers last."""
@@ -48,7 +53,9 @@ class Findings:
         reasons |= {name: "x-brokerlab says so" for name in helpers if project.services[name].options.get("role")}
         reasons |= {name: f"it is {other}, a second system" for name, other in self.other_products.items()}
         reasons |= dict.fromkeys(self.jobs, "a job that runs once")
-        reasons |= {name: f"it {failure}" for name, failure in self.failures.items()} | dict(self.survey.left_out)
+        reasons |= dict.fromkeys(self.silent_servers, SILENT)
+        reasons |= {name: f"it {failure}{self.causes.get(name, '')}" for name, failure in self.failures.items()}
+        reasons |= self.survey.left_out
         by_reason = defaultdict(list)
         for name in helpers:
             by_reason[reasons[name]].append(name)
@@ -87,6 +94,6 @@ def _cache_file(project: Project) -> Path:
 
 @cache
 def _code_digest() -> str:
-    """Return a digest of this package, since another version of a driver may find something else."""
-    sources = sorted(Path(__file__).parent.rglob("*.py"))
+    """Return a digest of this package and of the drivers, since another version may find something else."""
+    sources = sorted(Path(__file__).parents[1].glob("**/compose/**/*.py"))
     return hashlib.sha256(b"".join(map(Path.read_bytes, sources))).hexdigest()[:8]

@@ -82,7 +82,9 @@ class OwnDriver(Driver):
                 raise NotReadyError(f"{name} does not reply on port {port}")
             members[name] = Member(roles[name], port, ping)
         left_out = {name: "status() does not answer for it" for name in others if name not in members}
-        return Survey(self.file.title or self.file.path.stem, members, {}, left_out)
+        images = {running[name].service.image for name in members}
+        forwarders = tuple(name for name in left_out if running[name].service.image not in images)
+        return Survey(self.file.title or self.file.path.stem, members, {}, left_out, forwarders=forwarders)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
         """See `Driver`."""

@@ -13,11 +13,13 @@ SHORTEST: Final = 3
 """Masking a shorter string would garble the logs, and would give it away all the same."""
 _WORDS: Final = r"pass(?:word|wd|phrase)?s?|pwd|secret(?:_?key)?|token|cookie|(?:master|cli_)auth|credentials?|api_?key"
 _SECRET_NAME: Final = re.compile(rf"(?i)(?:{_WORDS})(?![a-z])")
+_BEFORE_NAMES: Final = r"(?<=auth-)pass\b|(?<=proxy_)pass\b|(?<=by)pass"
+"""Keys that end like that of a password, and that a name follows: of a Sentinel's master, or of a host."""
 _VALUE: Final = r"""(?:"([^"\n]+)"|'([^'\n]+)'|([^\s"',;]+))"""
 _IN_TEXT: Final = tuple(
     re.compile(pattern)
     for pattern in (
-        rf"""(?i)(?:{_WORDS})["']?(?:[ \t]*[=:][ \t]*|[ \t]+){_VALUE}""",
+        rf"""(?i)(?!{_BEFORE_NAMES})(?:{_WORDS})["']?(?:[ \t]*[=:][ \t]*|[ \t]+){_VALUE}""",
         rf"auth-pass[ \t]+\S+[ \t]+{_VALUE}",  # of a Sentinel, after the name of its master
         rf"(?:--auth[ =]|-cli\b[^\n]{{0,200}}? -a |add_user \S+ ){_VALUE}",
         r'\buser_\w{1,100}="([^"\n]+)"',  # JAAS

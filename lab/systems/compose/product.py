@@ -81,7 +81,8 @@ class ComposeProduct(FileProduct):
         assert isinstance(file, ComposeFile)
         promise = file.promise(plan)
         advice = (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress)
-        return replace(claims, edits=file.edits(advice), caveats=[*claims.caveats, *file.caveats(plan)])
+        caveats = [*claims.caveats, *file.caveats(plan)]
+        return replace(claims, edits=file.edits(advice), caveats=caveats, differences=file.differences())
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         from lab.systems.compose.system import SystemOfServices

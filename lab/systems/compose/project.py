@@ -17,17 +17,21 @@ from lab.cluster.containers.images import MissingImageError, load_image
 from lab.container_spec import Container, Endpoint, Image, MountKind
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import HELPER
+from lab.plans.plan_from_tables import dotted
 from lab.plans.synonyms import nearest
+from lab.plans.system_names import is_system_file, system_named
 from lab.systems.compose.drivers import shipped_drivers
 from lab.systems.compose.passwords import masked, passwords_of, spellings
-from lab.systems.compose.resolving import EXTENSION, UNSET, overrides_of, resolved
+from lab.systems.compose.resolving import ABOUT_FILES, EXTENSION, UNSET, resolved, unset_text
 from lab.systems.compose.service_tables import (
-    IGNORED_AT_STOPS,
     Table,
     has_limits,
+    node_count,
     node_names,
+    outline_of,
     refused_keys,
     services_of,
+    unapplied_keys,
 )
 from lab.systems.compose.services import FILE_BYTES_MAX, HEALTHY, Service
 from lab.systems.files.system_file import ROLE_NAME, digest_of, source_of
@@ -38,7 +42,9 @@ CONTAINERS_MAX: Final = 64
 FILES_MAX: Final = 200
 """How many files of one mounted folder are read. A folder with more holds data, and no configuration."""
 LOG_NAME: Final = re.compile(r"\.(log|aof|out)\b")
+DATA_NAME: Final = re.compile(r"\.(aof|rdb|blk|wal|rdq)$|^\d{20}|^meta\.(properties|inf)$")
 CONFIGURATION_SUFFIXES: Final = ".acl .cfg .cnf .conf .config .env .ini .properties .sh .toml .xml .yaml .yml"
+TRUTH: Final = {"yes": "true", "on": "true", "no": "false", "off": "false"}
 LAB_HOSTS: Final = ("client-", "monitor-")
 TO_IGNORE: Final = f"`{EXTENSION}: {{ignore: true}}` in a service leaves it out"
 
@@ -50,7 +56,7 @@ class Project:
     path: Path
     services: Mapping[str, Service]  # by the names of their nodes
     options: Mapping[str, Any] = field(repr=False)  # the file's own table x-brokerlab
-    without_image: Mapping[str, str]  # for each service that is left out because its image is missing, that image
+    without_image: Mapping[str, Service]  # those that are left out because their image is missing
     remarks: tuple[str, ...]  # where the lab differs from the file
     secrets: tuple[str, ...] = field(repr=False)
     digest: str  # of the file, its mounted files and its images, without the passwords
@@ -106,8 +112,8 @@ def read_project(path: Path) -> Project:
     options = _options(tables, FILE_OPTIONS, path.name)
     own = {key: _options(one, SERVICE_OPTIONS, f"{path.name}: {key}") for key, one in tables["services"].items()}
     ignored = [key for key in own if own[key].get("ignore") == "true"]
-    wanted = {key: one for key, one in tables["services"].items() if key not in ignored and node_names(key, one)}
-    if not 0 < (count := sum(len(node_names(key, one)) for key, one in wanted.items())) <= CONTAINERS_MAX:
+    wanted = {key: one for key, one in tables["services"].items() if key not in ignored and node_count(one)}
+    if not 0 < (count := sum(map(node_count, wanted.values()))) <= CONTAINERS_MAX:
         raise PlanError(f"{path.name} has {count} containers to run; the lab runs 1 to {CONTAINERS_MAX}")
     images, without_image = _images(path, tables["name"], wanted)
     kept = tables | {"services": {key: wanted[key] for key in images}}
@@ -124,12 +130,14 @@ def read_project(path: Path) -> Project:
     if (system_file := _system_file(path, options)) is not None:
         digest.update(source_of(system_file))
     remarks = (
-        *(f"{override.name} is laid over it, as Compose does" for override in overrides_of(path)),
+        *tables[ABOUT_FILES],
         *([f"left out, as {EXTENSION} says: {joined(ignored)}"] if ignored else []),
         *(f"left out: {key}, because its image {image} is missing" for key, image in without_image.items()),
         *_differences(kept),
+        *_old_data(services),
     )
-    return Project(path, services, options, without_image, remarks, secrets, digest_of(digest.digest()))
+    absent = {key: outline_of(key, wanted[key], image, own[key]) for key, image in without_image.items()}
+    return Project(path, services, options, absent, remarks, secrets, digest_of(digest.digest()))
 
 
 def _container(service: Service) -> Container:
@@ -139,7 +147,7 @@ def _container(service: Service) -> Container:
 
 def _system_file(path: Path, options: Table) -> Path | None:
     name = options.get("system", "")
-    return path.parent / name if name.endswith(".py") else None
+    return path.parent / name if is_system_file(name) else None
 
 
 def _options(table: Table, known: tuple[str, ...], place: str) -> dict[str, Any]:
@@ -147,6 +155,7 @@ def _options(table: Table, known: tuple[str, ...], place: str) -> dict[str, Any]
     options, place = table[EXTENSION], f"{place}: {EXTENSION}"
     if not isinstance(options, dict):
         raise PlanError(f"{place} must be a table with some of the keys {', '.join(known)}")
+    options = _as_meant(options)
     for key, value in options.items():
         if key not in known:
             raise PlanError(f"{place} has no key {key!r}{nearest(key, known)}")
@@ -159,10 +168,21 @@ def _options(table: Table, known: tuple[str, ...], place: str) -> dict[str, Any]
         raise PlanError(f"{place}.role must be one word in lower case, such as broker, controller or {HELPER}")
     if not ((port := options.get("port", "1")).isdecimal() and len(port) < 6 and 0 < int(port) < 65536):
         raise PlanError(f"{place}.port must be a number from 1 to 65535")
-    if "system" in options and not options["system"].endswith(".py") and options["system"] not in shipped_drivers():
+    if "system" in options and not is_system_file(options["system"]) and options["system"] not in shipped_drivers():
         known_systems = f"{', '.join(shipped_drivers())}, or a system file NAME.py"
         raise PlanError(f"{place}.system: {options['system']!r} is unknown; known: {known_systems}")
     return options
+
+
+def _as_meant(options: Table) -> dict[str, Any]:
+    """Return a table x-brokerlab with one spelling for each value, and with nested settings joined by dots."""
+    meant = dict(options)
+    if isinstance(settings := options.get("settings"), dict):
+        meant["settings"] = dict(dotted(settings))
+    for key in (key for key in ("ignore", "role", "system") if isinstance(options.get(key), str)):
+        word = options[key].lower()
+        meant[key] = {"ignore": TRUTH.get(word, word), "role": word, "system": system_named(options[key])}[key]
+    return meant
 
 
 def _images(path: Path, project: str, services: Mapping[str, Table]) -> tuple[dict[str, Image], dict[str, str]]:
@@ -242,6 +262,19 @@ def _without_data(service: Service, files: Mapping[str, str]) -> dict[str, str]:
     }
 
 
+def _old_data(services: Mapping[str, Service]) -> Iterator[str]:
+    """Yield a sentence about the services whose writable folders have the files of a server that has run before."""
+    names = [
+        name
+        for name, service in services.items()
+        for volume in service.volumes
+        if volume.kind == "bind" and not volume.read_only
+        if any(DATA_NAME.search(file.name) for file in islice(_files_below(Path(volume.source)), FILES_MAX))
+    ]
+    if names := list(dict.fromkeys(names)):
+        yield f"the mounted folders of {joined(names)} have data of earlier starts, with which the copies begin"
+
+
 def _files_below(folder: Path) -> Iterator[Path]:
     """Yield the files of a folder, those near its top first."""
     folders = [folder]
@@ -265,9 +298,9 @@ def _differences(tables: Table) -> Iterator[str]:
     services = tables["services"]
     if limited := [key for key, table in services.items() if has_limits(table)]:
         yield f"the limits on memory and processors of {joined(limited)} are not applied"
-    for key in IGNORED_AT_STOPS:
-        if setting := [name for name, table in services.items() if table.get(key)]:
-            yield f"the key {key} of {joined(setting)} is not applied"
+    unapplied = {name: unapplied_keys(table) for name, table in services.items()}
+    for key in dict.fromkeys(key for keys in unapplied.values() for key in keys):
+        yield f"the key {key} of {joined([name for name, keys in unapplied.items() if key in keys])} is not applied"
     networks = [set(table.get("networks", ())) for table in services.values()]
     if any(first.isdisjoint(second) for first in networks for second in networks if first and second):
         yield "all services are in one network, although the file separates some"
@@ -281,6 +314,6 @@ def _differences(tables: Table) -> Iterator[str]:
         if len(users) > 1:
             yield f"{joined(users)} do not share the volume {volume}; each has its own copy"
     if unset := tables[UNSET]:
-        yield f"these variables are not set (sudo drops yours), and count as empty: {joined(unset, len(unset))}"
+        yield unset_text(unset)
     if external := [name for name, volume in tables.get("volumes", {}).items() if volume.get("external")]:
         yield f"external volumes begin empty: {joined(external)}"

@@ -20,8 +20,12 @@ WITHOUT_EFFECT: Final = (
     "mac_address oom_kill_disable oom_score_adj platform pull_policy pull_refresh_after security_opt stdin_open "
     "stop_grace_period storage_opt tty cgroup_parent pre_stop"
 )
-IGNORED_AT_STOPS: Final = ("init", "stop_grace_period", "pre_stop")
-"""The keys without effect that an engine follows when it stops a container, so that the user must be told."""
+NOTICEABLE: Final = (
+    "init stop_grace_period pre_stop tty stdin_open dns dns_opt dns_search external_links mac_address "
+    "oom_kill_disable oom_score_adj storage_opt security_opt"
+)
+"""The keys without effect by which a service may behave otherwise in an engine, so that the user must be told."""
+_NO_NEW_PRIVILEGES: Final = re.compile(r"no-new-privileges([:=]true)?")
 LIMITS: Final = re.compile(r"cpu\w*|mem\w+|pids_limit|blkio_config")
 """The keys that limit a container's resources. The lab sets no such limits."""
 _SECONDS: Final = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
@@ -48,9 +52,26 @@ def has_limits(table: Table) -> bool:
     return any(map(LIMITS.fullmatch, table)) or bool(table.get("deploy", {}).get("resources", {}).get("limits"))
 
 
+def unapplied_keys(table: Table) -> list[str]:
+    """Return the keys of a service that the lab does not follow, although an engine would."""
+    options = [option for option in table.get("security_opt", ()) if not _NO_NEW_PRIVILEGES.fullmatch(option)]
+    return [key for key in NOTICEABLE.split() if (options if key == "security_opt" else table.get(key))]
+
+
+def node_count(table: Table) -> int:
+    """Return how many containers a service has."""
+    return int(table.get("scale", table.get("deploy", {}).get("replicas", 1)))
+
+
+def outline_of(key: str, table: Table, image: str, options: Table) -> Service:
+    """Return what the file alone says about a service, whose image is missing."""
+    argv = (*(table.get("entrypoint") or ()), *(table.get("command") or ()))
+    return Service(key, key, image, argv, published=dict(_published(table, 0)), options=options)
+
+
 def node_names(key: str, table: Table) -> list[str]:
     """Return the names of the nodes of a service: its own, with a number if it has several containers."""
-    count = int(table.get("scale", table.get("deploy", {}).get("replicas", 1)))
+    count = node_count(table)
     return [key] if count == 1 else [f"{key}-{number}" for number in range(1, count + 1)]
 
 
@@ -62,7 +83,14 @@ def services_of(key: str, tables: Table, image: Image, options: Table) -> Iterat
     links = [link.partition(":") for other in tables["services"].values() for link in other.get("links", ())]
     aliases = [alias for network in networks for alias in network.get("aliases", ())]
     aliases += [alias for target, _, alias in links if target == key]
-    policy = table.get("restart") or table.get("deploy", {}).get("restart_policy", {}).get("condition", "no")
+    policy = table.get("deploy", {}).get("restart_policy", {})
+    restart, _, restarts_max = (table.get("restart") or policy.get("condition", "no")).partition(":")
+    dependencies = {
+        node: dependency
+        for other, dependency in table.get("depends_on", {}).items()
+        if other in tables["services"]
+        for node in node_names(other, tables["services"][other])
+    }
     for number, name in enumerate(node_names(key, table)):
         hostname = table.get("hostname", name)
         full_name = f"{hostname}.{table['domainname']}" if table.get("domainname") else ""
@@ -90,17 +118,14 @@ def services_of(key: str, tables: Table, image: Image, options: Table) -> Iterat
                 for mount in container.all_mounts
             ),
             working_dir=container.working_folder or image.working_folder,
-            depends_on={
-                node: dependency["condition"]
-                for other, dependency in table.get("depends_on", {}).items()
-                if other in tables["services"]
-                for node in node_names(other, tables["services"][other])
-            },
+            depends_on={node: dependency["condition"] for node, dependency in dependencies.items()},
+            optional=frozenset(node for node, one in dependencies.items() if not one.get("required", True)),
             health_check=_health_check(table.get("healthcheck", {}), image),
-            restart=_RESTART_CONDITIONS.get(policy, policy.partition(":")[0]),
+            restart=_RESTART_CONDITIONS.get(restart, restart),
+            restarts_max=int(restarts_max or policy.get("max_attempts", 0)),
             options=options,
             image_root=image.root,
-            container=replace(container, host_name=hostname),
+            container=replace(container, host_name=hostname, domain_name=table.get("domainname", "")),
         )
 
 
@@ -128,6 +153,7 @@ def _container(key: str, tables: Table, image: Image) -> Container:
         extra_hosts={name: HOST_GATEWAY if at == "host-gateway" else at for name, at in extra_hosts.items()},
         shm_bytes=int(table.get("shm_size") or Container(image).shm_bytes),
         stop_signal=table.get("stop_signal", ""),
+        no_new_privileges=any(map(_NO_NEW_PRIVILEGES.fullmatch, table.get("security_opt", ()))),
     )
 
 
@@ -155,13 +181,14 @@ def _volumes(key: str, tables: Table) -> Iterator[Mount]:
             f"mode={int(value):o}" if name == "mode" else f"{name}={value}"
             for name, value in volume.get("tmpfs", {}).items()
         )
+        options += ("noexec",) if volume["type"] == "tmpfs" else ()
         yield Mount(kind, volume["target"], source, bool(volume.get("read_only")), options=options)
 
 
 def _memory_folders(table: Table) -> Iterator[Mount]:
     given = table.get("tmpfs", ())
     for target, _, options in (text.partition(":") for text in ([given] if isinstance(given, str) else given)):
-        yield Mount(MountKind.TMPFS, target, options=tuple(filter(None, options.split(","))))
+        yield Mount(MountKind.TMPFS, target, options=("noexec", *filter(None, options.split(","))))
 
 
 def _files(table: Table, tables: Table) -> Iterator[Mount]:
@@ -193,8 +220,8 @@ def _health_check(given: Table, image: Image) -> HealthCheck | None:
         return None
     times = {
         f"{name}_s": seconds
-        for name, image_name in (("interval", "Interval"), ("timeout", "Timeout"), ("start_period", "StartPeriod"))
-        if (seconds := _seconds(given.get(name, "")) or of_image.get(image_name, 0) / 1e9)
+        for name in ("interval", "timeout", "start_period", "start_interval")
+        if (seconds := _seconds(given.get(name, "")) or of_image.get(name.title().replace("_", ""), 0) / 1e9)
     }
     argv = ("/bin/sh", "-c", " ".join(words)) if kind == "CMD-SHELL" else tuple(words)
     return HealthCheck(argv, retries=int(given.get("retries") or of_image.get("Retries") or 3), **times)

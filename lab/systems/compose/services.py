@@ -33,6 +33,12 @@ class HealthCheck:
     timeout_s: float = 30.0
     retries: int = 3
     start_period_s: float = 0.0
+    start_interval_s: float = 5.0
+
+    @property
+    def first_s(self) -> float:
+        """How long after a start an engine runs the first check."""
+        return self.start_interval_s if self.start_period_s else self.interval_s
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +59,10 @@ class Service:
     volumes: tuple[Volume, ...] = ()
     working_dir: str = ""
     depends_on: Mapping[str, str] = field(default_factory=dict)  # a condition, such as `HEALTHY`, by the node's name
+    optional: frozenset[str] = frozenset()  # those of `depends_on` without which it starts, too
     health_check: HealthCheck | None = field(default=None, repr=False)
     restart: str = "no"  # no, always or on-failure
+    restarts_max: int = 0  # 0: without a limit
     options: Mapping[str, Any] = field(default_factory=dict, repr=False)  # its x-brokerlab, laid over the file's
     image_root: Path | None = None  # the unpacked image
     container: Container | None = field(default=None, repr=False)  # how it runs; drivers need none

@@ -7,18 +7,19 @@ import time
 from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
+from lab.cluster.log_causes import cause_text
 from lab.cluster.permissions import read_file
 from lab.infrastructure import NodeExit, NodeProcesses, NodeSpec, RunsContainers
 from lab.systems.compose.services import COMPLETED, HEALTHY, HealthCheck, Service
 from nemesis.world import LeverError
 
-RESTART_S: Final = 1.0
-STARTS_MAX: Final = 10
-"""A service that has ended so often during the start has failed."""
-CHECK_EVERY_S: Final = 1.0  # the file's own interval is often 30 s
+RESTART_S: Final = 0.2
+"""The pause before the first restart. As in an engine it doubles, unless the container has run for `STEADY_S`."""
+PAUSE_MAX_S: Final = 4.0
+STEADY_S: Final = 10.0
+CHECK_EVERY_S: Final = 1.0  # after the first check; the file's own interval is often 30 s
 HEALTHY_WITHIN_S: Final = 60.0  # unless the file allows more
 FOR_EVER_S: Final = 1e9
-OUTPUT_CHARS: Final = 600
 
 
 class StartOrder:
@@ -43,6 +44,9 @@ class StartOrder:
         """The services that have ended with exit code 0, and stay ended."""
         self.failures: dict[str, str] = {}
         """For each service that will not run, the reason: the end of a sentence that begins with its name."""
+        self._last_failures: dict[str, str] = {}  # of the services that are started again
+        self._started_s: dict[str, float] = {}  # when the running incarnation of each service began
+        self._ports: dict[str, int] = {}  # on which each serves, as far as a survey has told
         self._healthy: set[str] = set()
         self._unhealthy: set[str] = set()
         self._changed = asyncio.Event()
@@ -57,17 +61,32 @@ class StartOrder:
                 task.result()
         return [name for name in self._services if name not in self.started and name not in self.failures]
 
+    def retrying(self) -> dict[str, str]:
+        """Return the services that have failed, are started again, and have not run steadily since; each with its last
+        failure, as in `failures`."""
+        now = time.monotonic()
+        return {
+            name: failure
+            for name, failure in self._last_failures.items()
+            if name not in (*self.completed, *self.failures) and now < self._started_s.get(name, now) + STEADY_S
+        }
+
     def failure_text(self, name: str) -> str:
-        """Return why a service has failed, with the end of its output or of that of a service that it waited for."""
+        """Return why a service has failed, with the cause in its output or in that of a service that it waited for."""
         causes = [name, *(other for other in self._services[name].depends_on if other in self._unhealthy)]
-        return f"{name} {self.failures[name]}{''.join(map(self.output_text, causes))}"
+        failure = self.failures.get(name) or self._last_failures[name]
+        return f"{name} {failure}{''.join(map(self.output_text, causes))}"
 
     def output_text(self, name: str) -> str:
-        """Return the end of a service's output as an appendix to a sentence; empty if it has none."""
+        """Return the telling lines of a service's output as an appendix to a sentence; empty if it has none."""
         with contextlib.suppress(OSError):
-            if output := read_file(self._spec_of(name).folder / "stderr").strip():
-                return f"; the output of {name} ends: {output[-OUTPUT_CHARS:]}"
+            if cause := cause_text(read_file(self._spec_of(name).folder / "stderr"), name):
+                return f"; {cause}"
         return ""
+
+    async def next_exit(self, name: str) -> NodeExit:
+        """Wait for the end of a service that was started; also after `close`."""
+        return await self._containers.wait_exit(name, FOR_EVER_S)
 
     async def close(self) -> None:
         """Start nothing from now on. The services that run keep running."""
@@ -79,25 +98,39 @@ class StartOrder:
         service = self._services[name]
         try:
             for other, condition in service.depends_on.items():
-                if obstacle := await self._obstacle(other, condition):
+                if (obstacle := await self._obstacle(other, condition)) and other not in service.optional:
                     self.failures[name] = f"was not started, because {other} {obstacle}"
                     return
-            await self._processes.spawn(self._spec_of(name))
+            await self._processes.spawn(spec := self._spec_of(name))
+            self._ports[name] = spec.port
             self.started.add(name)
             self._announce()
-            ended = await self._containers.wait_exit(name, FOR_EVER_S)
-            while name not in self._once and _is_restarted(service, ended) and ended.incarnation < STARTS_MAX:
-                await asyncio.sleep(RESTART_S)
-                await self._processes.start(name)
-                ended = await self._containers.wait_exit(name, FOR_EVER_S)
-            if ended.code == 0:
+            if (ended := await self._last_exit(service)).code == 0:
                 self.completed.add(name)
             else:
-                self.failures[name] = f"ended with {ended.signal or f'exit code {ended.code}'}"
+                self.failures[name] = exit_text(ended)
         except LeverError as error:
             self.failures[name] = f"could not be started: {error}"
         finally:
             self._announce()
+
+    async def _last_exit(self, service: Service) -> NodeExit:
+        """Start a service again as often as its `restart` says, and return the exit after which it stays ended."""
+        name, pause_s = service.name, RESTART_S
+        while True:
+            self._started_s[name] = time.monotonic()
+            ended = await self.next_exit(name)
+            if time.monotonic() >= self._started_s.pop(name) + STEADY_S:
+                pause_s = RESTART_S
+            if name in self._once or not _is_restarted(service, ended):
+                return ended
+            if ended.code == 0:
+                self._last_failures.pop(name, None)
+            else:
+                self._last_failures[name] = exit_text(ended)
+            await asyncio.sleep(pause_s)
+            pause_s = min(2 * pause_s, PAUSE_MAX_S)
+            await self._processes.start(name)
 
     async def _obstacle(self, other: str, condition: str) -> str:
         """Wait until a service meets a condition; return why it never will, or else an empty string."""
@@ -114,22 +147,43 @@ class StartOrder:
         assert check is not None, "a file that waits for a service without one is refused"
         if await self._obstacle(name, ""):
             return
-        deadline = time.monotonic() + max(_unhealthy_after_s(check), HEALTHY_WITHIN_S)
+        deadline = time.monotonic() + check.first_s + max(_unhealthy_after_s(check), HEALTHY_WITHIN_S)
         while name not in self._healthy and name not in self._unhealthy:
             await asyncio.sleep(min(check.interval_s, CHECK_EVERY_S))
             with contextlib.suppress(LeverError):  # it has ended, and may be started again
-                if (await self._containers.run_in(name, check.argv, check.timeout_s)).code == 0:
+                if self._may_check(name, check) and not await self._check_fails(name, check):
                     self._healthy.add(name)
             if name not in self._healthy and time.monotonic() > deadline:
                 self._unhealthy.add(name)
         self._announce()
+
+    def _may_check(self, name: str, check: HealthCheck) -> bool:
+        """Return whether an engine would have checked the service by now, or it listens on its ports. An earlier check
+        may create files as root that the server must create itself, as `rabbitmq-diagnostics` does."""
+        if name not in self._started_s:
+            return False
+        if time.monotonic() >= self._started_s[name] + check.first_s:
+            return True
+        ports = {self._ports[name]} if self._ports[name] else set(self._services[name].published.values())
+        return bool(ports) and ports <= set(self._containers.listening_ports(name))
+
+    async def _check_fails(self, name: str, check: HealthCheck) -> bool:
+        return (await self._containers.run_in(name, check.argv, check.timeout_s)).code != 0
 
     def _announce(self) -> None:
         self._changed.set()
         self._changed = asyncio.Event()
 
 
+def exit_text(ended: NodeExit) -> str:
+    """Return how a service has ended, as the end of a sentence that begins with its name."""
+    times = f" after {ended.incarnation} starts" if ended.incarnation > 1 else ""
+    return f"ended with {ended.signal or f'exit code {ended.code}'}{times}"
+
+
 def _is_restarted(service: Service, ended: NodeExit) -> bool:
+    if 0 < service.restarts_max < ended.incarnation:
+        return False
     return service.restart == "always" or (service.restart == "on-failure" and ended.code != 0)
 
 

@@ -30,6 +30,7 @@ from lab.plans.plan import BROKER, HELPER
 from lab.show import show_for
 from lab.systems.compose.drivers.interface import Driver, NotReadyError, UnsupportedError
 from lab.systems.compose.findings import Findings, cached_findings, remember
+from lab.systems.compose.needed_services import is_excluded, is_job, is_needed, is_tool, starts_server
 from lab.systems.compose.own_system import drivers_of
 from lab.systems.compose.passwords import masked
 from lab.systems.compose.project import TO_IGNORE, Project, read_project
@@ -46,6 +47,10 @@ STRAGGLERS_S: Final = 90.0
 """How long after the last recognized port the lab waits for services that may still turn out to be brokers."""
 HOPELESS_S: Final = 20.0
 """How long the lab waits for a cluster when all is still, and a service has failed or none was recognized."""
+JOBS_S: Final = 30.0
+"""How long after the cluster has formed the lab waits for jobs that still run, or that fail and are started again."""
+UNCHANGED_S: Final = 90.0
+"""How long the lab waits for a cluster when all is still, and the driver misses the same thing all the time."""
 LIMIT_S: Final = 300.0
 
 
@@ -80,29 +85,50 @@ class Surveyor:
         self._ports: dict[str, set[int]] = {}  # the recognized ones of each service
         self._driver_names: dict[str, str] = {}  # of the driver that has recognized each service
         self._began = self._changed = self._recognized = self._measured = time.monotonic()
+        self._formed: float | None = None  # when the driver first found the whole cluster
         self._seen: object = None
         self._processor_s: dict[str, float] = {}
 
     async def findings(self) -> Findings:
         """Return what the services are. Raises PlanError and SetupError."""
-        complaint = "the services have not come to rest"
+        complaint, complained = "the services have not come to rest", self._began
         while time.monotonic() < self._began + LIMIT_S:
             await asyncio.sleep(POLL_S)
             running = self._services.now()
             await asyncio.gather(*(self._offer(one, port) for one in running.values() for port in one.ports))
-            if (still_s := self._still_s(self._services.now())) < STILL_S:
+            retrying = self._order.retrying()
+            running = {name: one for name, one in self._services.now().items() if name not in retrying}
+            if (still_s := self._still_s(running)) < STILL_S:
                 continue
             try:
-                return await self._asked()
+                if (findings := await self._asked(running)) is not None:
+                    return findings
+                continue
             except NotReadyError as error:
-                complaint = str(error)
+                if str(error) != complaint:
+                    complaint, complained = str(error), time.monotonic()
             except UnsupportedError as error:
-                raise PlanError(f"{self._project.path.name}: {error}") from None
+                raise PlanError(self._message(str(error))) from None
             has_silent = any(not one.ports for one in running.values())
-            patience_s = STRAGGLERS_S if has_silent else HOPELESS_S
-            if not running or ((self._order.failures or not self._ports) and still_s > patience_s):
+            is_hopeless = bool(self._order.failures or retrying or not self._ports)
+            is_stuck = not has_silent and min(still_s, time.monotonic() - complained) > UNCHANGED_S
+            is_over = not running and not self._order.retrying()
+            if is_over or is_stuck or (is_hopeless and still_s > (STRAGGLERS_S if has_silent else HOPELESS_S)):
                 break
-        raise SetupError("\n  ".join([f"{self._project.path.name}: {complaint}", *self._states()]))
+        is_unknown_product = not self._ports and not self._failed()
+        raise SetupError(self._message(complaint if self._ports or is_unknown_product else "", *self._states()))
+
+    def _failed(self) -> list[str]:
+        """Return the services that the cluster needs and that have failed; first those that were started."""
+        order, drivers = self._order, [*self._drivers.values()]
+        failed = sorted({**order.failures, **order.retrying()}, key=lambda name: name not in order.started)
+        return [name for name in failed if is_needed(self._project.services[name], drivers, ())]
+
+    def _message(self, complaint: str, *states: str) -> str:
+        """Return the message that no cluster can be tested. It begins with the failures, which explain the rest."""
+        remarks = [remark for remark in self._project.remarks if remark.startswith(("left out", "these variables"))]
+        lines = [*map(self._order.failure_text, self._failed()), complaint, *states, *remarks]
+        return f"{self._project.path.name}: " + "\n  ".join(dict.fromkeys(filter(None, lines)))
 
     async def _offer(self, running: RunningService, port: int) -> None:
         """Ask the drivers whether a port speaks their protocol."""
@@ -121,7 +147,10 @@ class Surveyor:
 
     def _still_s(self, running: Mapping[str, RunningService]) -> float:
         """Return for how long nothing has happened that may change the findings."""
-        now, waiting = time.monotonic(), self._order.waiting()
+        now, retrying = time.monotonic(), self._order.retrying()
+        waiting = [
+            name for name in self._order.waiting() if not retrying.keys() & self._project.services[name].depends_on
+        ]
         seen = [(name, one.ports, sorted(self._ports.get(name, ()))) for name, one in running.items()]
         is_late = now > self._recognized + STRAGGLERS_S and bool(self._ports)
         if not is_late and (seen != self._seen or waiting or self._has_stragglers(running, now)):
@@ -142,8 +171,12 @@ class Surveyor:
         least_s, self._measured = BUSY_SHARE * (now - self._measured), now
         return any(used_s - before.get(name, 0.0) > least_s for name, used_s in self._processor_s.items())
 
-    async def _asked(self) -> Findings:
+    async def _asked(self, running: Mapping[str, RunningService]) -> Findings | None:
+        """Return the findings, or None while a job may still change the cluster. Raises NotReadyError,
+        UnsupportedError and SetupError."""
         order, driver = self._order, self._chosen_driver()
+        jobs = tuple(name for name in self._project.services if name in order.completed)
+        retrying = order.retrying()
         gone = {*order.completed, *order.failures}
         names = [name for name in self._project.services if name in self._ports and name not in gone]
         recognized = {
@@ -155,14 +188,30 @@ class Surveyor:
         survey = await self._services.survey(driver, recognized)
         if not any(member.role == BROKER for member in survey.members.values()):
             raise NotReadyError("no service holds messages")
+        self._formed = self._formed or time.monotonic()
         services = self._project.services
+        has_open_jobs = retrying or order.retrying() or any(map(_is_open_job, running.values()))
+        if order.completed != set(jobs) or (has_open_jobs and time.monotonic() < self._formed + JOBS_S):
+            return None
+        failures = {name: text for name, text in order.retrying().items() if name not in survey.members}
+        failures |= order.failures
         kinds = {(services[name].image, services[name].argv) for name in survey.members}
-        for name in order.failures:
+        for name in (name for name in failures if not is_excluded(services[name])):
             if self._driver_names.get(name) == driver.name or (services[name].image, services[name].argv) in kinds:
                 raise SetupError(f"{self._project.path.name}: {order.failure_text(name)}\n  {TO_IGNORE}")
-        jobs = tuple(name for name in services if name in order.completed)
-        failures = dict.fromkeys(order.waiting(), "still waited for what it depends on") | order.failures
-        return Findings(driver.name, recognized, survey, jobs, failures, others)
+        causes = {name: order.output_text(name) for name in failures}
+        failures = dict.fromkeys(order.waiting(), "still waited for what it depends on") | failures
+        known = {*survey.members, *survey.left_out, *others, *failures}
+        silent = tuple(name for name in services if name not in known and self._is_server(name, running))
+        return Findings(driver.name, recognized, survey, jobs, failures, others, causes, silent)
+
+    def _is_server(self, name: str, running: Mapping[str, RunningService]) -> bool:
+        """Return whether a service starts a server of a known product, and x-brokerlab does not exclude it."""
+        service = self._project.services[name]
+        if is_excluded(service) or (name not in running and is_job(service)):
+            return False
+        commands = (service.argv, *(running[name].commands if name in running else ()))
+        return any(starts_server(command, [*self._drivers.values()]) for command in commands)
 
     def _chosen_driver(self) -> Driver:
         """Return the driver that has recognized the most services. Raises NotReadyError and UnsupportedError."""
@@ -178,13 +227,20 @@ class Surveyor:
     def _states(self) -> list[str]:
         """Return what has become of each service, for the message that no cluster has formed."""
         order, running = self._order, self._services.now()
-        states = [order.failure_text(name) for name in order.failures]
+        states = [order.failure_text(name) for name in (*order.failures, *order.retrying())]
         states += [f"{name} ended with exit code 0{order.output_text(name)}" for name in sorted(order.completed)]
         states += [f"{name} still waits for what it depends on" for name in order.waiting()]
         for name, one in running.items():
             ports = f"listens on {joined(list(map(str, one.ports)))}" if one.ports else "listens on no port"
             states.append(f"{name} {ports}{'' if name in self._ports else order.output_text(name)}")
-        return [*states, *(remark for remark in self._project.remarks if remark.startswith("left out"))]
+        return states
+
+
+def _is_open_job(running: RunningService) -> bool:
+    """Return whether a running service is likely to end by itself, after it has set something up."""
+    service = running.service
+    is_likely = is_job(service) or (service.restart == "on-failure" and not is_tool(service))
+    return is_likely and not running.ports and not is_excluded(service)
 
 
 async def _survey(project: Project, hosts: Hosts) -> Findings:

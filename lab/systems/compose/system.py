@@ -13,6 +13,7 @@ import msgspec
 
 from checkers.claims import Claims
 from lab.cluster.abilities import missing
+from lab.cluster.remedies import is_root
 from lab.container_spec import MountKind
 from lab.errors import SetupError
 from lab.infrastructure import HasEndpoints, Hosts, NodeNotReadyError, NodeProcesses, NodeSpec
@@ -22,9 +23,10 @@ from lab.recording.rundir import RunDir
 from lab.systems.compose.compose_file import ComposeFile
 from lab.systems.compose.drivers.interface import NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.findings import forget
+from lab.systems.compose.needed_services import is_job, is_of_product
 from lab.systems.compose.passwords import MASK, is_password_name
 from lab.systems.compose.running_services import RunningServices
-from lab.systems.compose.start_order import StartOrder
+from lab.systems.compose.start_order import StartOrder, exit_text
 from lab.systems.compose.survey import LIMIT_S, POLL_S
 from lab.systems.contract import Startup
 from lab.systems.files.adapter import STATUS_S, SystemOfFile
@@ -61,6 +63,7 @@ class SystemOfServices(SystemOfFile):
         self.abilities = replace(self.abilities, start=self._start, emptying=None)
         self._order: StartOrder | None = None
         self._services: RunningServices | None = None
+        self._watches: list[asyncio.Future[None]] = []
 
     def prepare(self, node: str) -> NodeSpec:
         """See `System`."""
@@ -74,6 +77,7 @@ class SystemOfServices(SystemOfFile):
         assert self._order is not None
         await super().set_up(startup)
         await self._order.close()
+        self._note_failures(self._order)
         self._compose.in_memory = await asyncio.to_thread(self._brokers_in_memory)
         self.promise = self.file.promise(self._plan)
 
@@ -87,9 +91,12 @@ class SystemOfServices(SystemOfFile):
         claims, promise, file = super().claims(replicas), self.promise, self._compose
         caveats = [*claims.caveats, *file.caveats(self._plan)]
         if not has_effect(self._plan, Effect.LOSES_UNSYNCED) and not can_cut_power():
-            caveats.append("Power was not tested, since that needs root: what is not synced to disk may still be lost.")
+            need = "a loop device (see `lab doctor`)" if is_root() else "root"
+            caveats.append(f"Power was not tested, since that needs {need}: what is not synced may still be lost.")
         advice = (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress)
-        return msgspec.structs.replace(claims, edits=file.edits(advice), caveats=caveats)
+        return msgspec.structs.replace(
+            claims, edits=file.edits(advice), caveats=caveats, differences=file.differences()
+        )
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`."""
@@ -101,9 +108,32 @@ class SystemOfServices(SystemOfFile):
 
     async def close(self) -> None:
         """See `System`."""
+        for watch in self._watches:
+            watch.cancel()
         if self._order is not None:
             await self._order.close()
         await super().close()
+
+    def _note_failures(self, order: StartOrder) -> None:
+        """Note the helpers that have failed in this start, and watch the jobs that may still fail. The survey is not
+        kept if it has failures that prevent a valid run, since they may have been chance."""
+        file, members = self._compose, self._compose.findings.survey.members
+        failures = {name: text for name, text in (order.retrying() | order.failures).items() if name not in members}
+        file.failures = {name: text + order.output_text(name) for name, text in failures.items()}
+        for name in (name for name in file.findings.failures if name not in failures):
+            file.failures[name] = f"{file.findings.failures[name]} in the survey{file.findings.causes.get(name, '')}"
+        if file.findings.failures and file.differences():
+            forget(file.project)
+        images = {file.project.services[name].image for name in members}
+        for name in order.started - {*members, *order.completed, *failures}:
+            service = file.project.services[name]
+            if service.restart != "always" and (is_job(service) or is_of_product(service, [file.driver], images)):
+                self._watches.append(asyncio.ensure_future(self._note_late_failure(order, name)))
+
+    async def _note_late_failure(self, order: StartOrder, name: str) -> None:
+        ended = await order.next_exit(name)
+        if ended.code != 0 and not ended.expected:
+            self._compose.failures[name] = exit_text(ended) + order.output_text(name)
 
     def _title(self) -> str:
         return self._compose.findings.survey.product

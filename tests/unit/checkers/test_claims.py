@@ -4,8 +4,10 @@ import msgspec
 import pytest
 
 from checkers.claims import Abilities, Claims, Remedy
+from checkers.facts.facts import gather
 from checkers.history.meta import parse_meta
 from checkers.judgement import judge
+from checkers.run_verdict import verdict_of
 from checkers.verdict import Validity
 from tests.unit.checkers.partitioned import BROKERS, PartitionedStory, failover
 from tests.unit.checkers.story import value
@@ -40,6 +42,19 @@ def test_a_kill_excuses_a_loss_only_if_copies_may_be_unwritten(written, finding)
 def test_a_failover_excuses_no_loss_if_every_replica_in_sync_had_the_message(all_in_sync, finding):
     story = failover(group={"elects": "in-sync"}, claims=claims(all_in_sync=all_in_sync)).end()
     assert set(findings(story, "C10")) == {finding}
+
+
+@pytest.mark.parametrize("when", ["never", "start", "later"])
+def test_no_run_is_valid_on_another_cluster_than_the_users(when):
+    sentences = ["configure ended with exit code 1."]
+    story = PartitionedStory(claims=claims(abilities=Abilities(), differences=sentences if when == "start" else []))
+    story.load(1, 2)
+    if when == "later":
+        story.add("lab", "info", "differences", sentences)
+    history = story.end().history()
+    verdict = verdict_of(gather(history), judge(history, only=["C1"]).records[-1:], (), None)
+    assert verdict.valid is (Validity.VALID if when == "never" else Validity.UNKNOWN)
+    assert (sentences[0] in verdict.told[:2]) is (when != "never")
 
 
 def test_checks_of_earlier_releases_still_find_what_is_declared():

@@ -16,11 +16,14 @@ from lab.plan_checks.checked_plan import check_plan, check_tables
 from lab.plans.planfile import write_plan
 from lab.run.foreign_programs import render_before_batch
 from lab.run.preview import checked_preview
+from lab.systems import product_of
 from lab.systems.compose import project as reading
 from lab.systems.compose import system as running
+from lab.systems.compose.drivers import shipped_drivers
 from lab.systems.compose.drivers.definitions import mounted_texts
 from lab.systems.compose.drivers.interface import Member, Survey
 from lab.systems.compose.findings import Findings, cached_findings, remember
+from lab.systems.compose.needed_services import is_needed
 from lab.systems.compose.passwords import masked, passwords_of, spellings
 from lab.systems.compose.project import read_project
 from lab.systems.compose.services import COMPLETED, HEALTHY, HealthCheck, Service
@@ -48,6 +51,7 @@ def write(path_variable, tmp_path, monkeypatch):
 
     (tmp_path / "image").mkdir()
     monkeypatch.setenv("PATH", path_variable)
+    monkeypatch.delenv("SUDO_UID", raising=False)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(reading, "load_image", load_image)
     return written
@@ -119,6 +123,10 @@ def test_services_are_what_an_engine_would_run(write):
         ("", "overridden"),
         ("COMPOSE_FILE=./docker-compose.yml:production.yml # ours\r\n", "production"),
         ("COMPOSE_FILE='docker-compose.yml'", "a"),
+        ("COMPOSE_FILE: docker-compose.yml:production.yml", "production"),
+        ("COMPOSE_PATH_SEPARATOR=,\nCOMPOSE_FILE=docker-compose.yml,production.yml", "production"),
+        ("STAGE=production\nCOMPOSE_FILE=docker-compose.yml:${STAGE}.yml", "production"),
+        ("COMPOSE_FILE=production.yml:docker-compose.yml", "production"),
     ],
 )
 def test_the_files_are_those_that_compose_would_lay_over_each_other(write, variables, hostname):
@@ -151,6 +159,41 @@ def test_the_user_is_told_of_keys_that_would_change_how_a_service_stops(write):
     )
 
 
+def test_keys_and_options_mean_what_they_mean_to_people_and_to_an_engine(write, monkeypatch):
+    monkeypatch.delenv("PWD", raising=False)
+    text = """
+        x-brokerlab: {system: Redis, settings: {topic: {replicas: 3}}}
+        services:
+          a:
+            image: x
+            restart: on-failure:4
+            tty: true
+            tmpfs: /tmp
+            domainname: example.test
+            security_opt: ["no-new-privileges:true"]
+            healthcheck: {test: probe, start_period: 1m, start_interval: 2s}
+            volumes: ["${PWD}/a.conf:/a.conf:ro"]
+            depends_on: {b: {condition: service_started, required: false}}
+          b: {image: x, deploy: {restart_policy: {condition: on-failure, max_attempts: 2}}}
+          c: {image: x, x-brokerlab: {ignore: yes}}
+    """
+    project = read_project(write(text, "SHOP.YML"))
+    (a, b), container = project.services.values(), project.container("a")
+    assert project.options == {"system": "valkey", "settings": {"topic.replicas": "3"}}
+    assert (a.restart, a.restarts_max, b.restarts_max) == ("on-failure", 4, 2)
+    assert (a.optional, a.health_check.first_s) == ({"b"}, 2)
+    assert (container.domain_name, container.no_new_privileges) == ("example.test", True)
+    assert [(one.source, one.options) for one in container.mounts] == [(f"{Path.cwd()}/a.conf", ()), ("", ("noexec",))]
+    assert project.remarks == ("left out, as x-brokerlab says: c", "the key tty of a is not applied")
+
+
+@pytest.mark.thorough
+def test_anchors_that_multiply_get_no_unlimited_memory(write):
+    anchors = [f"x-{level}: &a{level} [{', '.join([f'*a{level - 1}'] * 9)}]" for level in range(1, 10)]
+    with pytest.raises(PlanError, match="is too large"):
+        read_project(write("\n".join(["x-0: &a0 [a]", *anchors, "services: {a: {image: x}}"])))
+
+
 def test_the_user_is_told_of_unset_variables_and_of_volumes_that_are_not_shared(write):
     text = """
         services:
@@ -160,7 +203,7 @@ def test_the_user_is_told_of_unset_variables_and_of_volumes_that_are_not_shared(
     """
     assert read_project(write(text)).remarks == (
         "a and b do not share the volume both; each has its own copy",
-        "these variables are not set (sudo drops yours), and count as empty: COPIES_WANTED",
+        "these variables are not set, and count as empty: COPIES_WANTED",
     )
 
 
@@ -197,7 +240,8 @@ def test_all_that_cannot_work_is_refused_by_name(write):
         ("services: {a: {image: x, x-brokerlab: {port: http}}}", "port must be a number"),
         ("x-brokerlab: {system: pulsar}\nservices: {a: {image: x}}", "'pulsar' is unknown; known: .*nats"),
         ("x-brokerlab: {settings: [acks]}\nservices: {a: {image: x}}", "settings must be a table"),
-        ("services: {a: {image: x, scale: 65}}", "has 65 containers to run"),
+        ("services: {a: {image: x, deploy: {replicas: 1000000000}}}", "has 1000000000 containers to run"),
+        ("services: {a: {image: '${IMAGE_WANTED}'}}", "Compose refuses it: (?s:.*)not set.*IMAGE_WANTED"),
         ("services: {a: {image: '${NEEDED:?set it}'}}", "Compose refuses it: .*NEEDED"),
     ],
 )
@@ -267,6 +311,11 @@ def test_switches_references_and_comments_are_no_passwords():
     environment = {"ALLOW_EMPTY_PASSWORD": "yes", "PASSIVE": "standby", "PWD": "/data"}
     service = Service("a", "a", "x", argv=("sh", "-c", "serve --pass $SECRET >/tmp/log 2>&1"), environment=environment)
     assert passwords_of(service, {"/a.conf": "# the password must be long\nport 6379"}) == set()
+
+
+def test_names_beside_passwords_are_not_masked():
+    files = {"/s.conf": "sentinel auth-pass mymaster s3cret", "/nginx.conf": "proxy_pass brokers;"}
+    assert passwords_of(Service("a", "a", "x"), files) == {"s3cret"}
 
 
 @pytest.mark.parametrize(
@@ -346,8 +395,54 @@ def test_the_result_says_which_topic_was_tested_and_what_was_not(surveyed):
     remember(project, replace(findings, survey=survey, other_products={"ui": "valkey"}))
     plan = checked(surveyed).plan
     assert system_file_of(plan).caveats(plan) == [remark, "The verdict does not cover ui."]
+    assert system_file_of(plan).differences() == []
     assert remark in checked(surveyed).about_services
     assert remark not in check_plan(replace_fields(plan, broker={"topic.replicas": 1})).about_services
+
+
+@pytest.mark.parametrize(
+    ("service", "found", "sentence"),
+    [
+        ("{image: y}", {"failures": {"s": "ended"}, "causes": {"s": "; no route"}}, "s ended; no route."),
+        ("{image: y, x-brokerlab: {role: helper}}", {"failures": {"s": "ended"}}, None),
+        ("{image: grafana/grafana}", {"failures": {"s": "ended"}}, None),
+        ("{image: absent}", {}, "s did not run, because the image absent is missing."),
+        ("{image: absent, ports: ['80:80']}", {}, None),
+        ("{image: y}", {"silent_servers": ("s",)}, "s: not tested, because it starts a server, and no port answers."),
+        ("{image: y}", {"left_out": {"s": "it is apart"}}, "s: not tested, because it is apart."),
+        ("{image: y}", {"left_out": {"s": "it forwards"}, "forwarders": ("s",)}, None),
+    ],
+)
+def test_a_cluster_that_lacks_a_needed_service_is_not_the_users(write, service, found, sentence):
+    write(SYSTEM, "own.py")
+    path = write(f"x-brokerlab: {{system: own.py}}\nservices: {{red: {{image: x}}, s: {service}}}")
+    of_survey = {key: value for key, value in found.items() if key in ("left_out", "forwarders")}
+    findings = Findings(
+        "own.py", {}, Survey("Own 1.0", {"red": Member("broker", 1, b"?")}, {}, **of_survey), (), {}, {}
+    )
+    remember(read_project(path), replace(findings, **{key: found[key] for key in found.keys() - of_survey}))
+    plan = checked(path, nemesis=("kill:red",)).plan
+    differences = product_of(plan).claims(plan).differences
+    assert differences[:1] == ([sentence] if sentence else [])
+    assert not sentence or "x-brokerlab: {role: helper}" in differences[1]
+
+
+@pytest.mark.parametrize(
+    ("name", "image", "command", "is_part"),
+    [
+        ("watch", "bitnami/redis-sentinel:7", "", True),
+        ("kafka1", "registry.example:5000/mq", "", True),
+        ("third", "ours", "", True),
+        ("web-store", "built", "sh -c sleep 5; exec /usr/bin/redis-server /a.conf", True),
+        ("ui-init", "curl", "", True),
+        ("kafka-ui", "provectuslabs/kafka-ui", "", False),
+        ("metrics", "oliver006/redis_exporter", "--redis.addr redis-server:6379", False),
+        ("database", "postgres", "", False),
+    ],
+)
+def test_a_service_with_a_published_port_is_needed_if_it_belongs_to_a_product(name, image, command, is_part):
+    service = Service(name, name, image, tuple(command.split()), published={1: 1})
+    assert is_needed(service, [*shipped_drivers().values()], {"ours"}) is is_part
 
 
 def test_a_stored_plan_says_that_its_file_has_changed(surveyed):

@@ -129,7 +129,7 @@ def test_layers_are_merged_with_their_whiteouts(folder, name):
 
 
 @pytest.mark.parametrize("compress", [bytes, gzip.compress, zstandard.compress])
-@pytest.mark.parametrize("form", ["tar", "tar.gz", "folder"])
+@pytest.mark.parametrize("form", ["tar", "tar.gz", "TAR.ZST", "folder"])
 def test_the_oci_layout_gives_the_image_of_this_machine(folder, compress, form):
     files, index_digest = oci_files(LOWER, UPPER, compress=compress)
     with tarfile.open(fileobj=io.BytesIO(data := tar(*files.items()))) as archive:
@@ -137,7 +137,9 @@ def test_the_oci_layout_gives_the_image_of_this_machine(folder, compress, form):
             (path := folder / "bus" / entry.name).parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(files[entry.name])
     if form != "folder":
-        (folder / f"bus.{form}").write_bytes(data if form == "tar" else gzip.compress(data))
+        (folder / f"bus.{form}").write_bytes(
+            {"tar": bytes, "tar.gz": gzip.compress}.get(form, zstandard.compress)(data)
+        )
     assert files_of(load_image("bus:1")) == MERGED
     assert load_image(f"bus@{index_digest}").id == load_image("bus:1").id
     with pytest.raises(MissingImageError, match="docker save -o"):
@@ -237,6 +239,24 @@ def test_an_engine_is_asked_only_to_inspect_and_to_save_once(folder, tmp_path, m
         load_image("other")
     with pytest.raises(SetupError, match="is not a name of an image"):
         load_image("--output=x")
+
+
+def test_an_engine_saves_one_tag_and_to_its_output_if_it_may_not_write_the_file(folder, tmp_path, monkeypatch):
+    (folder / "saved").write_bytes(tar(*docker_files(LOWER, UPPER, name="bus:latest").items()))
+    cases = f'image*) echo {"ab" * 32};; "save bus:latest") /bin/cat {folder}/saved;; *) exit 1;;'
+    (tmp_path / "docker").write_text(f'#!/bin/sh\ncase "$*" in {cases} esac\n')
+    (tmp_path / "docker").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.delenv(VARIABLE)
+    assert files_of(load_image("bus")) == MERGED
+
+
+def test_a_missing_image_is_told_with_what_the_folder_has(folder):
+    (folder / "written-by-podman").mkdir()
+    with pytest.raises(
+        MissingImageError, match=r"has 2.12.1 \(bus.tar\); skipped.*: written-by-podman; .* bus:latest$"
+    ):
+        loaded(folder, docker_files(LOWER, name="2.12.1"), "bus")
 
 
 def test_podman_runs_outside_of_the_process_that_has_left_a_relay(tmp_path):

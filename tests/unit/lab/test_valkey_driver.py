@@ -57,10 +57,19 @@ def server(ports, name, *argv, follows=None, config=SAFE, password=None, info=No
     return running(service(name, "redis-server", *argv, **fields), ports.open(talk))
 
 
-def sentinel(ports, name, master, epoch=0):
+def sentinel(ports, name, master, epoch=0, **fields):
     view = {"name": "jobs", "ip": master, "port": 6379, "flags": "master", "config-epoch": epoch, "quorum": 1}
     view |= {"down-after-milliseconds": 1000, "failover-timeout": 2000}
-    return running(service(name, "redis-sentinel"), ports.open(played({"sentinel_masters": 1}, view=view)))
+    talk = played({"sentinel_masters": 1, "config_file": "/watch/sentinel.conf"}, view=view)
+    return running(service(name, "redis-sentinel", **fields), ports.open(talk))
+
+
+def test_sentinels_that_watch_an_address_of_an_earlier_start_stop_the_lab(ports, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "sentinel.conf").write_text("sentinel monitor main 172.21.0.2 6379 2\nsentinel known-replica main x 1")
+    used = sentinel(ports, "s", "172.21.0.2", mounts={"/watch": tmp_path})
+    with pytest.raises(UnsupportedError, match=r"s watches 172.21.0.2, .* stands in sentinel.conf. An earlier start"):
+        surveyed(DRIVER, server(ports, "a"), used)
 
 
 def test_the_watched_master_is_tested_and_a_cache_and_a_proxy_are_left_out(ports):
@@ -69,6 +78,7 @@ def test_the_watched_master_is_tested_and_a_cache_and_a_proxy_are_left_out(ports
     survey, services = surveyed(DRIVER, server(ports, "cache"), proxy, *watched)
     assert {name: one.role for name, one in survey.members.items()} == {"a": "broker", "b": "broker", "s": "sentinel"}
     assert (survey.product, sorted(survey.left_out)) == ("Redis 7.2.4", ["cache", "front"])
+    assert survey.forwarders == ("front",)
     promise = promise_of(DRIVER, survey, services)
     assert (promise.synced, promise.stall_s) == (True, 12)
 
@@ -110,6 +120,7 @@ def test_a_server_that_hides_its_settings_promises_no_sync(ports):
         ([], {"OTHER_PASSWORD": "wrong", "REDIS_PASSWORD": "two words"}, ""),
         ([], {"REDIS_PASSWORD_FILE": "/conf/file"}, "two words\n"),
         ([], {"REDIS_PASSWORD_FILE": "//conf/file"}, "two words"),
+        (["sh", "-c", 'exec redis-server --requirepass "$(cat /conf/file)"'], {}, "two words\n"),
         ([], {}, "# requirepass old\r\nrequirepass 'two words'\r\n"),
     ],
 )

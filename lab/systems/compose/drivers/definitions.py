@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
 from typing import Final, NamedTuple
@@ -12,6 +13,7 @@ from lab.systems.compose.services import Service
 ENTRIES_MAX: Final = 200  # of a mounted folder; one with more holds data
 CONFIGURATION_BYTES_MAX: Final = 200_000
 PASSWORD_HINT: Final = "write `x-brokerlab: {user: NAME, password: PASSWORD}` into the compose file"
+_INSERTED_FILE: Final = re.compile(r"""(?:\$\(|`)\s*(?:cat\s+|<\s*)["']?([\w./-]+)""")
 
 
 class Login(NamedTuple):
@@ -50,6 +52,14 @@ def mounted_texts(service: Service) -> Iterator[tuple[str, str]]:
                         yield str(PurePosixPath(volume.target, name)), text
         except PermissionError:  # a container has taken over the folder, so it holds data
             continue
+
+
+def secret_texts(service: Service) -> list[str]:
+    """Return the contents of a service's `secrets`, and of the files that its commands insert with ``$(cat FILE)``."""
+    scripts = " ".join((*service.argv, *service.environment.values()))
+    texts = [service.text_of(path) or "" for path in _INSERTED_FILE.findall(scripts)]
+    texts += [text for path, text in mounted_texts(service) if path.startswith("/run/secrets/")]
+    return [text for text in dict.fromkeys(map(str.strip, texts)) if text and "\n" not in text]
 
 
 def listed(services: Iterable[Service]) -> str:

@@ -35,6 +35,7 @@ class Survey:
     remarks: tuple[str, ...] = ()  # whole sentences for the user, such as which listener the lab's clients use
     partitions: int = 0  # of the load's topic, if the file fixes their number; else the plan decides
     topic_remark: str = ""  # which topic is tested and why, unless the user has settings for it; the result repeats it
+    forwarders: tuple[str, ...] = ()  # those of `left_out` that are no servers; without any other, no run is valid
 
 
 class NotReadyError(Exception):
@@ -49,6 +50,8 @@ class Driver(ABC):
     """One product. An instance has no state. `recognize` and `survey` block, each for a few seconds at most."""
 
     name: str  # as x-brokerlab names it: "nats"
+    words: tuple[str, ...] = ()  # a service or an image with one of them in its name may be a part of the product
+    programs: str = ""  # a pattern for the names of the programs and scripts that start its servers
 
     @abstractmethod
     def recognize(self, running: RunningService, port: int) -> bool:

@@ -18,6 +18,8 @@ class KafkaDriver(Driver):
     """ZooKeeper alone is not recognized, since other products use it, too. The brokers tell where theirs is."""
 
     name = "kafka"
+    words = ("kafka", "zookeeper", "kraft")
+    programs = r"(kafka|zookeeper)-server-start(\.sh)?|zkServer\.sh|(confluent|kafka)/docker/run"
 
     def recognize(self, running: RunningService, port: int) -> bool:
         """See `Driver`. A listener with TLS counts if Kafka runs there, so that the survey can explain its refusal."""

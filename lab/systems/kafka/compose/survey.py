@@ -68,7 +68,7 @@ def survey(recognized: Mapping[str, Sequence[int]], running: Mapping[str, Runnin
     """See `Driver.survey`. Of several clusters, the one with the most brokers is tested."""
     require_twins(recognized, running)
     left_out = proxies(recognized, running, PROGRAM)
-    brokers, controller_ports = {}, {}
+    forwarders, brokers, controller_ports = tuple(left_out), {}, {}
     try:
         for name in (name for name in running if name in recognized and name not in left_out):
             broker, port = _broker_or_controller(running[name], recognized[name])
@@ -101,7 +101,7 @@ def survey(recognized: Mapping[str, Sequence[int]], running: Mapping[str, Runnin
         )
     return Survey(
         f"Kafka {version}", {name: members[name] for name in running if name in members}, settings | topic_settings,
-        left_out, tuple(remarks), topic_remark=topic_remark,
+        left_out, tuple(remarks), topic_remark=topic_remark, forwarders=forwarders,
     )  # fmt: skip
 
 

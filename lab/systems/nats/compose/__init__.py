@@ -28,6 +28,8 @@ class NatsDriver(Driver):
     """Needs only the client port. The monitoring port, where it is open, also tells the settings and Raft's terms."""
 
     name = "nats"
+    words = ("nats", "jetstream")
+    programs = PROGRAM
 
     def recognize(self, running: RunningService, port: int) -> bool:
         """See `Driver`. The ports for routes, gateways and leaf nodes greet, too, but do not tell `client_ip`."""
@@ -37,6 +39,7 @@ class NatsDriver(Driver):
         """See `Driver`."""
         require_twins(recognized, running)
         left_out = proxies(recognized, running, PROGRAM)
+        forwarders = tuple(left_out)
         ports = {name: recognized[name][0] for name in running if name in recognized and name not in left_out}
         infos = {name: greeting(running[name].address, port) for name, port in ports.items()}
         if silent := [name for name, info in infos.items() if not info]:
@@ -64,8 +67,9 @@ class NatsDriver(Driver):
         version = min((infos[name]["version"] for name in members), key=_numbers)
         weakest = next((interval for interval in intervals if interval != "always"), "always")
         return Survey(
-            f"NATS {version}", members, {SYNC: weakest} | settings, left_out, tuple(remarks), topic_remark=remark
-        )
+            f"NATS {version}", members, {SYNC: weakest} | settings, left_out, tuple(remarks), topic_remark=remark,
+            forwarders=forwarders,
+        )  # fmt: skip
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
         """See `Driver`."""

@@ -14,6 +14,8 @@ class RabbitMQDriver(Driver):
     """Its survey and its system need the library aio-pika."""
 
     name = "rabbitmq"
+    words = ("rabbit",)
+    programs = "rabbitmq-server"
 
     def recognize(self, running: RunningService, port: int) -> bool:
         """See `Driver`. A proxy in front of the nodes answers AMQP too, but has no port mapper of Erlang."""

@@ -11,6 +11,7 @@ from aio_pika.exceptions import AMQPError
 from checkers.explanation.formatting import joined
 from lab.systems.compose.drivers.definitions import PASSWORD_HINT
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.needed_services import is_excluded
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq.compose.definitions import accounts, cookies, port_mapper
@@ -42,7 +43,8 @@ def survey_of(recognized: Mapping[str, Sequence[int]], running: Mapping[str, Run
     """See `Driver.survey`."""
     nodes = {name: one for name, one in running.items() if name in recognized}
     for name, one in running.items():
-        if name not in nodes and any(_SERVER.search(" ".join(words)) for words in one.commands):
+        is_server = any(_SERVER.search(" ".join(words)) for words in one.commands)
+        if is_server and name not in nodes and not is_excluded(one.service):
             raise NotReadyError(f"{name} runs RabbitMQ, and does not answer yet")
     answers = {name: _ask(one) for name, one in nodes.items()}
     facts = {name: answer for name, (_, answer) in answers.items()}

@@ -17,6 +17,8 @@ class RocketMQDriver(Driver):
     """Brokers, name servers, controllers and proxies all speak the remoting protocol; the survey tells them apart."""
 
     name = "rocketmq"
+    words = ("rocketmq", "namesrv", "nameserver")
+    programs = "mq(broker|namesrv|controller)"
 
     def recognize(self, running: RunningService, port: int) -> bool:
         """See `Driver`. Any response counts, also a refusal."""

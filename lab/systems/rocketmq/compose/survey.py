@@ -11,6 +11,7 @@ from lab.plans.plan import CONTROLLER as CONTROLLER_MODE
 from lab.plans.plan import DLEDGER, MASTER_SLAVE
 from lab.systems.compose.drivers.definitions import PASSWORD_HINT
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.needed_services import is_excluded
 from lab.systems.compose.services import RunningService
 from lab.systems.rocketmq.apache import controller_port
 from lab.systems.rocketmq.compose.calls import Calls, calls_with
@@ -124,6 +125,8 @@ async def _cluster_of(calls: Calls, found: Mapping[str, Found], running: Mapping
     servers = {name: one for name, one in found.items() if one.broker or one.name_server_port or one.controller_port}
     for name, one in running.items():
         wanted = {kind for command in one.commands for match in _SERVER.findall(" ".join(command)) for kind in match}
+        if is_excluded(one.service):
+            continue
         if (wanted and name not in servers) or ("broker" in wanted and not servers[name].broker):
             raise NotReadyError(f"{name} runs RocketMQ, and does not answer yet")
     brokers = {name: one for name, one in servers.items() if one.broker}
@@ -150,6 +153,7 @@ async def _cluster_of(calls: Calls, found: Mapping[str, Found], running: Mapping
         left_out=dict(sorted(left_out.items())),
         remarks=tuple(weakness_remarks(mode, settings, max(map(len, groups.values())))),
         partitions=len(groups),
+        forwarders=tuple(sorted(found.keys() - servers)),
     )
 
 

@@ -18,6 +18,8 @@ class ValkeyDriver(Driver):
     """Any server may become the master, so the promise follows from the weakest settings among them."""
 
     name = "valkey"
+    words = ("valkey", "redis", "keydb", "sentinel")
+    programs = r"(valkey|redis|keydb)-(server|sentinel)"
 
     def recognize(self, running: RunningService, port: int) -> bool:
         """See `Driver`."""

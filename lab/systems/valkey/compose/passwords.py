@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from lab.systems.compose.drivers.definitions import Login, given_logins, mounted_texts
+from lab.systems.compose.drivers.definitions import Login, given_logins, mounted_texts, secret_texts
 from lab.systems.compose.services import Service
 
 VALUE: Final = r"""(?:"([^"\n]+)"|'([^'\n]+)'|([^\s"']+))"""
@@ -23,6 +23,8 @@ def logins(service: Service) -> list[Login]:
         elif name.endswith("PASSWORD_FILE"):
             passwords.append((service.text_of(value) or "").strip())
     users = [Login(*found) for text in (" ".join(argv), *scripts) for found in ACL_USER.findall(text)]
+    inserted = secret_texts(service)
+    users += [Login(user, text) for user in dict.fromkeys(["", *(one.user for one in users)]) for text in inserted]
     return list(dict.fromkeys([*given_logins(service), Login(), *(Login("", one) for one in passwords), *users]))
 
 

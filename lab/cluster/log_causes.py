@@ -1,0 +1,52 @@
+"""Finds the line of a server's output that says why it has ended. The last lines are often those of a stack trace."""
+
+import re
+from typing import Final
+
+LINES_READ: Final = 400
+LINES_SHOWN: Final = 4
+LINE_CHARS: Final = 400
+_COLOUR: Final = re.compile(r"\x1b\[[\d;]*m")
+_FRAME: Final = re.compile(
+    r"""\s+(at \S|\.\.\. \d+ |File "|in (function|call from) |/\S+:\d+)"""  # of Java, Python, Erlang and Go
+    r"|goroutine \d+ |Traceback |\s*[\w']+:[\w'/-]+/\d+[ ,].*line \d+"
+)
+_HARMLESS: Final = re.compile(r"\b(WARN|WARNING|WRN|INFO|INF|DEBUG|DBG|TRACE)\b|\[(warning|info|notice|debug)\]")
+_ROOT_CAUSE: Final = re.compile(r"\s*Caused by: ")
+_SIGNS: Final = (
+    re.compile(
+        r"(?i)\b(eacces|eperm|erofs|enospc|eaddrinuse|nxdomain)\b|permission denied|operation not permitted"
+        r"|read-only file system|no space left|address already in use|is a directory|out ?of ?memory"
+        r"|cannot allocate memory|exec format error|(can't|cannot|failed to|unable to) resolve|unbound variable"
+    ),
+    re.compile(r"(?i:\bfatal\b|\bpanic:)|\[FTL\]|BOOT FAILED|\w(Exception|Error)(:|$)"),
+    re.compile(r"(?i)\b(error|err|failed|cannot|can't|could not|invalid|refused|not found|no such|is required)\b"),
+)
+"""What a line with a cause contains, from the most specific sign on."""
+
+
+def cause_text(output: str, name: str) -> str:
+    """Return a clause that quotes the cause in the output of the node ``name``, or else its last lines; empty if there
+    is no output."""
+    last_lines = _COLOUR.sub("", output).splitlines()[-LINES_READ:]
+    lines = [line.strip() for line in last_lines if re.search(r"\w", line) and not _FRAME.match(line)]
+    if not lines:
+        return ""
+    number = _cause_number(lines)
+    if number is None or number >= len(lines) - LINES_SHOWN:
+        return f"the output of {name} ends: {_joined(lines[-LINES_SHOWN if number is None else number :])}"
+    is_heading = lines[number].endswith((":", "***", "BOOT FAILED"))
+    return f"the output of {name} says: {_joined(lines[number : number + (LINES_SHOWN if is_heading else 1)])}"
+
+
+def _cause_number(lines: list[str]) -> int | None:
+    """Return the index of the innermost cause of Java's last exception, or else of the first line with the most
+    specific sign, since later errors follow from the first."""
+    if causes := [number for number, line in enumerate(lines) if _ROOT_CAUSE.match(line)]:
+        return causes[-1]
+    serious = [(number, line) for number, line in enumerate(lines) if not _HARMLESS.search(line)]
+    return next((number for sign in _SIGNS for number, line in serious if sign.search(line)), None)
+
+
+def _joined(lines: list[str]) -> str:
+    return " | ".join(line if len(line) <= LINE_CHARS else f"{line[:LINE_CHARS]}…" for line in dict.fromkeys(lines))
