@@ -28,6 +28,7 @@ from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
 from checkers.history.columns import DRAIN, History
 from checkers.history.meta import APPLICATION, Meta
+from checkers.report.passwords import MASK
 from checkers.summary import Cause
 from checkers.verdict import Record, Severity, Validity
 
@@ -268,12 +269,13 @@ def _weaker_answers_text(facts: Facts) -> str:
 def command_with(meta: Meta, change: Mapping[str, str], folder: Path | None) -> str | None:
     """Return the command that repeats a run with its seed and with changed properties.
 
-    If the history does not have the original command, the result runs the plan in `folder`; without a plan it is None.
+    If the history does not have the original command, or has it without its passwords, the result runs the plan in
+    `folder`; without a plan it is None.
     """
     typed_words = _split_command(meta.started.command)
     if meta.workload == APPLICATION:
         return _application_command(typed_words, change)
-    if typed_words[:2] == ["lab", "run"]:
+    if typed_words[:2] == ["lab", "run"] and MASK not in meta.started.command:
         command = list(_without_settings(typed_words, change))
         has_seed = meta.seed is None or any(word.partition("=")[0] == "--seed" for word in typed_words)
         seed = [] if has_seed else ["--seed", str(meta.seed)]

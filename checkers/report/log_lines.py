@@ -17,7 +17,8 @@ from typing import Any, Final
 import msgspec
 
 from checkers.report.escaping import clipped
-from checkers.report.run_description import Start
+from checkers.report.passwords import masked_text
+from checkers.report.run_description import Start, secrets_of_run
 from checkers.safe_files import open_regular
 
 SAME_MAX: Final = 200
@@ -141,12 +142,13 @@ def log_lines(folder: Path | None, start: Start | None) -> dict[str, Any]:
         except OSError:
             continue
     lines.sort()
+    secrets = secrets_of_run(folder)
     names = sorted({name for _, name, _ in lines})
     return {
         "nodes": names,
         "time": [time for time, _, _ in lines],
         "node": [names.index(name) for _, name, _ in lines],
-        "text": [text for _, _, text in lines],
+        "text": [masked_text(text, secrets) if secrets else text for _, _, text in lines],
         "left_out": left_out,
         "exact": start is not None and start.clock_ns is not None and all((node / OURS).is_file() for node in nodes),
     }

@@ -14,6 +14,7 @@ from markupsafe import Markup, escape
 from checkers.history.columns import History
 from checkers.history.meta import APPLICATION
 from checkers.report.escaping import clipped, visible
+from checkers.report.passwords import masked_plan, masked_tables, masked_text, secrets_in
 from checkers.safe_files import read_regular
 
 PLAN_BYTES: Final = 1 << 20
@@ -92,6 +93,11 @@ def _text_values(table: Any) -> dict[str, str]:
     return {str(key): str(value) for key, value in table.items()} if isinstance(table, dict) else {}
 
 
+def secrets_of_run(folder: Path | None) -> set[str]:
+    """Return the passwords in the plan of a run."""
+    return secrets_in(_plan(folder)[1])
+
+
 def describe_run(history: History, folder: Path | None) -> RunDescription:
     """Return the description of a run. Without a folder it has only what the history says."""
     source, plan = _plan(folder)
@@ -104,8 +110,8 @@ def describe_run(history: History, folder: Path | None) -> RunDescription:
         name=name or "a history",
         text=str(plan.get("text", "")),
         start=start_of(history, folder),
-        command=history.meta.started.command,
-        settings=settings,
+        command=masked_text(history.meta.started.command, secrets_in(plan)),
+        settings=masked_tables(settings),
         versions=_text_values(plan.get("versions")),
-        source=escape(visible(clipped(source, SOURCE_CHARS))),
+        source=escape(visible(clipped(masked_plan(source), SOURCE_CHARS))),
     )

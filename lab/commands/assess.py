@@ -1,6 +1,5 @@
 """The command `assess`: what a cluster survives, and what to change."""
 
-import shlex
 import sys
 from pathlib import Path
 from typing import Any
@@ -46,6 +45,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     """
     import msgspec
 
+    from checkers.report.passwords import masked_command
     from lab.assessment.assess import Request, carry_out_assessment, event_names, preview_text, read_candidates
     from lab.assessment.candidate_runs import Gate
     from lab.assessment.rendering import render_markdown, render_text
@@ -62,7 +62,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         not asked["no_latency"],
         Execution(asked["jobs"], asked["scheduler"], asked["fresh"]),
         out,
-        shlex.join(["lab", *sys.argv[1:]]),
+        masked_command(["lab", *sys.argv[1:]]),
     )
     configurations = read_candidates(sources, asked["system"], asked["version"], asked["settings"], asked["topic"])
     if asked["dry_run"]:

@@ -11,6 +11,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers.explanation.formatting import many
+from checkers.report.passwords import masked_tables, secrets_in
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import DaskExecutor, LocalExecutor, cores, run_on_worker
 from lab.batch.real_search.examined_run import examine
@@ -28,7 +29,7 @@ from lab.plan_checks.checked_plan import check_plan, check_tables
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import Source
 from lab.plans.plan import Nemesis, Plan, names_folder
-from lab.plans.planfile import value_text
+from lab.plans.planfile import plan_tables, value_text
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
 from lab.stored.index_page import write_index
@@ -66,6 +67,7 @@ def run_real_search(
     if not checked.cluster.version and (download := product_of(checked).download()):  # a finding must name its release
         checked = replace(checked, cluster=replace(checked.cluster, version=download.default_version))
     base = replace(checked, versions={})
+    secrets, system = secrets_in(plan_tables(checked)), product_of(checked).kept_file(checked)
     envelope = envelope_of(checked)
     if scheduler is None:
         refuse_lacking(base)
@@ -85,8 +87,7 @@ def run_real_search(
         def written_result(search: Search, ending: str = GOES_ON) -> RealSearchResult:
             promised, runs = None if as_written else envelope, search.runs
             result = result_of(subject, promised, runs.all, search.groups, folder, runs.elapsed_s, ending)
-            write_result(result)
-            return result
+            return write_result(result, secrets, system)
 
         with _executor(scheduler, jobs, folder / RUNS) as executor:
             for sentence in (*_announcement(subject, limits, executor.slots), *render_before_batch(base)):
@@ -132,6 +133,7 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
     cluster, product = checked.cluster, product_of(checked)
     name = product.title(checked)
     settings = {**checked.broker, **checked.topic, **checked.client, **checked.master, **checked.slave}
+    settings = masked_tables(settings)
     is_release = product.download() is not None and not names_folder(cluster.version)
     return Subject(
         system=" ".join(filter(None, (name, cluster.version, cluster.mode and f"in mode {cluster.mode}"))),
@@ -142,6 +144,7 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
         versions=checked.versions,
         command=command,
         fetch=f"lab fetch {cluster.system} {cluster.version}" if is_release else "",
+        system_file=Path(cluster.system).name if cluster.names_file else "",
     )
 
 

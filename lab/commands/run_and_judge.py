@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from checkers.history.event import HistoryError
+from checkers.report.passwords import masked_text, secrets_in
 from checkers.verdict import Verdict
 from lab.cluster.manifest import boot_id, owner_of
 from lab.cluster.netns import NamespaceError
@@ -21,7 +22,7 @@ from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables, 
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.plan import Plan
-from lab.plans.planfile import nearest, stands_for_default_plan
+from lab.plans.planfile import nearest, plan_tables, stands_for_default_plan
 from lab.plans.shipped_plans import find_plan
 from lab.plans.toml_reader import read_source
 from lab.recording.merge import merge_again
@@ -117,6 +118,9 @@ def carry_out_checked(
     refuse_lacking(checked.plan)
     try:
         return run_plan(checked, out, show, began=began)
+    except SetupError as error:  # it may quote a server, which may have printed its configuration
+        error.args = (masked_text(str(error), secrets_in(plan_tables(checked.plan))),)
+        raise
     except NamespaceError as error:
         raise SetupError(f"this machine refused network namespaces: {error}; `lab doctor` says what it lacks") from None
     except OSError as error:

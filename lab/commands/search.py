@@ -1,6 +1,5 @@
 """The command `lab search`: many runs with faults that are drawn from their seeds, on real servers or simulated."""
 
-import shlex
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -134,6 +133,7 @@ def search(
 def _search_real_servers(tables: dict[str, Any], source: "Source", out: Path, *, as_json: bool, **asked: Any) -> None:
     import msgspec
 
+    from checkers.report.passwords import masked_command
     from lab.batch.real_search.result_text import render_text
     from lab.batch.real_search.search import Limits
     from lab.batch.termination import sigterm_as_interrupt
@@ -155,7 +155,7 @@ def _search_real_servers(tables: dict[str, Any], source: "Source", out: Path, *,
     show = show_for()
     try:
         with sigterm_as_interrupt():
-            command = shlex.join(["lab", *sys.argv[1:]])
+            command = masked_command(["lab", *sys.argv[1:]])
             result = run_real_search(tables, source, limits, out, show, command=command, **options)
     finally:
         show.close()

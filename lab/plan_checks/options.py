@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from checkers.report.passwords import masked_line
 from lab.errors import PlanError
 from lab.plans.plan import Cluster
 from lab.systems.product import Choices
@@ -94,7 +95,7 @@ def parse_properties(plan_options: Sequence[str]) -> dict[str, str]:
     for text in plan_options:
         key, equals, value = text.partition("=")
         if not equals or not key.strip():
-            raise PlanError(f"--set {text!r}: write key=value, for example --set brokerRole=SYNC_MASTER")
+            raise PlanError(f"--set {masked_line(text)!r}: write key=value, for example --set brokerRole=SYNC_MASTER")
         properties[key.strip()] = value.strip()
     return properties
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from checkers.report.passwords import masked_text, secrets_in
 from lab.errors import PlanError
 
 Place = tuple[str | int, ...]
@@ -92,7 +93,11 @@ def refusal(
         (source.where(mistake, source.tables if tables is None else tables), mistake.words) for mistake in mistakes
     ]
     located_mistakes.sort(key=lambda located: (located[0][0] == OPTIONS, located[0][1]))
-    lines = [f"{_where(name, line)}{_printable(without_tokens(text))}" for (name, line), text in located_mistakes]
+    secrets = secrets_in([source.tables, tables])
+    lines = [
+        f"{_where(name, line)}{_printable(masked_text(without_tokens(text), secrets))}"
+        for (name, line), text in located_mistakes
+    ]
     lines = list(dict.fromkeys(lines))
     if len(lines) > 1:
         unread_text = "; the text after the last one was not read" if ending else ""

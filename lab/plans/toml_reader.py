@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from checkers.report.passwords import masked_line
 from checkers.safe_files import open_regular
 from lab.errors import PlanError
 from lab.plans.mistakes import Mistake, Source, refusal
@@ -62,7 +63,17 @@ def read_source(path: Path, what: str = PLAN, folder: Path | None = None) -> Sou
     if not text.strip():  # probably a failed copy: its run would have no faults, and pass
         begin = "; `lab new FILE` writes a plan to begin with" if what == PLAN else ""
         raise PlanError(f"{path} is empty{begin}")
+    if what == PLAN and re.search(r"(?m)^services:[ \t]*(#.*|\{.*)?$", text) and not _is_toml(text):
+        raise PlanError(f"{path} looks like a compose file, and not like a plan; its name must end with .yml or .yaml")
     return replace(source_of(text, str(path)), what=what)
+
+
+def _is_toml(text: str) -> bool:
+    try:
+        tomllib.loads(text)
+    except (tomllib.TOMLDecodeError, RecursionError):
+        return False
+    return True
 
 
 def _decoded(data: bytes, path: Path) -> str:
@@ -101,7 +112,7 @@ def source_of(text: str, name: str) -> Source:
 def _mistakes(slips: Mapping[int, Sequence[str]], text: str) -> Iterator[Mistake]:
     lines = text.split("\n")
     for number, words in slips.items():
-        meant = lines[number - 1].strip()
+        meant = masked_line(lines[number - 1].strip())
         yield Mistake("; ".join([*words, *([f"write {meant}"] if meant != EMPTY_COMMENT else [])]), line=number)
 
 
@@ -124,7 +135,7 @@ def _repaired(text: str, toml_error: str, slips: dict[int, list[str]], name: str
             lines[number - 1] = mended
             slips.setdefault(number, []).append(problem)
             return "\n".join(lines)
-    problem = re.sub(r" \(at .*\)$", "", toml_error)
+    problem, line = re.sub(r" \(at .*\)$", "", toml_error), masked_line(line)
     if "nclosed inline table" in problem:
         problem = f"a table in braces stands in one line: {line.strip()[:80]}"
     elif "twice" in problem:

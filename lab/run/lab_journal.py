@@ -2,7 +2,6 @@
 states."""
 
 import json
-import shlex
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
@@ -10,6 +9,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.report.passwords import masked_command, masked_text
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plans.topology import majority
 from lab.recording.event import LAB
@@ -31,7 +31,7 @@ def started(clock_ns: int, clock: Clock = MACHINE_CLOCK) -> dict[str, Any]:
         microseconds=(clock.monotonic_ns() - clock_ns) // 1000
     )
     program = Path(sys.argv[0]).name
-    command = shlex.join([program, *sys.argv[1:]]) if program == "lab" else ""
+    command = masked_command([program, *sys.argv[1:]]) if program == "lab" else ""
     return {"clock_ns": clock_ns, "utc": began.isoformat(timespec="milliseconds"), "command": command}
 
 
@@ -129,7 +129,12 @@ class LabJournal:
         `Declaration.log_files`."""
         for node in nodes:
             for pattern, line in _matches(folder.node(node), patterns, files):
-                value = {"node": node, "pattern": pattern.name, "line": line[:300], "severity": pattern.severity}
+                value = {
+                    "node": node,
+                    "pattern": pattern.name,
+                    "line": masked_text(line)[:300],
+                    "severity": pattern.severity,
+                }
                 self._write("log-pattern", value)
 
     def odd_setting(self, node: str, difference: str) -> None:

@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.report.escaping import visible_line
+from checkers.report.passwords import masked_plan, masked_tables
 from lab.errors import NotSurveyedError, SetupError
 from lab.generator.faults import FaultPlan, fault_schedule
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
@@ -68,7 +69,7 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
             }
             for fault in faults
         ]
-        value = {"plan": plan_tables(resolved), "faults": fault_rows, "room_mb": room_mb(resolved)[0]}
+        value = {"plan": masked_tables(plan_tables(resolved)), "faults": fault_rows, "room_mb": room_mb(resolved)[0]}
         return msgspec.json.encode({**value, "remarks": remarks, "missing": missing or None}).decode()
     lines = [*_render_topology(resolved), "", *_render_schedule(resolved, faults)]
     if plan.seed is None:
@@ -77,7 +78,9 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
         lines += ["", *map(visible_line, remarks)]
     if missing:
         lines += ["", "It cannot run on this machine yet, and was checked only in part:", visible_line(missing)]
-    return write_plan(resolved) + "\n" + "\n".join(f"# {line}".rstrip() for line in lines)
+    if (text := masked_plan(write_plan(resolved))) != write_plan(resolved):
+        lines += ["", "Passwords are masked here; put them in before you run a copy of this text."]
+    return text + "\n" + "\n".join(f"# {line}".rstrip() for line in lines)
 
 
 def room_mb(plan: Plan) -> tuple[int, int]:

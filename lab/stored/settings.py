@@ -9,6 +9,7 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.report.passwords import masked_tables
 from checkers.safe_files import read_regular
 from lab.errors import PlanError
 from lab.plans.plan import JAVA_CLIENT, Cluster, Plan
@@ -65,6 +66,7 @@ def settings_of(tables: Mapping[str, Any]) -> Settings:
 
 def changed_settings(tables: Mapping[str, Any]) -> Settings:
     """Return the settings that differ from the shipped plan of the same name, or from the defaults if there is none.
+    Passwords are masked.
 
     The seed counts only if the shipped plan has one; otherwise every run draws its own.
     """
@@ -81,7 +83,7 @@ def changed_settings(tables: Mapping[str, Any]) -> Settings:
     if ran.get("client") == "java" and not before["client_version"]:
         before["client_version"] = JAVA_CLIENT  # the default, which a run stores explicitly
     unset = {key: "" for key in _properties(reference) if key not in ran}
-    return unset | {key: value for key, value in ran.items() if value != before.get(key, "")}
+    return unset | {key: masked_tables(value, key) for key, value in ran.items() if value != before.get(key, "")}
 
 
 def differences(first: Mapping[str, Any], second: Mapping[str, Any]) -> dict[str, tuple[str, str]]:
@@ -89,7 +91,9 @@ def differences(first: Mapping[str, Any], second: Mapping[str, Any]) -> dict[str
     first_settings, second_settings = _settings_with_defaults(first), _settings_with_defaults(second)
     order = dict(sorted(chain(zip(first_settings, count()), zip(second_settings, count())), key=itemgetter(1)))
     return {
-        key: pair for key in order if len(set(pair := (first_settings.get(key, ""), second_settings.get(key, "")))) > 1
+        key: masked_tables(pair, key)
+        for key in order
+        if len(set(pair := (first_settings.get(key, ""), second_settings.get(key, "")))) > 1
     }
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from checkers.check_names import NAMES
 from checkers.explanation.formatting import many
@@ -17,11 +18,14 @@ from lab.batch.real_search.log_lines import kind_of_line
 from lab.batch.real_search.search_runs import SearchRun
 from lab.errors import ExitCode
 from lab.generator.envelope import Envelope
+from lab.plans.plan import Plan
 from lab.plans.planfile import write_short_plan
+from lab.plans.system_names import is_system_file
 
 PAGE: Final = "index.html"
 SHOWN_LINES: Final = 15
-_WARNING: Final = re.compile(r"\b(WRN|ERR|FTL|WARN|WARNING|ERROR|FATAL)\b", re.IGNORECASE)
+_WARNING: Final = re.compile(r"\b(WRN|ERR|FTL|WARN|WARNING|ERROR|FATAL)\b| # ", re.IGNORECASE)
+"""Valkey marks its warnings with #."""
 
 
 class Subject(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,6 +39,7 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
     command: str
     fetch: str  # the command that gets this release, if the lab has one
     spared: str = ""  # a clause, if the assumptions keep faults away from the leader or from the power
+    system_file: str = ""  # the name of the user's system file or compose file, if the plan has one
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
@@ -68,6 +73,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     folder: str | None
     report: str | None
     counts: bool  # false for a stall in one run that ended and did not come again, which a busy machine can cause
+    warnings: tuple[str, ...] = ()  # the other kinds of warnings and errors that the nodes logged in that run
 
 
 class Doubt(msgspec.Struct, frozen=True):
@@ -160,6 +166,7 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
     usual = {kind for run in runs if run.outcome.passed for kind in run.outcome.log_lines}
     unusual = [line for kind, line in shown.log_lines.items() if kind not in usual] if usual else []
     unusual.sort(key=lambda line: _WARNING.search(line) is None)
+    warnings = [line for line in shown.log_lines.values() if _WARNING.search(line)]
     came_again = len(group.runs) > 1 or any(run.outcome.symptom for run in repetitions)
     is_isolated_stall = group.symptom.anomaly == "stall" and repetitions and not came_again
     is_isolated_stall = is_isolated_stall and not first.outcome.has_endless_stall
@@ -187,13 +194,22 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
         configuration=shown.configuration,
         timeline=shown.timeline,
         unusual_log_lines=tuple(unusual[:SHOWN_LINES]),
-        plan_text=write_short_plan(group.plan),
+        plan_text=write_short_plan(_with_system_beside(group.plan)),
         plan=str(folder / f"{name}.toml"),
         markdown=str(folder / f"{name}.md"),
         folder=shown.folder,
         report=shown.report,
         counts=not is_isolated_stall,
+        warnings=tuple([line for line in warnings if line not in unusual[:SHOWN_LINES]][:SHOWN_LINES]),
     )
+
+
+def _with_system_beside(plan: Plan) -> Plan:
+    """Return the plan for the search's folder, which has a copy of the user's system file. A compose file stays where
+    it is, since it needs its folder and may hold passwords."""
+    if not is_system_file(plan.cluster.system):
+        return plan
+    return replace(plan, cluster=replace(plan.cluster, system=Path(plan.cluster.system).name))
 
 
 def _explanation(run: ExaminedRun, category: Category) -> tuple[tuple[str, ...], tuple[str, ...]]:

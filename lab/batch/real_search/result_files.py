@@ -3,23 +3,30 @@
 import os
 import re
 import shlex
+from collections.abc import Collection
 from pathlib import Path
 
 from checkers.report.escaping import markdown_cell, visible
+from checkers.report.passwords import MASK
 from checkers.safe_files import replace_file
 from lab.batch.real_search import result_text
 from lab.batch.real_search.result import Finding, RealSearchResult, Subject
+from lab.batch.real_search.shown_result import without_folders, without_secrets
 from lab.errors import SetupError
 from lab.stored.html_pages import render_page
 
 
-def write_result(result: RealSearchResult) -> None:
-    """Write all files of the result, and remove those of findings that have joined another. Raises SetupError."""
-    folder = Path(result.page).parent
-    files = {Path(result.page): _page(result, folder)}
-    for finding in (*result.findings, *result.stalls):
-        files[Path(finding.plan)] = finding.plan_text.encode()
-        files[Path(finding.markdown)] = render_markdown(finding, result.subject).encode()
+def write_result(result: RealSearchResult, secrets: Collection[str], system: bytes | None) -> RealSearchResult:
+    """Write all files of the result, and remove those of findings that have joined another. Only the plans keep the
+    ``secrets``; ``system`` is the content of the user's system file. Returns the result without the secrets. Raises
+    SetupError."""
+    folder, shown = Path(result.page).parent, without_secrets(result, secrets)
+    files = {Path(finding.plan): finding.plan_text.encode() for finding in (*result.findings, *result.stalls)}
+    if files and system is not None:
+        files[folder / result.subject.system_file] = system
+    files[Path(result.page)] = _page(shown, folder)
+    for finding in (*shown.findings, *shown.stalls):
+        files[Path(finding.markdown)] = render_markdown(finding, shown.subject).encode()
     try:
         folder.mkdir(parents=True, exist_ok=True)
         for path, content in files.items():
@@ -28,6 +35,7 @@ def write_result(result: RealSearchResult) -> None:
             path.unlink()
     except OSError as error:
         raise SetupError(f"cannot write into {folder}: {error.strerror}") from None
+    return shown
 
 
 def _page(result: RealSearchResult, folder: Path) -> bytes:
@@ -63,12 +71,20 @@ def render_markdown(finding: Finding, subject: Subject) -> str:
             "The nodes logged these kinds of lines in this run, and in none of the runs that passed:",
             _fenced("\n".join(finding.unusual_log_lines), "text"),
         ]
+    if finding.warnings:
+        other = "other " if finding.unusual_log_lines else ""
+        parts += [
+            f"The nodes logged these {other}kinds of warnings and errors:",
+            _fenced("\n".join(finding.warnings), "text"),
+        ]
     parts += [
         "## How to repeat it",
         (
             "brokerlab runs the nodes in network namespaces of one Linux machine, and checks that each fault had its "
             f"effect. Save the plan below as `{plan}`. A failed run keeps the logs and data folders of all nodes."
         ),
+        f"It needs the file {markdown_cell(subject.system_file)} in the same folder." if subject.system_file else "",
+        f"Put passwords of your own in place of `{MASK}`." if MASK in finding.plan_text else "",
         _fenced(f"{subject.fetch}\nlab run {plan}\nlab replay {plan} --times 10", "sh"),
         markdown_cell(result_text.render_names(finding)),
         _fenced(finding.plan_text, "toml"),
@@ -79,7 +95,7 @@ def render_markdown(finding: Finding, subject: Subject) -> str:
         markdown_cell(f"{result_text.render_origin(finding)} Versions: {versions}. The search was:"),
         _fenced(subject.command, "sh"),
     ]
-    return "\n\n".join(filter(None, parts)) + "\n"
+    return without_folders("\n\n".join(filter(None, parts))) + "\n"
 
 
 def _timeline(finding: Finding) -> str:

@@ -162,4 +162,4 @@ class ComposeFile(SystemFile):
 
     def masked(self, text: str) -> str:
         """See `SystemFile`."""
-        return masked(text, self.project.secrets)
+        return super().masked(masked(text, self.project.secrets))

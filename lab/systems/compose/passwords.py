@@ -6,12 +6,12 @@ from itertools import pairwise
 from typing import Final
 from urllib.parse import quote, unquote
 
+from checkers.report.passwords import MASK, SHORTEST, is_secret_name
 from lab.systems.compose.services import Service
 
-MASK: Final = "***"
-SHORTEST: Final = 3
-"""Masking a shorter string would garble the logs, and would give it away all the same."""
-_WORDS: Final = r"pass(?:word|wd|phrase)?s?|pwd|secret(?:_?key)?|token|cookie|(?:master|cli_)auth|credentials?|api_?key"
+_WORDS: Final = (
+    r"pass(?:word|wd|phrase)?s?|pwd|secret(?:_?key)?|token|cookie|(?:master|cli_)auth|credentials?|(?:api|access)_?key"
+)
 _SECRET_NAME: Final = re.compile(rf"(?i)(?:{_WORDS})(?![a-z])")
 _BEFORE_NAMES: Final = r"(?<=auth-)pass\b|(?<=proxy_)pass\b|(?<=by)pass"
 """Keys that end like that of a password, and that a name follows: of a Sentinel's master, or of a host."""
@@ -53,7 +53,7 @@ def passwords_of(service: Service, files: Mapping[str, str]) -> set[str]:
 
 def is_password_name(name: str) -> bool:
     """Return whether a variable, a setting or a file with this name is likely to hold a password."""
-    return bool(_SECRET_NAME.search(name))
+    return bool(_SECRET_NAME.search(name)) or is_secret_name(name)
 
 
 def spellings(passwords: Iterable[str]) -> tuple[str, ...]:

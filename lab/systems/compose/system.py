@@ -24,7 +24,6 @@ from lab.systems.compose.compose_file import ComposeFile
 from lab.systems.compose.drivers.interface import NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.findings import forget
 from lab.systems.compose.needed_services import is_job, is_of_product
-from lab.systems.compose.passwords import MASK, is_password_name
 from lab.systems.compose.running_services import RunningServices
 from lab.systems.compose.start_order import StartOrder, exit_text
 from lab.systems.compose.survey import LIMIT_S, POLL_S
@@ -100,11 +99,7 @@ class SystemOfServices(SystemOfFile):
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`."""
-        fields = super().description(replicas)
-        for key in filter(is_password_name, self._compose.settings(self._plan).given):
-            fields["promise"] = fields["promise"].replace(f"{key}={fields['settings'][key]}", f"{key}={MASK}")
-            fields["settings"][key] = MASK
-        return fields | {"system": self._title()}
+        return super().description(replicas) | {"system": self._title()}
 
     async def close(self) -> None:
         """See `System`."""

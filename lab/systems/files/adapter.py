@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from checkers.claims import Claims
 from checkers.explanation.formatting import plural
+from checkers.report.passwords import masked_tables
 from lab.cluster.port_probe import probe_port
 from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
@@ -305,7 +306,7 @@ class SystemOfFile:
         if unknown := [key for key in compared if reported[key] is None]:
             raise SetupError(f"{node} has no setting {', '.join(map(repr, unknown))}")
         return [
-            f"{node} runs with {key}={reported[key]}, not {settings[key]}"
+            f"{node} runs with {key}={masked_tables(reported[key], key)}, not {masked_tables(settings[key], key)}"
             for key in compared
             if str(reported[key]).casefold() != settings[key].casefold()
         ]

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from checkers.claims import Claims
 from checkers.explanation.formatting import many
+from checkers.report.passwords import masked_tables
 from lab.errors import PlanError
 from lab.plans.plan import Plan
 from lab.plans.topology import Topology, majority
@@ -32,7 +33,8 @@ def description(
         held = f"every replica in sync, at least {held}"
     meaning = f"synced to disk by {held}" if promise.synced else f"held by {held}, and not yet synced to disk"
     deciding = [key for key in settings if key in {*promise.to_sync, *promise.to_copy, *settings.given}]
-    shown_settings = ", ".join(f"{key}={settings[key]}" for key in deciding)
+    shown = masked_tables(settings)
+    shown_settings = ", ".join(f"{key}={shown[key]}" for key in deciding)
     library = "Java " if plan.load.client == "java" else ""
     longest_stall_s = stall_s(file, promise) or 0.0
     return {
@@ -45,7 +47,7 @@ def description(
         "not_applicable": _not_applicable(file, promise, is_emptied=claims.consuming_removes),
         "promise": f"{file.name} claims that acknowledged means {meaning}"
         + (f" ({shown_settings})" if deciding else ""),
-        "settings": dict(settings),
+        "settings": shown,
         "start_s": file.start_s,
         "progress": {
             "grace_s": claims.recovery_s,

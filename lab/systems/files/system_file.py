@@ -14,6 +14,7 @@ from types import ModuleType
 from typing import Any, Final, TypeVar
 
 from checkers.report.escaping import visible_line
+from checkers.report.passwords import masked_text, secrets_in
 from lab.errors import LabError, PlanError, SetupError
 from lab.plans.plan import BROKER, DIGEST_KEY, SHIPPED_SYSTEMS, Plan
 from lab.plans.synonyms import nearest
@@ -151,6 +152,7 @@ class SystemFile:
         self.name = f"{path.parent.name}/{path.name}" if path.parent.parent == SHIPPED else path.name
         self.source = source
         self.digest = digest_of(source)
+        self._secrets: set[str] = set()  # in the settings that the file has got
         self.system: MessageSystem = self.new_system()
         self._unusable: set[str] = set()
         self.is_partitioned = self._attribute("partitioned", False) is True
@@ -187,7 +189,7 @@ class SystemFile:
 
     def masked(self, text: str) -> str:
         """Return a string without the passwords that are known to belong to the system."""
-        return text
+        return masked_text(text, self._secrets)
 
     def has(self, method: str, instance: object = None) -> bool:
         """Return whether the system, or this client of it, has an optional method."""
@@ -220,6 +222,7 @@ class SystemFile:
                 hint = nearest(key, list(defaults)) if defaults else "; its class System declares no `settings`"
                 raise PlanError(f"{self.name} has no setting {key!r}{hint}")
         settings = Settings({key: property_text(value) for key, value in {**defaults, **given}.items()})
+        self._secrets = self._secrets | secrets_in(settings)
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
         settings.partitions, settings.given = plan.load.queues, frozenset(given)
         settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""

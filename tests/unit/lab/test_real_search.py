@@ -23,6 +23,7 @@ from lab.generator.envelope import envelope_for
 from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep, Nemesis
 from lab.plans.planfile import build_plan, write_plan
+from lab.systems.files.templates import first_system_file
 from tests.simulated import SMALL, simulate
 
 LOSS = Symptom(Category.LOSS, "acknowledged-survive")
@@ -41,6 +42,7 @@ class Played:
         self.drawn = lambda seed: DRAWN
         self.seeds, self.repeated = [], []
         self.now_s = 0.0
+        self.log_lines = {}
         self.folder = tmp_path
 
     def __enter__(self):
@@ -75,7 +77,7 @@ class Played:
             return ExaminedRun(
                 verdict="unknown", doubts={"faults-proven: unhealed": "f1"}, folder=str(folder), **common
             )
-        common["log_lines"] |= {"odd": HOSTILE}
+        common["log_lines"] |= {"odd": HOSTILE, **self.log_lines}
         details = {"why": ("7 are lost.", HOSTILE), "timeline": tuple(FaultEvent(s.id, s.kind) for s in plan.fault)}
         details["suspects"] = tuple(step.id for step in plan.fault if step.kind == "kill:all")
         return ExaminedRun(
@@ -126,6 +128,20 @@ def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
     assert "<script>" not in page
     assert markdown.count("<script>") == markdown.count(f"````text\n{HOSTILE}\n````") == 1
     assert result["tried"]["runs"] == 3
+
+
+def test_a_bug_report_stands_alone_and_only_its_plan_has_the_password(played, search, tmp_path):
+    source = first_system_file(None).replace("settings = {", 'settings = {"client.token": "", ', 1)
+    (system := tmp_path / "own.py").write_text(source)
+    played.rule, played.drawn = lambda plan: LOSS, lambda seed: ("kill:all",)
+    played.log_lines = {"refused": "a: WARN Tulip-4711 is refused by /srv/lab/bin/server"}
+    called = search(f"--system {system} --set client.token=Tulip-4711 --no-shrink --repeats 0 --json")
+    (finding,) = json.loads(called.stdout)["findings"]
+    plan, markdown = Path(finding["plan"]), Path(finding["markdown"]).read_text()
+    assert [path for path in plan.parent.glob("*.*") if "Tulip-4711" in path.read_text()] == [plan]
+    assert ("Tulip-4711" in called.output, str(tmp_path) in markdown) == (False, False)
+    assert "a: WARN *** is refused by server" in markdown
+    assert (plan.parent / tomllib.loads(plan.read_text())["cluster"]["system"]).read_text() == source
 
 
 def test_shrinking_begins_with_the_faults_beside_which_messages_were_lost(played, search):

@@ -1,0 +1,150 @@
+"""Keeps passwords, tokens and access keys out of what is shown: screens, pages and bug reports.
+
+A value is secret because of the name of its setting or option, or because it stands in a URL. Only plans keep such
+values, since they must run again.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any, Final
+from urllib.parse import quote, unquote
+
+MASK: Final = "***"
+SHORTEST: Final = 3
+"""Searching a text for a shorter string would garble it, and would give the string away all the same."""
+_SECRET_NAME: Final = re.compile(
+    r"(?i)(?:(?<!by)(?<!proxy_)pass|pass(?:word|wd|phrase)s?(?:_hash)?|pwd|secrets?|token|cookie|credentials?|jwt"
+    r"|(?:master|cli_|(?<![a-z]))auth|(?:access|secret|api|private|encryption|keystore|ssl)[._-]?key(?:[._-]?id)?"
+    r"|nkeys?_seed(?:_str)?|jaas\.config|key\.pem|user\.info|authorization)$"
+)
+_SWITCH: Final = re.compile(r"(?i)|yes|no|true|false|on|off|none|null")
+_URL_PASSWORD: Final = re.compile(r"://(?:[^\s/:@]*:)?([^\s/]+)(?=@)")
+_ASSIGNMENT: Final = re.compile(
+    r"""(?<![\w.-])(?:(?P<name>[\w.-]{1,200})=|(?P<option>--[\w.-]{1,200}) +(?!-))"""
+    r"""(?=(?P<value>\\?"[^"\n]*"|'[^'\n]*'|[^\s&;`'")]*[^\s&;`'"),\\]))"""
+)
+_SETTING_LINE: Final = re.compile(r"""([\w.-]{1,200})["'”]?(\s*[=:：＝]\s*|\s+)""")
+_USER_RULE: Final = re.compile(r'\buser_\w{1,100}="([^"\n]+)"|(?:^|\s)>([^\s"\'/&>$]+)')  # of JAAS and of Redis
+
+
+def is_secret_name(name: str) -> bool:
+    """Return whether a setting or an option with this name holds a secret, and not the name or the path of one."""
+    return bool(_SECRET_NAME.search(name.strip()[-200:]))
+
+
+def secrets_in(tables: Any) -> set[str]:
+    """Return the secret values in nested tables, such as those of a plan."""
+    return set(_secrets(tables, ""))
+
+
+def masked_tables(tables: Any, name: str = "") -> Any:
+    """Return nested tables without their secret values. ``name`` is the key under which they stand."""
+    if isinstance(tables, Mapping):
+        return {key: masked_tables(value, str(key)) for key, value in tables.items()}
+    if isinstance(tables, list | tuple):
+        return type(tables)(masked_tables(value, name) for value in tables)
+    if _is_secret(name, tables):
+        return MASK
+    if not isinstance(tables, str):
+        return tables
+    return masked_text(tables, set(_secrets(tables, name)) if _has_rules(name) else ())
+
+
+def masked_text(text: str, secrets: Collection[str] = ()) -> str:
+    """Return a text without these secrets, and without those that it gives as ``password=…`` or in a URL. A secret that
+    is an ordinary word stays where it is a part of a name or of a path."""
+    for secret in sorted({form for one in secrets for form in _spellings(one)}, key=len, reverse=True):
+        if secret in text:
+            is_word = secret.isalpha() or len(secret) < 2 * SHORTEST
+            pattern = rf"(?<![\w./-]){re.escape(secret)}(?![\w/-]|\.\w)" if is_word else re.escape(secret)
+            text = re.sub(pattern, MASK, text)
+    for begin, end in sorted(_secret_spans(text), reverse=True):
+        text = f"{text[:begin]}{MASK}{text[end:]}"
+    return text
+
+
+def masked_line(line: str) -> str:
+    """Return a line of a plan, which may be mistyped, without all that follows the name of a secret setting."""
+    for match in _SETTING_LINE.finditer(line):
+        is_first = not line[: match.start()].strip(" \t\"'“")
+        is_assigned = is_first or (match[2].strip() and not re.search("[\"']", line[: match.start()].partition("=")[2]))
+        if is_assigned and _is_secret(match[1], line[match.end() :].strip(' "')):
+            return f'{line[: match.end()]}"{MASK}"'
+    return masked_text(line)
+
+
+def masked_plan(text: str) -> str:
+    """Return the text of a plan that the lab has written, without its secrets."""
+    return "\n".join(
+        _USER_RULE.sub(_masked_rule, line) if _has_rules(line.partition("=")[0]) else line
+        for line in map(masked_line, text.split("\n"))
+    )
+
+
+def masked_command(words: Sequence[str]) -> str:
+    """Return a command as one line for a shell, without the secrets in its options."""
+    shown = []
+    for before, word in zip(("", *words), words, strict=False):
+        setting = word.removeprefix("--set=").removeprefix("--brokerlab-set=")
+        name, equals, value = setting.partition("=")
+        if before.startswith("--") and "=" not in before and _is_secret(before, word) and not word.startswith("-"):
+            shown.append(MASK)
+        elif equals and not re.search(r"[\s/]", name.strip()):
+            shown.append(word.removesuffix(value) + masked_tables(value, name))
+        else:
+            shown.append(masked_text(word))
+    return shlex.join(shown)
+
+
+def _is_secret(name: str, value: object) -> bool:
+    return is_secret_name(name) and value is not None and not _SWITCH.fullmatch(str(value))
+
+
+def _has_rules(name: str) -> bool:
+    return name.strip(' "') == "user" or "jaas" in name
+
+
+def _masked_rule(match: re.Match[str]) -> str:
+    return match[0].replace(match[1] or match[2], MASK)
+
+
+def _secrets(value: Any, name: str) -> Iterator[str]:
+    if isinstance(value, Mapping):
+        for key, inner in value.items():
+            yield from _secrets(inner, str(key))
+    elif isinstance(value, list | tuple):
+        for inner in value:
+            yield from _secrets(inner, name)
+    else:
+        text = str(value)
+        yield from [text] if _is_secret(name, value) else []
+        yield from (text[begin:end].strip("\\\"'") for begin, end in _secret_spans(text))
+        yield from ("".join(found) for found in _USER_RULE.findall(text) if _has_rules(name))
+
+
+def _secret_spans(text: str) -> list[tuple[int, int]]:
+    """Return where a text has secrets that their surroundings give away; no two spans overlap."""
+    spans = [match.span(1) for match in _URL_PASSWORD.finditer(text)] if "://" in text else []
+    spans += [
+        match.span("value")
+        for match in _ASSIGNMENT.finditer(text)
+        if _is_secret(match["name"] or match["option"], match["value"].strip("\\\"'"))
+    ]
+    apart: list[tuple[int, int]] = []
+    for begin, end in sorted(spans):
+        if apart and begin < apart[-1][1]:
+            apart[-1] = (apart[-1][0], max(end, apart[-1][1]))
+        else:
+            apart.append((begin, end))
+    return apart
+
+
+def _spellings(secret: str) -> set[str]:
+    """Return a secret as it is, and as URLs, JSON and Python's messages have it."""
+    forms = {secret, quote(secret, safe="", errors="replace"), unquote(secret)}
+    forms |= {json.dumps(secret, ensure_ascii=False)[1:-1], repr(secret)[1:-1]}
+    return {form for form in forms if len(form) >= SHORTEST and form != MASK}
