@@ -224,6 +224,11 @@ class Network(world.Network, Protocol):
         """The links between hosts, which can be slow, lossy or narrow."""
         ...
 
+    @property
+    def ports(self) -> world.PortFilter | None:
+        """Blocks single ports between hosts; None if this network cannot."""
+        ...
+
 
 class Infrastructure(Protocol):
     """Everything that one run takes from its machine.

@@ -132,7 +132,7 @@ class TestCluster:
             members=self._membership,
             disks=infrastructure.power,
             lines=self.network.lines,
-            ports=getattr(self.network, "ports", None),
+            ports=self.network.ports,
             corruption=infrastructure.corruption,
             clocks=infrastructure.clocks,
             limits=infrastructure.limits,

@@ -32,6 +32,9 @@ HEADER_BYTES: Final = 66
 class SimulatedNetwork:
     """Implements ``lab.infrastructure.Network``, ``nemesis.world.Links`` and ``nemesis.world.NetworkInterfaces``."""
 
+    ports: Final = None
+    """Simulated packets have no ports that could be blocked."""
+
     def __init__(self, scheduler: Scheduler, hosts: Sequence[str], interfaces: int = 1) -> None:
         self.scheduler = scheduler
         self.address_of = {host: f"{ADDRESSES}.{number}" for number, host in enumerate(hosts, 1)}
