@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,7 @@ from lab.systems.registry import product_named, recognized_systems
 from lab.systems.text_files import TextFile, name_below, paths_below, places_text, text_file, text_files
 
 COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
+NO_BREAK: Final = "\N{NO-BREAK SPACE}"
 UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
 
 
@@ -23,6 +25,10 @@ def configuration_of_files(source: Path, options: RunOptions, topic: str | None)
     None if no system has such files. Raises PlanError with all mistakes."""
     paths = paths_below(source)
     files = [*text_files(source, paths)]
+    wrong_spaces = {file.path: lines for file in files if (lines := _lines_with_wrong_spaces(file))}
+    files = [
+        replace(file, text=file.text.replace(NO_BREAK, " ")) if file.path in wrong_spaces else file for file in files
+    ]
     system = _system(source, files, options.system)
     if system is None:
         return None
@@ -39,9 +45,13 @@ def configuration_of_files(source: Path, options: RunOptions, topic: str | None)
     )
     reading.tables["cluster"]["system"] = system
     reader.read(reading)
+    for file in (file for file in files if file.path in wrong_spaces and file.name in reading.used):
+        where = places_text(f"{file.name}:{line}" for line in wrong_spaces[file.path])
+        reading.refuse(where, "a no-break space stands beside the key, as in text from a web page; write a space")
     if reading.mistakes:
         raise refusal([*map(Mistake, reading.mistakes)], Source("", what="files"))
-    unread = [name for path in paths if (name := name_below(source, path)) not in reading.used]
+    empty = {file.name: f"{file.name} (empty)" for file in files if not file.text.strip()}
+    unread = [empty.get(name, name) for path in paths if (name := name_below(source, path)) not in reading.used]
     return Configuration(
         source.resolve().name if source.is_dir() else source.stem,
         {name: table for name, table in reading.tables.items() if table},
@@ -68,6 +78,12 @@ def compose_file_in(source: Path) -> Path:
         "the file of a RocketMQ broker, that of a NATS server or stream, redis.conf or sentinel.conf, rabbitmq.conf "
         "or definitions, a compose file, or a plan (NAME.toml)"
     )
+
+
+def _lines_with_wrong_spaces(file: TextFile) -> list[int]:
+    """Return the numbers of the lines whose key a server would not recognize, because of a no-break space."""
+    lines = file.lines if NO_BREAK in file.text else ()
+    return [number for number, line in enumerate(lines, 1) if re.match(rf'[ \t]*(?:[\w."-]+ ?[:=]?)?{NO_BREAK}', line)]
 
 
 def _system(source: Path, files: Sequence[TextFile], chosen: str | None) -> str | None:

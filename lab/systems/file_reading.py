@@ -208,6 +208,9 @@ class Reading:
             if len({value.lower() for value in values}) > 1:
                 places = {value: part.where(name) for value, part in zip(values[::-1], parts[::-1], strict=True)}
                 told = ", ".join(f"{value or 'empty'} in {where}" for value, where in reversed(places.items()))
+                told += "".join(
+                    f"; in {keys[first.key]}, {why}" for why, keys in self._left_out.items() if first.key in keys
+                )
                 if re.fullmatch(rules.matters, name):
                     choice = f"the lab gives all the same value, which --set {prefix}{name}=VALUE chooses"
                     self.refuse(first.where, f"the files differ in {first.key} ({told}); {choice}")
@@ -266,6 +269,11 @@ def included_file(reading: Reading, including: TextFile, target: str) -> TextFil
     return None
 
 
+def may_be_json(file: TextFile) -> bool:
+    """Return whether a file is meant to be JSON. One with a comment in front is, too, and gets a refusal."""
+    return file.name.lower().endswith(".json") or file.text.lstrip().startswith(("{", "["))
+
+
 def counted(count: int, noun: str) -> str:
     """Return a number with its noun, such as "3 nodes"."""
     return f"{count} {noun}{'' if count == 1 else 's'}"
@@ -289,6 +297,8 @@ def _problem(value: str, default: str) -> str:
     """Return why a value cannot be applied; empty if it can. The vendor's default shows which kind it must be."""
     if _PLACEHOLDER.search(value):
         return "its value is a placeholder that something fills in later"
+    if len(value) > 1 and value[0] == value[-1] and value[0] in "\"'":
+        return "the quotes around its value count as a part of it, and no valid value has quotes"
     if "#" in value:
         return "the server takes the comment behind the value for a part of it"
     if not _PLAIN.fullmatch(value):

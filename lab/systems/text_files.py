@@ -76,10 +76,19 @@ def text_file(path: Path, name: str) -> TextFile | None:
     except OSError as error:
         raise PlanError(f"cannot read {path}: {error.strerror}") from None
     try:
-        text, encoding = decode_properties(raw)
+        text, encoding = _decoded(raw)
     except UnicodeDecodeError:
         text, encoding = raw.removeprefix(codecs.BOM_UTF8).decode("latin-1"), "utf-8-sig"
     return None if len(raw) > limit or "\0" in text else TextFile(name, text, encoding, path)
+
+
+def _decoded(raw: bytes) -> tuple[str, str]:
+    """Return a text and its encoding, which is "utf-16" for each with zero bytes. Raises UnicodeDecodeError."""
+    if raw.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
+        return raw.decode("utf-32"), "utf-16"
+    if unmarked := re.match(rb"([\t\n\r -~]\0){8}|(\0[\t\n\r -~]){8}", raw):
+        return raw.decode("utf-16-le" if unmarked[1] else "utf-16-be"), "utf-16"
+    return decode_properties(raw)
 
 
 def places_text(wheres: Iterable[str], limit: int | None = PLACES_MAX) -> str:

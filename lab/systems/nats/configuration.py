@@ -22,6 +22,7 @@ from lab.systems.file_reading import (
     candidates,
     counted,
     included_file,
+    may_be_json,
     without,
 )
 from lab.systems.json_files import JsonObject, json_of, objects_in
@@ -100,6 +101,11 @@ UNBUILT_STREAMS: Final = {
     "no_ack": "a stream with no_ack, which acknowledges nothing",
     "allow_msg_counter": "a stream of counters",
 }
+KEYWORDS: Final = {
+    "storage": ("file", "memory"),
+    "retention": ("limits", "interest", "workqueue"),
+    "discard": ("old", "new"),
+}
 CONSUMER: Final = Rules(
     replaced={NAMES: r"name|durable_name|description|metadata|filter_subjects?"},
     defaults={"ack_policy": "explicit", "deliver_policy": "all", "ack_wait": "30000000000", "max_deliver": "-1"},
@@ -118,7 +124,7 @@ def _is_server(file: TextFile) -> bool:
 
 
 def _is_stream(file: TextFile) -> bool:
-    return file.text.lstrip().startswith(("{", "[")) and STREAM_MARK.search(file.text) is not None
+    return may_be_json(file) and STREAM_MARK.search(file.text) is not None
 
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
@@ -257,6 +263,13 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
         for key, what in UNBUILT_STREAMS.items():
             if stream.value(key, "false") != "false":
                 reading.refuse(stream.where(key), f"the lab cannot assess {what}; --topic picks another stream")
+        for key, choices in KEYWORDS.items():
+            if (
+                (word := stream.value(key)).isalpha()
+                and word not in choices
+                and f"topic.{key}" not in reading.overruled
+            ):
+                reading.refuse(stream.where(key), f"{key}: NATS takes only {' or '.join(choices)}")
         unset = [key for key, entry in stream.entries.items() if entry.value in ("false", "0")]  # as in Go
         parts.append(reading.applicable(without(stream, [*unset, *UNBUILT_STREAMS]), STREAM))
     reading.apply("topic", parts, STREAM)

@@ -21,7 +21,7 @@ from lab.systems.file_reading import (
     candidates,
     counted,
 )
-from lab.systems.rabbitmq.queues import DEFINITIONS_MARK, apply_queue, definitions_of
+from lab.systems.rabbitmq.queues import apply_queue, definitions_of, is_definitions
 from lab.systems.servers import server_folder
 from lab.systems.text_files import TextFile
 
@@ -77,12 +77,12 @@ def _is_erlang(file: TextFile) -> bool:
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
     own = candidates(files)
-    return [file for file in own if _is_conf(file) or _is_erlang(file) or DEFINITIONS_MARK.match(file.text)]
+    return [file for file in own if _is_conf(file) or _is_erlang(file) or is_definitions(file)]
 
 
 def _read(reading: Reading) -> None:
     files = candidates(reading.files)
-    definitions = definitions_of(reading, [file for file in files if DEFINITIONS_MARK.match(file.text)])
+    definitions = definitions_of(reading, [*filter(is_definitions, files)])
     _take_version(reading, definitions.version)
     for file in filter(_is_erlang, files):
         _note_erlang_terms(reading, file)

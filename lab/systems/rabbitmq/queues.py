@@ -4,11 +4,11 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, counted
+from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, counted, may_be_json
 from lab.systems.json_files import JsonObject, json_of, objects_in
 from lab.systems.text_files import TextFile
 
-DEFINITIONS_MARK: Final = re.compile(r'\s*\{.*?"(?:rabbit(?:mq)?_version"\s*:|(?:vhosts|queues)"\s*:\s*\[)', re.DOTALL)
+DEFINITIONS_MARK: Final = re.compile(r'"(?:rabbit(?:mq)?_version"\s*:|(?:vhosts|queues)"\s*:\s*\[)')
 TYPE: Final = "x-queue-type"
 GROUP_SIZE: Final = "x-quorum-initial-group-size"
 USUAL_GROUP_SIZE: Final = 3
@@ -31,6 +31,11 @@ class Definitions(NamedTuple):
 
     objects: dict[str, list[tuple[JsonObject, TextFile]]]
     version: Entry | None
+
+
+def is_definitions(file: TextFile) -> bool:
+    """Return whether a file has exported definitions."""
+    return may_be_json(file) and DEFINITIONS_MARK.search(file.text) is not None
 
 
 def definitions_of(reading: Reading, files: Sequence[TextFile]) -> Definitions:

@@ -78,6 +78,7 @@ OF_A_MASTER: Final = (
 )  # fmt: skip
 OF_THE_SENTINEL: Final = re.compile(r".*announce-.*|resolve-hostnames|myid|current-epoch|deny-scripts-.*|sentinel-\w+")
 """The options behind the word "sentinel" that name no master."""
+KEYWORD: Final = re.compile(r"yes|no|always|everysec|noeviction|(allkeys|volatile)-\w+|disabled|swapdb", re.IGNORECASE)
 REPEATED: Final = ("save", "client-output-buffer-limit")  # further lines add to the first
 NOT_THE_LABS: Final = ("appendonly", "save", "repl-diskless-sync-delay")
 """Settings of servers for which the system file prefers another value than the vendor's default."""
@@ -159,7 +160,7 @@ def _name(key: str) -> str:
 
 
 def _value(words: Sequence[str]) -> str:
-    return " ".join(word.lower() if word.lower() in ("yes", "no", "always", "everysec") else word for word in words)
+    return " ".join(word.lower() if KEYWORD.fullmatch(word) else word for word in words)
 
 
 def _server(file: TextFile, lines: Sequence[Line]) -> Part:
@@ -222,7 +223,7 @@ def _set_nodes(
     if watchers == 1:
         watchers = 1 if majority_of == 1 else max(USUAL_NODES, majority_of)
     why = "as the files show" if len(sentinels) > 1 or others else "as the quorum suggests"
-    place = "one beside each server" if watchers == count else "each on a host of its own"
+    place = "one beside each server, which fails with it" if watchers == count else "each on a host of its own"
     reading.assumed.append(f"{counted(watchers, 'Sentinel')} watch{'es' * (watchers == 1)} them, {why}: {place}.")
     if watchers != count:
         reading.tables["cluster"]["roles"] = {"sentinel": watchers}

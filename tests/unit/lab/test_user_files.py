@@ -69,7 +69,10 @@ def read(folder, files, encoding="utf-8", newline="\n", settings=()):
 
 
 @pytest.mark.parametrize("system", FILES)
-@pytest.mark.parametrize(("encoding", "newline"), [("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r")])
+@pytest.mark.parametrize(
+    ("encoding", "newline"),
+    [("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r"), ("utf-16-be", "\n"), ("utf-32", "\n")],
+)
 def test_files_give_their_settings_and_places_and_neither_password_nor_address(tmp_path, system, encoding, newline):
     configuration = read(tmp_path, FILES[system], encoding, newline)
     assert configuration.tables["cluster"]["system"] == system
@@ -89,12 +92,22 @@ def test_files_give_their_settings_and_places_and_neither_password_nor_address(t
         ({"d.json": json.dumps({"queues": [QUEUE], "policies": [MIRRORS]})}, "mirrored queues"),
         ({"nats.conf": "include gone.conf\njetstream {\n"}, "gone.conf, which is not here.*not closed"),
         ({"a.conf": "brokerName=a\n", "b.conf": "brokerName=a\nbrokerIP1=b\n"}, "it has 2 masters"),
+        ({"server.properties": 'node.id=1\nmin.insync.replicas="2"\n'}, "server.properties:2: .*the quotes"),
+        ({"redis.conf": "save 9 1\n", "s.conf": "sentinel\xa0monitor m a 1 2\n"}, "s.conf:1: a no-break space"),
+        ({"nats.conf": "jetstream {}\n", "s.json": '// ours\n{"num_replicas": 1}'}, "s.json: line 1 is not JSON"),
+        ({"rabbitmq.conf": "", "d.json": '// ours\n{"queues": []}'}, "d.json: line 1 is not JSON"),
+        ({"s.json": '{"num_replicas": 1, "storage": "File"}'}, "s.json:1: storage: NATS takes only file or memory"),
         (FILES["valkey"] | FILES["rabbitmq"], "several systems.*--system"),
     ],
 )
 def test_what_the_lab_cannot_build_is_refused_by_name_with_all_other_mistakes(tmp_path, files, words):
     with pytest.raises(PlanError, match=f"(?s){words}"):
         read(tmp_path, files)
+
+
+def test_an_indented_application_with_a_japanese_comment_is_read(tmp_path):
+    files = FILES["kafka"] | {"application.yml": "  # 表\n  spring:\n    kafka:\n      producer:\n        acks: 1\n"}
+    assert read(tmp_path, files, "shift_jis").tables["client"]["acks"] == "1"
 
 
 def test_nodes_that_differ_in_durability_are_refused_until_an_option_chooses(tmp_path):

@@ -2,6 +2,7 @@
 
 import functools
 import re
+import textwrap
 from collections.abc import Callable
 from enum import Enum, auto
 from typing import Final
@@ -48,7 +49,7 @@ def kind_of(file: TextFile) -> Kind | None:
     """Return what a file configures; None if it is not Kafka's."""
     text, name = "\n".join(file.lines), file.name.lower()
     if name.endswith((".yml", ".yaml")):
-        return Kind.SPRING if SPRING_YAML.search(text) else None
+        return Kind.SPRING if SPRING_YAML.search(textwrap.dedent(text)) else None
     if DESCRIPTION.search(text):
         return Kind.DESCRIPTION
     keys = [] if name.endswith(".json") else re.findall(r"(?m)^[ \t]*([\w.-]+)[ \t=:]", text)

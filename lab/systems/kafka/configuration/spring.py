@@ -91,6 +91,7 @@ def _documents(reading: Reading, file: TextFile) -> Iterator[dict[str, Entry]]:
     try:
         if file.name.lower().endswith((".yml", ".yaml")):
             text = re.sub(r"(?m)(?<=: )@[\w.-]+@", lambda found: f"'{found[0]}'", text)  # Maven fills these in
+            text = re.sub("[\x80-\x9f]", "?", text)  # bytes of a comment in GBK or Shift JIS, which YAML forbids
             roots = [root for root in yaml.compose_all(text, yaml.SafeLoader) if root is not None]
             documents = [_flattened(file, root) for root in roots]
         else:
