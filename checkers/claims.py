@@ -155,6 +155,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     # --- Limits.
     untried_faults: dict[str, str] = msgspec.field(default_factory=dict)
     """Kinds of faults that a search leaves out whatever the copies allow, each with the reason."""
+    operated_faults: dict[str, str] = msgspec.field(default_factory=dict)
+    """Kinds of faults after which the lab does the work of an operator, each with a sentence that says what it does."""
     caveats: list[str] = msgspec.field(default_factory=list)
     """Sentences about the cluster or the run that every reader of the verdict must know."""
     differences: list[str] = msgspec.field(default_factory=list)

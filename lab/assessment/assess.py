@@ -117,7 +117,7 @@ def carry_out_assessment(configurations: Sequence[Configuration], request: Reque
         CandidateRuns(configuration, name, load, folder / name, request.gate, is_local=is_local)
         for configuration, name in zip(configurations, names, strict=True)
     ]
-    _select_events(candidates, request)
+    omitted = _select_events(candidates, request)
     for candidate in candidates:
         _announce(candidate, show)
     with TableRuns(folder / FILE, "assessment", request.out, request.execution, show, examined) as runs:
@@ -128,7 +128,7 @@ def carry_out_assessment(configurations: Sequence[Configuration], request: Reque
         runs.finish()
     results = tuple(candidate.result(runs) for candidate in candidates)
     assessment = Assessment(
-        results, _load_text(load), request.gate.downtime_s, request.command, runs.interrupted, folder
+        results, _load_text(load), request.gate.downtime_s, request.command, runs.interrupted, folder, None, omitted
     )
     return replace(assessment, page=write_page(assessment, folder / PAGE))
 
@@ -150,8 +150,9 @@ def _distinct_names(configurations: Sequence[Configuration]) -> list[str]:
     return names
 
 
-def _select_events(candidates: Sequence[CandidateRuns], request: Request) -> None:
-    """Leave each candidate the events of --only. Raises PlanError for a name that no candidate has."""
+def _select_events(candidates: Sequence[CandidateRuns], request: Request) -> tuple[str, ...]:
+    """Leave each candidate the events of --only, and return the names of the others. Raises PlanError for a name that
+    no candidate has."""
     known = list(dict.fromkeys(event.name for candidate in candidates for event in candidate.events))
     named = [*(("--only", name) for name in request.only), *(("--accept", name) for name in request.gate.accepted)]
     unknown = [
@@ -161,6 +162,7 @@ def _select_events(candidates: Sequence[CandidateRuns], request: Request) -> Non
         raise PlanError("\n".join(unknown))
     for candidate in candidates if request.only else ():
         candidate.events = [event for event in candidate.events if event.name in request.only]
+    return tuple(name for name in known if request.only and name not in request.only)
 
 
 def _announce(candidate: CandidateRuns, show: Show) -> None:

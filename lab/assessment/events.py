@@ -11,6 +11,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers.claims import Claims
+from lab.errors import PlanError
 from lab.generator.envelope import Reach, envelope_for, family_of
 from lab.plans.fault_tables import FAILOVER, SERVICE, SERVING
 from lab.plans.topology import NAMESRV, Topology
@@ -23,6 +24,8 @@ LEADER: Final = "leader"
 LAG: Final = "lag"
 OPERATOR: Final = "operator"
 CONSUMER: Final = "consumer"
+BACKLOG: Final = "backlog"
+ALL_BROKERS: Final = "all"
 
 WARM_UP_S: Final = 60.0
 """The first fault waits at most so long for a cluster that serves."""
@@ -74,7 +77,8 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One row of the table. `faults` raises NotApplicableError; `load` has keys that overrule the common load."""
+    """One row of the table. `faults` raises NotApplicableError, and PlanError if the lab cannot do it to a cluster;
+    `load` has keys that overrule the common load."""
 
     name: str
     title: str
@@ -131,11 +135,16 @@ def _on_leader(kind: str, *, is_silent: bool = False) -> Callable[[Target], list
     """Return the faults of an event that hits the leader; `kind` has {} in place of its target."""
 
     def faults(target: Target) -> list[Step]:
-        if reason := target.claims.untried_faults.get(kind_of(kind)):
-            raise NotApplicableError(f"The lab cannot do this to this system: {reason}.")
+        if reason := _why_untried(target.claims, kind):
+            raise PlanError(f"{reason}.")
         return _loss_of_leader(target, _first(LEADER, kind.format(target.of_group("leader"))), is_silent=is_silent)
 
     return faults
+
+
+def _why_untried(claims: Claims, kind: str) -> str:
+    """Return why the lab cannot give a system this fault, although it can happen to it; empty if the lab can."""
+    return "" if kind_of(kind) in claims.operated_faults else claims.untried_faults.get(kind_of(kind), "")
 
 
 def _isolation(target: Target) -> list[Step]:
@@ -156,8 +165,8 @@ def _killed_consumer(target: Target) -> list[Step]:
     """A pause leaves the consumer a backlog, so that it is at work when it is killed."""
     if target.no_consumers:
         raise NotApplicableError(target.no_consumers)
-    kill = {"id": CONSUMER, "kind": "kill:consumer", "after": "backlog", "at": "300ms", "for": _duration(BRIEF_S)}
-    return [_first("backlog", "pause:consumer", **{"for": "2s"}), kill]
+    kill = {"id": CONSUMER, "kind": "kill:consumer", "after": BACKLOG, "at": "300ms", "for": _duration(BRIEF_S)}
+    return [_first(BACKLOG, "pause:consumer", **{"for": "2s"}), kill]
 
 
 def _lag_then_loss(target: Target) -> list[Step]:
@@ -177,7 +186,7 @@ def _lag_then_loss(target: Target) -> list[Step]:
         port = claims.replication_port
         lag = f"block:brokers,port={port}" if port else "partition:replication"
         wait_s = claims.lag_s + RESUMING_S
-    kind = _KILL if kind_of(_DESTRUCTION) in claims.untried_faults else _DESTRUCTION
+    kind = _KILL if _why_untried(claims, _DESTRUCTION) else _DESTRUCTION
     loss = {"id": LEADER, "kind": kind.format(target.of_group("leader")), "during": LAG, "at": "0s"}
     loss["await_service"] = _duration(wait_s)
     return [_first(LAG, lag, until=LEADER), *_loss_of_leader(target, loss)]
@@ -234,7 +243,7 @@ EVENTS: Final = (
     Event(
         "power-all",
         "All brokers lose power at once",
-        lambda _: [_first("all", "power:all", **{"for": _duration(BRIEF_S)})],
+        lambda _: [_first(ALL_BROKERS, "power:all", **{"for": _duration(BRIEF_S)})],
         lambda claims: _may_hit(_POWER, claims, Reach.ANY),
     ),
     Event("destroy-leader", "The leader loses its disk", _on_leader(_DESTRUCTION), _may_hit_leader(_DESTRUCTION)),

@@ -26,7 +26,7 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
     ]
     for candidate in candidates:
         blocks += [] if is_alone else [f"**{markdown_cell(f'{candidate.name}: {phrases.heading(candidate)}')}**"]
-        blocks.append(_items(summary.three_sentences(candidate)))
+        blocks.append(_items(summary.three_sentences(candidate, is_interrupted=assessment.is_interrupted)))
         blocks += [f"> {_prose(text)}" for text in (*summary.open_questions(candidate), *candidate.notes)]
     blocks.append(_prose(phrases.conditions(assessment)))
     if not is_alone:

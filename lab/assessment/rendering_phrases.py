@@ -15,8 +15,10 @@ Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]
 MARKS: Final[dict[Tone, str]] = {"valid": "✓", "unpromised": "~", "unknown": "?", "untried": "–", "invalid": "✗"}
 FIGURES: Final = ("lost", "oldest lost", "second copies", "producers stood still", "consumers stood still")
 LEGEND: Final = (
-    "Lost messages had been acknowledged to their producer. Second copies are messages that are stored twice. Each "
-    "figure is that of one run in the lab; a standstill that lasts as long as its fault is longer if the fault is."
+    "Lost messages had been acknowledged to their producer; the age of the oldest counts back from the event. Second "
+    "copies are messages that are stored twice. Consumers stand still only while messages wait for them. A standstill "
+    "“until healed” ended because the lab ended the fault. Each figure is that of one run, and the times in a cause "
+    "count from the beginning of that run."
 )
 
 
@@ -54,8 +56,8 @@ def shown_row(row: Row) -> ShownRow:
         _lost(row),
         cell(row.lost_age_s, " s") if row.lost else NOTHING,
         count(row.second_copies),
-        standstill(row.producers_down_s),
-        standstill(row.consumers_down_s),
+        standstill(row.producers_down_s, until_healed="producers" in row.waited_for_healing),
+        standstill(row.consumers_down_s, until_healed="consumers" in row.waited_for_healing),
     )
     remarks = [row.reason, row.promise, row.operator, *row.notes]
     if row.exceeds_downtime:
@@ -74,7 +76,7 @@ def _result(row: Row) -> tuple[Tone, str]:
     if row.exceeds_downtime:
         return "invalid", "stands still too long"
     if row.verdict == NOT_TRIED:
-        return "untried", "not tried"
+        return "untried", "not tried" if row.is_applicable else "does not apply"
     if row.verdict != VALID:
         return "unknown", "undecided"
     if any(down is not None and down[1] is None for down in (row.producers_down_s, row.consumers_down_s)):
@@ -92,12 +94,14 @@ def _lost(row: Row) -> str:
     return f"0 of {count(row.acknowledged)}" if row.acknowledged else "0"
 
 
-def standstill(interval: Interval | None) -> str:
+def standstill(interval: Interval | None, *, until_healed: bool = False) -> str:
     """Format how long clients stood still. Without an upper bound, they still did when the run ended."""
     if interval is None:
         return NOTHING
     if interval[1] is None:
         return f"{cell(interval, ' s')}, no end seen"
+    if until_healed:
+        return f"{cell(interval, ' s')}, until healed"
     return cell(interval, " s") if interval[1] else "0 s"
 
 

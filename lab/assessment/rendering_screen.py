@@ -31,7 +31,8 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
     is_alone = len(candidates) == 1
     blocks = [_wrapped(summary.incompleteness(assessment), width)]
     for candidate in candidates:
-        texts = (*summary.three_sentences(candidate), *summary.open_questions(candidate), *candidate.notes)
+        answers = summary.three_sentences(candidate, is_interrupted=assessment.is_interrupted)
+        texts = (*answers, *summary.open_questions(candidate), *candidate.notes)
         blocks.append([f"{candidate.name}: {phrases.heading(candidate)}", *_items(texts, width)])
     if not is_alone:
         blocks.append(_side_by_side(candidates))

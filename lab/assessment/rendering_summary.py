@@ -26,13 +26,13 @@ def verdict_text(assessment: Assessment) -> str:
     if excused := sum(row.verdict != VALID or row.exceeds_downtime for row in assessment.rows if row.is_accepted):
         return f"valid, apart from {counted(excused, 'accepted event')}"
     if untried := sum(row.verdict == NOT_TRIED for row in assessment.rows):
-        return f"valid: no message was lost, with {counted(untried, 'event')} not tried"
+        return f"valid: no message was lost, and this cluster cannot have {counted(untried, 'event')}"
     return "valid: no message was lost"
 
 
-def three_sentences(candidate: Candidate) -> tuple[str, str, str]:
+def three_sentences(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:
     """Return what was lost, how long the service stood still, and what to do."""
-    return _losses(candidate.rows), _standstills(candidate.rows), _what_to_do(candidate)
+    return _losses(candidate.rows), _standstills(candidate.rows), _what_to_do(candidate, is_interrupted)
 
 
 def open_questions(candidate: Candidate) -> list[str]:
@@ -50,10 +50,11 @@ def open_questions(candidate: Candidate) -> list[str]:
 
 
 def incompleteness(assessment: Assessment) -> str:
-    """Return sentences if the assessment was interrupted, or its command has picked some of the events."""
+    """Return sentences if the assessment was interrupted, or has only some of the events."""
     sentences = ["The assessment was interrupted; the same command continues it."] if assessment.is_interrupted else []
-    if any(word.partition("=")[0] == "--only" for word in assessment.command.split()):
-        sentences.append("The events were picked with --only. Others were not tried, and may lose messages.")
+    if omitted := assessment.omitted_events:
+        others = f"{counted(len(omitted), 'other')} {'was' if len(omitted) == 1 else 'were'}"
+        sentences.append(f"The events were picked with --only; {others} not tried, and may lose messages.")
     return " ".join(sentences)
 
 
@@ -62,11 +63,16 @@ def _losses(rows: Sequence[Row]) -> str:
     failing = [row for row in rows if row.verdict == INVALID and not row.lost]
     valid = [row for row in rows if row.verdict == VALID and not row.lost]
     decided = len(losing) + len(failing) + len(valid)
-    events = counted(decided, "event") + (" with a result" if decided < len(rows) else " tried")
+    applicable = sum(row.is_applicable for row in rows)
+    events = counted(decided, "event") + (" with a result" if decided < applicable else " tried")
     failed = f"another check failed {_named(failing)}"
     if losing:
         where = _named(losing, lambda row: f" ({counted(row.lost or 0, 'message')})")
-        share = f"{len(losing)} of the {events}" if decided > 1 else f"the {events.replace('1', 'one', 1)}"
+        share = (
+            f"{len(losing) if len(losing) < decided else 'each'} of the {events}"
+            if decided > 1
+            else f"the {events.replace('1', 'one', 1)}"
+        )
         return f"Acknowledged messages were lost in {share}: {where}{f'; {failed}' if failing else ''}."
     if failing:
         return f"No acknowledged message is proven lost, but {failed.replace('another', 'a', 1)}."
@@ -82,7 +88,9 @@ def _losses(rows: Sequence[Row]) -> str:
 
 def _standstills(rows: Sequence[Row]) -> str:
     producers = _longest("producers", rows, lambda row: row.producers_down_s)
-    consumers = _longest("consumers", rows, lambda row: row.consumers_down_s)
+    # Consumers can only wait, too, while producers do.
+    of_consumers = [row for row in rows if "producers" not in row.waited_for_healing or _never_ended(row)]
+    consumers = _longest("consumers", of_consumers, lambda row: row.consumers_down_s)
     text = "; ".join(filter(None, (producers, consumers))) or "how long the service stands still was not measured"
     if exceeding := sum(row.exceeds_downtime for row in rows):
         text += f"; {counted(exceeding, 'event')} exceeded the allowed downtime"
@@ -95,26 +103,37 @@ def _longest(who: str, rows: Sequence[Row], interval_of: Callable[[Row], Interva
     measured = [(interval, row) for row in rows if (interval := interval_of(row)) is not None]
     if endless := [row for interval, row in measured if interval[1] is None]:
         return f"{who} stood still until the run ended {_named(endless)}"
-    if not measured:
-        return ""
-    (_, upper), row = max(measured, key=lambda pair: pair[0][1] or 0.0)
-    return (
-        f"{who} stood still longest ({cell(float(upper), ' s')}) {_when(row)}" if upper else f"{who} never stood still"
-    )
+    waiting = [row for _, row in measured if who in row.waited_for_healing]
+    clauses = [f"until the lab healed the fault {_named(waiting)}"] if waiting else []
+    if recovered := [(interval[1], row) for interval, row in measured if interval[1] and row not in waiting]:
+        upper, row = max(recovered, key=lambda pair: pair[0])
+        clauses.append(f"for at most {cell(float(upper), ' s')} ({_when(row)})")
+    if not clauses:
+        return f"{who} never stood still" if measured else ""
+    return f"{who} stood still {', and otherwise '.join(clauses)}"
 
 
-def _what_to_do(candidate: Candidate) -> str:
+def _never_ended(row: Row) -> bool:
+    return row.consumers_down_s is not None and row.consumers_down_s[1] is None
+
+
+def _what_to_do(candidate: Candidate, is_interrupted: bool) -> str:
     losing = [row for row in candidate.rows if row.lost]
     if candidate.changes:
         return _effect_of_advice(candidate)
     if losing and all(row.advice and row.advice.is_unavoidable for row in losing):
         return f"No known setting avoids {'this loss' if len(losing) == 1 else 'these losses'}."
+    if losing and is_interrupted:
+        return "The assessment was interrupted before it had advice for all losses."
+    if losing and (edits := [change for row in losing if row.advice for change in row.advice.changes if change.edit]):
+        what = listed(dict.fromkeys(f"`{change}`" for change in edits))
+        return f"The lab advises {what}, but cannot edit your files to try it."
     if losing:
         has_searched = any(row.advice for row in losing)
         return "The lab has confirmed no change yet; the table says why." if has_searched else "No advice was sought."
     if any(row.verdict == INVALID or row.exceeds_downtime for row in candidate.rows):
         return "The lab advises changes only against losses; the table says what went wrong."
-    if not candidate.rows or any(row.verdict != VALID for row in candidate.rows):
+    if not candidate.rows or any(row.verdict != VALID for row in candidate.rows if row.is_applicable):
         return "These runs give no reason to change a setting, but they say nothing about the events without a result."
     return "These runs give no reason to change a setting."
 

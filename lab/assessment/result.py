@@ -84,6 +84,7 @@ class Row:
     redelivered: int | None = None  # deliveries to the consumer group after a message's first
     producers_down_s: Interval | None = None  # the longest standstill; without an upper bound it never ended
     consumers_down_s: Interval | None = None
+    waited_for_healing: tuple[str, ...] = ()  # "producers" and "consumers", if their standstill ended with the fault
     is_promised: bool | None = None  # of a valid row: the settings promise this result; False: it may have been luck
     promise: str = ""  # of a valid row: why it is promised, or why not
     operator: str = ""  # what the lab did as an operator; empty if the system needed none
@@ -118,6 +119,7 @@ class Row:
             "redelivered": self.redelivered,
             "producers_down_s": _bounds(self.producers_down_s),
             "consumers_down_s": _bounds(self.consumers_down_s),
+            "waited_for_healing": list(self.waited_for_healing),
             "promised": self.is_promised,
             "promise": self.promise or None,
             "operator": self.operator or None,
@@ -184,6 +186,7 @@ class Assessment:
     is_interrupted: bool = False
     folder: Path | None = None  # has the page, the plans and the runs
     page: Path | None = None
+    omitted_events: tuple[str, ...] = ()  # those that --only has left out
 
     @property
     def rows(self) -> tuple[Row, ...]:
@@ -211,6 +214,7 @@ class Assessment:
             "candidates": [candidate.to_json() for candidate in self.candidates],
             "load": self.load,
             "downtime_s": self.downtime_s,
+            "omitted_events": list(self.omitted_events),
             "interrupted": self.is_interrupted,
             "folder": _text(self.folder),
             "page": _text(self.page),

@@ -1,5 +1,6 @@
 """Makes the row of an event from the outcome of its run, and tells which rows got worse with the advice."""
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -10,7 +11,7 @@ import msgspec
 from checkers.claims import Claims
 from checkers.safe_files import read_regular
 from checkers.summary import Interval, outage_text
-from lab.assessment.events import CONSUMER, LAG, LEADER, OPERATOR, Event, promise_text
+from lab.assessment.events import ALL_BROKERS, BACKLOG, CONSUMER, LAG, LEADER, OPERATOR, Event, promise_text
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Row, RowVerdict
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import Outcome
@@ -23,6 +24,10 @@ WORSE_MARGIN_S: Final = 2.0
 """A standstill is worse only if it is longer by this factor and this margin; elections alone vary twofold."""
 AFTER_HEAL: Final = "after heal"
 NO_OUTAGE: Final = (None, "none visible", "no data")
+PRODUCERS: Final = "producers"
+CONSUMERS: Final = "consumers"
+_ASIDES: Final = re.compile(r"For the same messages |[\d,]+ messages? came again ")
+"""The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
 
 Faults = Mapping[str, Mapping[str, Any]]
 """By the id of each fault: what `examined` keeps of it."""
@@ -45,6 +50,7 @@ def examined(outcome: Outcome) -> Outcome:
 def _kept(fault: Mapping[str, Any]) -> dict[str, Any]:
     evidence = fault["evidence"]
     return {
+        "kind": fault["kind"],
         "targets": fault["targets"],
         "lasted_s": fault["to"][0] - fault["from"][1],
         "before": (evidence.get("inject") or {}).get("service"),
@@ -85,13 +91,12 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         return replace(untried_row(event, outcome.reason), command=command)
     faults: Faults = outcome.examined.get("faults", {})
     is_valid, lost = outcome.verdict == VALID, lost_in(outcome)
-    reasons = outcome.why[1:] if lost and outcome.why[1:] else outcome.why  # the first one only counts the loss
     ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s and cause.messages > cause.during_fault]
     row = Row(
         event.name,
         event.title,
         cast(RowVerdict, outcome.verdict),
-        reason="" if is_valid else " ".join(reasons[:REASONS]),
+        reason="" if is_valid else _reason(outcome),
         acknowledged=outcome.acknowledged,
         lost=None if outcome.lost is None else lost,
         lost_age_s=(max(ages), max(ages)) if ages else None if outcome.causes else outcome.rpo_s,
@@ -99,9 +104,10 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         redelivered=outcome.redelivered,
         producers_down_s=outcome.rto_s,
         consumers_down_s=outcome.consumer_rto_s,
+        waited_for_healing=_waited_for_healing(faults),
         is_promised=event.is_promised(claims) if is_valid else None,
         promise=promise_text(event, claims) if is_valid else "",
-        operator=_operator_text(faults),
+        operator=_operator_text(faults, claims),
         notes=tuple(_notes(outcome, faults)),
         report=None if outcome.report is None else Path(outcome.report),
         command=command,
@@ -109,9 +115,32 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
     return row if downtime_s is None else _with_downtime(row, faults, downtime_s)
 
 
-def _operator_text(faults: Faults) -> str:
+def _reason(outcome: Outcome) -> str:
+    """Return the first sentences of a verdict, without those that say what the row's figures say."""
+    if not lost_in(outcome) or not (causes := [text for text in outcome.why[1:] if not _ASIDES.match(text)]):
+        return " ".join(outcome.why[:REASONS])
+    text = re.sub(r"^It was ", "The lost message was ", " ".join(causes[:REASONS]))
+    return re.sub(r"^They were ", "The lost messages were ", text)
+
+
+def _waited_for_healing(faults: Faults) -> tuple[str, ...]:
+    """Return those of producers and consumers that were not seen to be served again before a fault was healed."""
+    return tuple(who for who in (PRODUCERS, CONSUMERS) if any(_waited(fault, who) for fault in _lasting(faults)))
+
+
+def _waited(fault: Mapping[str, Any], who: str) -> bool:
+    return fault[who] == AFTER_HEAL and not fault["reaction"].get(who)
+
+
+def _lasting(faults: Faults) -> list[Mapping[str, Any]]:
+    """Return the faults of an event without those that only prepare it."""
+    return [fault for fault_id, fault in faults.items() if fault_id not in (LAG, BACKLOG, OPERATOR)]
+
+
+def _operator_text(faults: Faults, claims: Claims) -> str:
     if not (promoted := faults.get(OPERATOR, {}).get("targets")):
-        return ""
+        kinds = [fault.get("kind") for fault in faults.values() if fault["targets"]]
+        return " ".join(text for kind, text in claims.operated_faults.items() if kind in kinds)
     return (
         f"No node takes over by itself, so the lab promoted {promoted[0]} after a few seconds, as an operator would. "
         "Add your operator's time to the standstill."
@@ -120,37 +149,42 @@ def _operator_text(faults: Faults) -> str:
 
 def _notes(outcome: Outcome, faults: Faults) -> Iterator[str]:
     """Yield what limits the figures of a row."""
-    for fault in (fault for fault_id, fault in faults.items() if fault_id != LAG):  # that one ends with the leader
+    for fault in _lasting(faults):
         reaction, lasted = fault["reaction"], f"{fault['lasted_s']:.0f} s"
         if reaction.get("failover") is False:
             yield f"No other node took over in the {lasted} that the fault lasted."
-        if fault["producers"] == AFTER_HEAL and not reaction.get("producers"):
-            yield f"Producers stood still until the fault was healed after {lasted}; a longer fault stops them longer."
-        elif reaction.get("consumers") is False:
-            yield f"Consumers still waited when the fault was healed after {lasted}; they might have waited longer."
+        waiting = " and ".join(who for who in (PRODUCERS, CONSUMERS) if _waited(fault, who)).capitalize()
+        if waiting and fault is faults.get(CONSUMER):
+            yield f"The lab started the only consumer again after {lasted}. Add the time that yours needs to return."
+        elif waiting:
+            yield f"{waiting} went on only when the lab ended the fault, so a longer fault stops them for longer."
+        if fault[PRODUCERS] == AFTER_HEAL and reaction.get(PRODUCERS):
+            yield "Sends worked again during the fault, but some failed until its end; the figure counts those."
     if during := sum(cause.during_fault for cause in outcome.causes if cause.outcome == "lost"):
         yield f"{during:,} of the lost messages were acknowledged during the fault, so a longer one may lose more."
     before = next((fault["before"]["acknowledged"] for fault in faults.values() if fault["before"]), 0)
-    older = sum(cause.messages - cause.during_fault for cause in outcome.causes)
+    older = sum(cause.messages - cause.during_fault for cause in outcome.causes if cause.age_s)
     if before and older >= NEARLY_ALL * before:
         yield "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."
 
 
 def stalls_with_fault(outcome: Outcome) -> bool:
-    """Return whether the lab waited in vain for sends to work during a fault, so that no timer ends the standstill."""
+    """Return whether sends worked again only when a fault was healed, so that no timer ends the standstill."""
     return _has_endless_stall(outcome.examined.get("faults", {}))
 
 
 def _has_endless_stall(faults: Faults) -> bool:
-    awaited = (fault for fault in faults.values() if fault["reaction"])
-    return any(fault["producers"] == AFTER_HEAL and not fault["reaction"].get("producers") for fault in awaited)
+    """No cluster serves while all its brokers are without power, so only the other faults count."""
+    return any(_waited(fault, PRODUCERS) for fault in _lasting(faults) if fault is not faults.get(ALL_BROKERS))
 
 
 def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
     """Judge the standstills of a row. One that may be too long makes a valid row unknown."""
     standstills = [interval for interval in (row.producers_down_s, row.consumers_down_s) if interval is not None]
-    if _has_endless_stall(faults) or any(lower > allowed_s for lower, _ in standstills):
+    if any(lower > allowed_s for lower, _ in standstills):
         return replace(row, exceeds_downtime=True)
+    if _has_endless_stall(faults):
+        return replace(row, exceeds_downtime=True, notes=(*row.notes, "Such a standstill exceeds every limit."))
     doubtful = [interval for interval in standstills if interval[1] is None or interval[1] > allowed_s]
     still_waited = any(fault["reaction"].get("consumers") is False for fault in faults.values())
     if row.verdict == VALID and not standstills:

@@ -150,6 +150,11 @@ class Promise:
     """The settings by which the topic removes old messages. What they removed is not lost."""
     to_stop_eviction: Mapping[str, str] = field(default_factory=dict)
     """Advised after a loss if a node has reported `Status.evictions`."""
+    election_s: float | None = None
+    """How long a failover may take with these settings, if that is not the system's attribute ``election_s``."""
+    operated_faults: Mapping[str, str] = field(default_factory=dict)
+    """Kinds of faults after which the file's `Program` does the work of an operator, each with a sentence that says
+    what it does. `lab assess` tries them even if they are among `untried_faults`."""
 
 
 @dataclass(frozen=True, slots=True)

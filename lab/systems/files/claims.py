@@ -60,7 +60,7 @@ def claims_of(
         replication_port=promise.replication_port,
         lag_s=promise.lag_s,
         vendor_advice=_texts(promise.vendor_advice),
-        election_s=file.election_s or 0.0,
+        election_s=0.0 if file.election_s is None else promise.election_s or file.election_s,
         recovery_s=(stall_s(file, promise) or 0.0) + RECONNECT_S + plan.load.operation_timeout.s,
         redelivery_s=promise.redelivery_s if consumes else None,
         storing_roles=[role.name for role in file.roles if role.stores],
@@ -74,6 +74,7 @@ def claims_of(
         to_keep_progress=_texts(promise.to_keep_progress) if consumes else {},
         to_stop_eviction=_texts(promise.to_stop_eviction),
         untried_faults={**_texts(promise.untried_faults), **refused},
+        operated_faults=_texts(promise.operated_faults),
         caveats=_caveats(file, plan, announced, replicas),
     )
 

@@ -36,6 +36,7 @@ from lab.systems.files.api import (
 from lab.systems.servers import server_folder
 
 PORT, SENTINEL_PORT, PING = 6379, 26379, b"PING\r\n"
+VOTES_S = 23.0  # for a failover, after the Sentinels have given up the master
 SENTINEL_SETTINGS = ("quorum", "down-after-milliseconds", "failover-timeout", "parallel-syncs",
                      "master-reboot-down-after-period", "notification-script", "client-reconfig-script")  # fmt: skip
 RESERVED = {  # the settings that the lab must set itself, or that would lock it out
@@ -48,6 +49,14 @@ CONSUMER_SETTINGS = {  # with their defaults
     "count": "10",  # how many messages a consumer takes at once
     "min-idle-time": "5000",  # milliseconds after which a consumer claims what another has not acknowledged
 }
+VENDOR_ADVICE = {
+    "appendfsync": "Valkey's sample file recommends everysec, and calls always very slow.",
+    **dict.fromkeys(
+        ("wait", "client.wait"),
+        "No file has this setting: producers call WAIT after each XADD. Valkey's manual warns that a failover may lose "
+        "a message even then.",
+    ),
+}
 UNITS = {"k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30, "b": 1}
 
 
@@ -55,7 +64,7 @@ class System:
     name = "Valkey"
     words = Words(leader="master", follower="replica", term="epoch", topic="stream", queue="stream")
     roles = (Role("broker"), Role("sentinel", after=["broker"]))
-    election_s = 25.0  # with the timers below; promise() follows those of the plan
+    election_s = 2 + VOTES_S  # with the timers below; promise() follows those of the plan
     other_settings = True
     settings: Mapping[str, str] = {
         "appendonly": "yes",
@@ -69,6 +78,11 @@ class System:
         "failover-timeout": "5000",
         "wait": "0",  # of the client: after each message, WAIT for so many replicas
     }
+
+    def __init__(self) -> None:
+        self._led_in: dict[
+            Path, int
+        ] = {}  # by the folder of each master: the last epoch in which its Sentinel named it
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         server, sentinel, client = tables(settings)
@@ -101,7 +115,9 @@ class System:
             to_copy={"client.wait" if "client.wait" in settings else "wait": str(node_count - 1)},
             needs=needs | {voter_role: max(voters, needs.get(voter_role, 0))},
             stall_s=stall_s,
+            election_s=max(self.election_s or 0.0, number(sentinel, "down-after-milliseconds") / 1000 + VOTES_S),
             successor="any",
+            vendor_advice=VENDOR_ADVICE,
             redelivery_s=number(client, "min-idle-time") / 1000 + 1,
             to_acknowledge_late={f"{table}noack": "false"} if client["noack"] == "true" else {},
             limits=[Limit(f"maxlen={client['maxlen']}", number(client, "maxlen"))] if "maxlen" in client else [],
@@ -128,10 +144,13 @@ class System:
             copy: list[str | Path] = ["sh", "-c", '[ -s "$1" ] || cp "$0" "$1"', first_state, state]
             return Program([binary, state, "--sentinel"], SENTINEL_PORT, PING, before=[copy])
         argv = [binary, written(node.folder / "valkey.conf", server_lines)]
+        # Without an append-only file the store may stay empty, and then nothing would show that it was destroyed.
+        mark: list[str | Path] = ["sh", "-c", 'touch "$0" || true', node.store / "started"]
+        before = [] if server["appendonly"].lower() == "yes" else [mark]
         if node.roles["sentinel"]:
-            return Program(argv, PORT, PING)
+            return Program(argv, PORT, PING, before=before)
         state = written(node.folder / "sentinel.conf", sentinel_lines)
-        return Program(argv, PORT, PING, beside=[[binary, state, "--sentinel"]])
+        return Program(argv, PORT, PING, before=before, beside=[[binary, state, "--sentinel"]])
 
     def create(self, node: Node, topic: str) -> None:
         """A stream begins with its first message; but no failover works before the Sentinels know all nodes."""
@@ -161,8 +180,16 @@ class System:
         epoch = 0  # only Sentinels know it
         if not node.roles["sentinel"]:
             master = master_at(node.address)
-            is_replaced = leader == node.address and is_failing_over(master)
-            leader, epoch = leader if leader == master["ip"] and not is_replaced else None, int(master["config-epoch"])
+            epoch = int(master["config-epoch"])
+            if leader != node.address:
+                self._led_in.pop(node.folder, None)
+                leader = leader if leader == master["ip"] else None
+            elif leader == master["ip"] and not is_failing_over(master):
+                self._led_in[node.folder] = epoch
+            elif node.folder in self._led_in:  # a replaced master takes messages until a Sentinel makes it a replica
+                epoch = self._led_in[node.folder]
+            else:
+                leader = None
         return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1, evictions=evictions)
 
     def replica(self, node: Node, topic: str) -> list[tuple[int, bytes]]:

@@ -65,7 +65,7 @@ def test_candidates_with_different_events_stand_side_by_side(render):
 
 @every_form
 def test_the_first_lines_say_that_only_some_events_were_picked(render):
-    assert "picked with --only" in render(assessment(candidate(SAFE), command="lab assess conf --only kill-consumer"))
+    assert "picked with --only" in render(assessment(candidate(SAFE), omitted_events=("power-all",)))
     assert "picked with --only" not in render(assessment(candidate(SAFE)))
 
 
@@ -115,6 +115,20 @@ def test_the_first_sentence_claims_no_more_than_the_rows(rows, expected):
 def test_a_standstill_without_an_end_is_worse_than_any_other():
     endless = replace(SAFE, producers_down_s=(2.0, None))
     assert three_sentences(candidate(LOSING, endless))[1].startswith("Producers stood still until the run ended when a")
+
+
+def test_a_standstill_that_ended_with_the_fault_is_not_told_as_a_recovery():
+    healed = replace(UNSYNCED, producers_down_s=(60.0, 60.0), waited_for_healing=("producers",))
+    assert shown_row(healed).figures[3] == "60.0 s, until healed"
+    assert three_sentences(candidate(LUCKY, healed))[1].startswith(
+        "Producers stood still until the lab healed the fault when all nodes lose power, and otherwise for at most 9.3"
+    )
+
+
+@every_form
+def test_an_interrupted_search_for_advice_is_not_told_as_a_failed_one(render):
+    result = assessment(candidate(LOSING, replace(UNSYNCED, advice=None)), is_interrupted=True)
+    assert "interrupted before it had advice" in render(result)
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """The system files of Valkey and NATS without their servers: promises, configuration, and the reading of streams."""
 
 import asyncio
+import contextlib
 import shutil
 from pathlib import Path
 from types import SimpleNamespace
@@ -54,6 +55,23 @@ def programs(tmp_path, monkeypatch):
 def test_the_promise_of_valkey_follows_its_settings(given, sentinels, copies, synced, needs, stall_s):
     promise = valkey.System().promise(settings_of(valkey, given, sentinels=sentinels), 3)
     assert (promise.copies, promise.synced, promise.needs, promise.stall_s) == (copies, synced, needs, stall_s)
+    assert promise.election_s == (53 if "sentinel.down-after-milliseconds" in given else 25)
+
+
+def test_a_replaced_master_of_valkey_leads_in_its_old_epoch_until_it_is_a_replica(tmp_path, monkeypatch):
+    system, node = valkey.System(), node_of(tmp_path, settings_of(valkey))
+
+    def status(role, named, epoch):
+        info = {"role": role, "master_host": named, "master_link_status": "up"}
+        server = SimpleNamespace(info=lambda section: info, exists=lambda topic: False)
+        monkeypatch.setattr(valkey, "connect", lambda *_: contextlib.nullcontext(server))
+        monkeypatch.setattr(valkey, "master_at", lambda _: {"ip": named, "config-epoch": epoch})
+        return (answer := system.status(node, "orders")).leader, answer.term
+
+    assert status("master", node.address, 3) == (node.address, 3)
+    assert status("master", "192.0.2.1", 4) == (node.address, 3)
+    assert status("slave", "192.0.2.1", 4) == ("192.0.2.1", 4)
+    assert status("master", "192.0.2.1", 4) == (None, 4), "it is promoted, and its Sentinel does not know yet"
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 from urllib.parse import quote
 
@@ -41,7 +42,7 @@ class System(shipped.System):
         """Return the promise of the shipped file. Raises ValueError for a queue that a policy may mirror."""
         if self._is_mirrored and settings["topic.x-queue-type"] == "classic":
             raise ValueError("a policy has ha-mode, and the lab cannot test mirrored classic queues")
-        return super().promise(settings, node_count)
+        return replace(super().promise(settings, node_count), operated_faults={})  # the containers start as they are
 
     def release(self, settings: Settings) -> tuple[int, ...]:
         """Return the version of the oldest node."""

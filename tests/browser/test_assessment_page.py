@@ -1,0 +1,41 @@
+"""The page of an assessment on a wide screen, on a phone and on paper, and with a user's markup and passwords."""
+
+from dataclasses import replace
+
+import pytest
+from playwright.sync_api import expect
+
+from lab.assessment.reading import configuration_of
+from lab.assessment.rendering import write_page
+from tests.assessments import LOSING, advised, assessment, candidate
+
+MARKUP = "<img src=x onerror=alert(1)>"
+SECRET = "hunter2"
+
+
+@pytest.mark.parametrize(("width", "media"), [(1280, "screen"), (400, "screen"), (720, "print")])
+def test_losses_and_advice_can_be_read_without_scrolling_sideways(open_page, tmp_path, width, media):
+    file = write_page(assessment(advised()), tmp_path / "assessment.html")
+    page = open_page(file, viewport={"width": width, "height": 800}, java_script_enabled=False)
+    page.emulate_media(media=media)
+    expect(page.locator(".answers dd").first).to_be_in_viewport()
+    losing = page.locator(".events tbody", has_text=LOSING.title)
+    for text in ("loses 412 of 4,020", "8.9–9.0 s", "12.2–12.4 s", LOSING.command):
+        expect(losing.get_by_text(text)).to_be_visible()
+    expect(page.get_by_text("conf/application.yml, line 14")).to_be_visible()
+    assert page.evaluate("document.documentElement.scrollWidth") <= width
+
+
+def test_names_in_the_files_stay_text_and_passwords_reach_no_page(open_page, tmp_path):
+    folder = tmp_path / "conf"
+    folder.mkdir()
+    (folder / "redis.conf").write_text(f"appendonly yes\nrequirepass {SECRET}\nuser app on >{SECRET}\n")
+    (folder / f"{MARKUP}.txt").write_text("notes")
+    row = replace(LOSING, reason=f"redis://app:{SECRET}@db answered {MARKUP}")
+    result = assessment(candidate(row, configuration=configuration_of(folder)), command=f"lab --set password={SECRET}")
+    file = write_page(result, tmp_path / "assessment.html")
+    page = open_page(file, java_script_enabled=False)
+    expect(page.get_by_text(f"Files that were not read: {MARKUP}.txt")).to_be_visible()
+    expect(page.get_by_text(f"answered {MARKUP}")).to_be_visible()
+    assert page.locator("img, script").count() == 0
+    assert SECRET not in file.read_text() + file.with_suffix(".md").read_text()

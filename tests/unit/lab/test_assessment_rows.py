@@ -1,0 +1,61 @@
+"""What a row of an assessment says about its run."""
+
+from dataclasses import replace
+
+import pytest
+
+from checkers.claims import Claims
+from checkers.summary import Cause
+from lab.assessment.events import EVENTS, Target
+from lab.assessment.rows import row_of
+from lab.errors import PlanError
+from lab.plans.planfile import build_plan
+from lab.plans.topology import topology_of
+from lab.stored.outcome import Outcome
+
+EVENT = {event.name: event for event in EVENTS}
+FAULT = {
+    "kind": "destroy",
+    "targets": ["broker-a-0"],
+    "lasted_s": 10.0,
+    "before": {"producers": True, "consumers": True, "acknowledged": 150, "behind": []},
+    "reaction": {},
+    "producers": "recovered",
+    "consumers": "recovered",
+}
+SURVIVED = Outcome("valid", True, 900, 0, 0, (4.0, 4.2))
+
+
+def row(fault_id="leader", outcome=SURVIVED, claims=None, downtime_s=None, **fault):
+    outcome = replace(outcome, examined={"faults": {fault_id: FAULT | fault}})
+    return row_of(EVENT["kill-leader"], claims or Claims(), outcome, "", downtime_s)
+
+
+def test_consumers_that_waited_for_the_healing_get_no_second_figure():
+    waited = row("disk", consumers="after heal", reaction={"failover": True, "producers": True, "consumers": False})
+    assert waited.waited_for_healing == ("consumers",)
+    assert waited.notes == (
+        "Consumers went on only when the lab ended the fault, so a longer fault stops them for longer.",
+    )
+
+
+@pytest.mark.parametrize(("fault_id", "exceeds"), [("leader", True), ("disk", True), ("all", False)])
+def test_a_standstill_that_no_failover_ends_exceeds_every_downtime(fault_id, exceeds):
+    assert row(fault_id, producers="after heal", downtime_s=3600).exceeds_downtime is exceeds
+
+
+def test_a_loss_without_a_cause_is_not_called_old():
+    causes = (Cause("unknown", "lost", 500),)
+    why = ("500 are lost.", "They were sent 9–19 s.", "For the same messages read-as-written fails, too.")
+    losing = row(outcome=replace(SURVIVED, verdict="invalid", lost=500, why=why, causes=causes))
+    assert (losing.reason, losing.notes) == ("The lost messages were sent 9–19 s.", ())
+
+
+def test_a_fault_that_the_lab_cannot_give_a_system_is_refused_unless_it_plays_the_operator():
+    claims = Claims(replicas=3, copies=2, successor="majority", untried_faults={"destroy": "it needs an operator"})
+    target = Target(claims, topology_of(build_plan({}, "plan")), 1.0)
+    with pytest.raises(PlanError, match="it needs an operator"):  # so its row is unknown, and not left out of the gate
+        EVENT["destroy-leader"].faults(target)
+    operated = replace(target, claims=Claims(untried_faults=claims.untried_faults, operated_faults={"destroy": "Did."}))
+    assert EVENT["destroy-leader"].faults(operated)[0]["kind"].startswith("destroy:")
+    assert row(claims=operated.claims).operator == "Did."
