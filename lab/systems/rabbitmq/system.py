@@ -37,7 +37,7 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
-from lab.systems.rabbitmq import erlang
+from lab.systems.rabbitmq import empty_node, erlang
 from lab.systems.servers import SERVERS, server_folder
 
 COOKIE = "brokerlab"  # the nodes can be reached only inside the lab's namespaces
@@ -113,6 +113,10 @@ maps:from_list([{iolist_to_binary([Prefix, atom_to_list(Key)]), Value}
      {Key, Value} <- application:get_all_env(Application), is_atom(Value) orelse is_integer(Value)])"""
 
 RESET_NODE = "RabbitMQ demands forget_cluster_node before a node without data joins again"
+AS_OPERATOR = (
+    "An empty node needs an operator, whom the lab played: any other nodes must forget it before it starts, and then "
+    "it needs its replicas back, or a queue that was only there must be declared again."
+)
 
 
 class System:
@@ -162,6 +166,7 @@ class System:
             to_acknowledge_late={"client.auto_ack": "false"} if client.get("auto_ack") == "true" else {},
             consuming_removes=True, written=not to_write, why_no_replica=why_unreadable(settings), replicas=replicas,
             untried_faults={"destroy": RESET_NODE} if node_count > 1 else {}, limits=limits_of(settings),
+            operated_faults={"destroy": AS_OPERATOR},
         )  # fmt: skip
 
     def program(self, node: Node) -> Program:
@@ -200,18 +205,24 @@ class System:
             "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": f"{ERLANG_FLAGS} {KEEP_STATISTICS}",
         }
         server, port_mapper = libraries / "rabbitmq/sbin/rabbitmq-server", libraries / "erlang/bin/epmd"
-        return Program([server], 5672, PING, env, beside=[[port_mapper]])
+        before, beside = empty_node.commands(node, COOKIE, self.queue_arguments(node))
+        return Program([server], 5672, PING, env, before=[before], beside=[[port_mapper], beside])
 
     async def create(self, node: Node, topic: str) -> None:
         if (joined := self.ask(node, "length(rabbit_nodes:all_running())")) < len(node.peers):
             raise RuntimeError(f"only {joined} of {len(node.peers)} nodes have joined the cluster")
+        arguments = self.queue_arguments(node)
+        async with await self.connect(node) as connection:
+            await (await connection.channel()).declare_queue(topic, durable=True, arguments=arguments, timeout=15)
+
+    def queue_arguments(self, node: Node) -> dict[str, Any]:
+        """Return the arguments with which a queue is declared."""
         arguments = {key: typed(value) for key, value in node.settings.below("topic").items()}
         if arguments["x-queue-type"] == "quorum":
             arguments["x-quorum-initial-group-size"] = group_size(node.settings, len(node.peers))
             if self.release(node.settings) >= (4, 0):  # these drop a message that was read 20 times
                 arguments.setdefault("x-delivery-limit", -1)
-        async with await self.connect(node) as connection:
-            await (await connection.channel()).declare_queue(topic, durable=True, arguments=arguments, timeout=15)
+        return arguments
 
     def delete_topics(self, node: Node) -> None:
         """Delete the queues, the exchanges of applications, and the counts of consumed messages."""

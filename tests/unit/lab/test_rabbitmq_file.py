@@ -1,6 +1,7 @@
 """The system file of RabbitMQ without a server: its promise, where settings go, and when a queue may be read."""
 
 import asyncio
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,7 @@ from lab.plans.planfile import build_plan
 from lab.systems.files.api import NeverComplete, NoSuchTopic, Status
 from lab.systems.files.programs import node_of, program_of
 from lab.systems.files.system_file import system_file_of
-from lab.systems.rabbitmq import download
+from lab.systems.rabbitmq import download, empty_node
 from lab.systems.rabbitmq import system as rabbitmq
 
 SCHEMA = """
@@ -123,6 +124,22 @@ def test_only_the_settings_of_the_server_go_into_its_file(tmp_path):
     text = (tmp_path / "rabbitmq.conf").read_text()
     assert "listeners.tcp.second = 5673\n" in text
     assert not any(word in text for word in ("x-max-length", "heartbeat"))
+
+
+def test_only_a_node_that_returns_without_its_data_is_forgotten_and_restored(tmp_path, monkeypatch):
+    monkeypatch.setattr(empty_node, "python_command", lambda module, step, details: ["echo", step])
+    given = node(tmp_path)
+    data = given.store / f"rabbit@{given.address}"
+
+    def steps_of_a_start():
+        done = [subprocess.check_output(command, text=True) for command in empty_node.commands(given, "cookie", {})]
+        data.mkdir(parents=True, exist_ok=True)
+        return "".join(done).split()
+
+    assert steps_of_a_start() == steps_of_a_start() == []
+    data.rmdir()
+    assert steps_of_a_start() == ["forget", "restore"]
+    assert steps_of_a_start() == []
 
 
 @pytest.mark.parametrize(("key", "words"), [("net_tick", "did you mean net_ticktime"), ("withdrawn", "no setting")])

@@ -1,0 +1,101 @@
+"""Does what an operator does when a node of RabbitMQ returns without its data.
+
+Before the node starts, the others must forget it, or they refuse it. After its start it gets its replicas of quorum
+queues back, and the load's queue is declared again if it was gone with the disk, as an application would declare it.
+The node's shell runs this module as a program for both steps, and only after it has found the store empty.
+"""
+
+import asyncio
+import contextlib
+import json
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from lab.interpreter import python_command
+from lab.systems.files.api import Node
+from lab.systems.rabbitmq import erlang
+
+DISTRIBUTION_PORT: Final = 25672
+CALL_S: Final = 30.0
+FORGET_S: Final = 30.0
+RESTORE_S: Final = 180.0
+PAUSE_S: Final = 0.5
+# In these scripts $0 marks a node that has run, $1 one that is not restored yet, and $2 is the folder of its data.
+BEFORE_START: Final = 'if [ -e "$0" ] && [ ! -d "$2" ]; then touch "$1"; shift 2; "$@"; fi; touch "$0"'
+AFTER_START: Final = 'if [ -e "$1" ]; then unrestored=$1; shift 2; "$@" && rm "$unrestored"; fi'
+# Erlang, in which Node is the name of the empty node.
+FORGET: Final = """
+[] = [Why || {_, {error, _, Why}} <- rabbit_quorum_queue:shrink_all(Node), Why =/= last_node],
+code:ensure_loaded(rabbit_db_cluster),
+case {lists:member(Node, rabbit_nodes:all()), erlang:function_exported(rabbit_db_cluster, forget_member, 2)} of
+  {false, _} -> ok;
+  {true, true} -> ok = rabbit_db_cluster:forget_member(Node, false);
+  {true, false} -> ok = rabbit_mnesia:forget_cluster_node(Node, false) end, true"""
+GROW: Final = """
+[ok = rabbit_quorum_queue:add_member(Host, Name, Node, 20000)
+ || Queue <- rabbit_amqqueue:list(), amqqueue:get_type(Queue) == rabbit_quorum_queue,
+    Members <- [maps:get(nodes, amqqueue:get_type_state(Queue))], not lists:member(Node, Members),
+    length(Members) < GroupSize, {resource, Host, _, Name} <- [amqqueue:get_name(Queue)]], true"""
+
+
+def commands(node: Node, cookie: str, arguments: Mapping[str, Any]) -> tuple[list[str | Path], list[str | Path]]:
+    """Return the commands to run before a node's server and beside it. `arguments` are those of the load's queue."""
+    others = [address for address in node.peers.values() if address != node.address]
+    files = (node.folder / "has-run", node.folder / "not-restored", node.store / f"rabbit@{node.address}")
+
+    def command(script: str, step: str, *details: object) -> list[str | Path]:
+        program = python_command(__name__, step, json.dumps([node.address, cookie, *details]))
+        return ["sh", "-c", script, *files, *program]
+
+    return command(BEFORE_START, "forget", others), command(AFTER_START, "restore", node.settings.topic, arguments)
+
+
+def forget(address: str, cookie: str, others: Sequence[str]) -> None:
+    """Have one of the other nodes remove this one from the cluster. While none of them runs, none can refuse it."""
+
+    def ask_one() -> None:
+        for other in others:
+            with contextlib.suppress(OSError):
+                if _evaluate(other, cookie, "rabbit:is_running()"):
+                    _evaluate(other, cookie, f"Node = 'rabbit@{address}', {FORGET}")
+                    return
+
+    _repeat(ask_one, FORGET_S)
+
+
+def restore(address: str, cookie: str, topic: str, arguments: dict[str, Any]) -> None:
+    """Wait until the node runs; then declare the queue, and add the node to each quorum queue that lacks a member."""
+    import aio_pika  # only here: it takes longer to load than all that comes before the node's start
+
+    async def declare() -> None:
+        async with await aio_pika.connect(f"amqp://guest:guest@{address}/", timeout=3) as connection:
+            await (await connection.channel()).declare_queue(topic, durable=True, arguments=arguments, timeout=15)
+
+    def declare_and_grow() -> None:
+        _evaluate(address, cookie, "true = rabbit:is_running()")
+        asyncio.run(declare())
+        size = int(arguments.get("x-quorum-initial-group-size", 0))
+        _evaluate(address, cookie, f"Node = node(), GroupSize = {size}, {GROW}")
+
+    _repeat(declare_and_grow, RESTORE_S)
+
+
+def _evaluate(address: str, cookie: str, expression: str) -> Any:
+    return erlang.evaluate(address, DISTRIBUTION_PORT, cookie, expression, CALL_S)
+
+
+def _repeat(step: Callable[[], None], longest_s: float) -> None:
+    """Call a step until it succeeds. When the time is over, its last exception is raised, and so gets into the log."""
+    deadline = time.monotonic() + longest_s
+    while time.monotonic() < deadline:
+        with contextlib.suppress(Exception):
+            return step()
+        time.sleep(PAUSE_S)
+    return step()
+
+
+if __name__ == "__main__":
+    (forget if sys.argv[1] == "forget" else restore)(*json.loads(sys.argv[2]))
