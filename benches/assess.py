@@ -6,7 +6,6 @@ import tempfile
 import time
 from collections.abc import Iterator
 from functools import partial
-from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,13 +17,16 @@ from lab.interpreter import python_command
 
 FIRST_ROW_S: Final = 90.0
 TABLE_S: Final = {"nats": 240.0, "kafka": 600.0}
+JOBS: Final = {"nats": 2, "kafka": 1}
+"""Two clusters of NATS mostly wait, and fit on two cores. The JVMs of one cluster of Kafka fill them."""
 POLL_S: Final = 0.2
 
 
 def _measure(system: str, session: Session) -> Iterator[Figure]:
     """Assess the system with its default settings and timers, and note where the time of each run goes."""
     out = session.folder / system
-    command = python_command("lab", "assess", "--system", system, "--no-advice", "--json", "--out", str(out))
+    options = ("--system", system, "--jobs", str(JOBS[system]), "--no-advice", "--json", "--out", str(out))
+    command = python_command("lab", "assess", *options)
     began, ends = time.monotonic(), list[float]()
     with tempfile.TemporaryFile() as printed, subprocess.Popen(command, stdout=printed) as process:
         while process.poll() is None:
@@ -35,10 +37,11 @@ def _measure(system: str, session: Session) -> Iterator[Figure]:
         printed.seek(0)
         rows = json.load(printed)["rows"]
     yield Figure(f"{system}: first row", ends[0], "s", FIRST_ROW_S)
-    yield Figure(
-        f"{system}: table of {len(rows)} events without advice", time.monotonic() - began, "s", TABLE_S[system]
-    )
-    for run, (begin, end) in zip(_runs(out), pairwise([0.0, *ends]), strict=True):
+    table = f"{system}: table of {len(rows)} events without advice, --jobs {JOBS[system]}"
+    yield Figure(table, time.monotonic() - began, "s", TABLE_S[system])
+    for run in _runs(out):
+        folder = Path(run["outcome"]["folder"] or out)
+        begin, end = (function(file.stat().st_mtime for file in folder.iterdir()) for function in (min, max))
         yield Figure(f"{system}: {run['scenario']}", end - begin, "s", compared_to=_faults_text(run["outcome"]))
     if undecided := [row["event"] for row in rows if row["verdict"] not in ("valid", "invalid")]:
         session.notes.append(f"{system} has no result for {', '.join(undecided)}, so its time is not that of a table")
