@@ -142,6 +142,7 @@ class CandidateRuns:
             {event: text for event, text in worse.items() if text},
             self.latency_cost,
             (*users.claims.caveats, *self._notes),
+            product_of(plan).server_system(plan),
         )
 
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:

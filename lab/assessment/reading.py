@@ -100,7 +100,9 @@ def _completed(configuration: Configuration, options: RunOptions, source: Source
         tables["load"]["topic"] = topic
     cluster = plan_of_tables(tables, source).cluster
     given: Mapping[str, Any] = tables.setdefault("cluster", {})
-    if product_named(cluster.system).survey is None and not {"replicas", "sizes"} & set(given):
+    if product_named(cluster.system).survey is not None:
+        assumed.append("The services run as the file says. A first start tells the system, its version and its nodes.")
+    elif not {"replicas", "sizes"} & set(given):
         assumed.append(f"{sum(cluster.nodes)} nodes hold the messages, as is the lab's default.")
     tables["cluster"]["system"] = cluster.system  # a path is absolute now
     overruled = parse_properties(options.settings)

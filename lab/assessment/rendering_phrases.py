@@ -180,7 +180,7 @@ def known_losses(assessment: Assessment) -> list[tuple[str, list[KnownLoss], str
     """Return for each tested version its name, its known losses, and a sentence about what the list means."""
     found = {}
     for candidate in assessment.candidates:
-        if of_system := product_named(candidate.system).known_losses():
+        if of_system := product_named(candidate.server_system or candidate.system).known_losses():
             fitting = [loss for loss in of_system if loss.fits(candidate.version)]
             text = "The lab has reproduced these losses with this version, some only with other settings than yours."
             text = text if fitting else "The lab has no record of this version, which does not mean that it has none."

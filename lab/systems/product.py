@@ -86,6 +86,10 @@ class Product(Protocol):
         """Return the losses that the lab has reproduced, in all versions."""
         return ()
 
+    def server_system(self, plan: Plan) -> str:
+        """Return the name of the system whose `known_losses` apply to the servers of a checked plan."""
+        return plan.cluster.system
+
     def version(self, plan: Plan) -> str:
         """Return the version of the servers of a checked plan; empty if only a running cluster can tell it."""
         return plan.versions.get(plan.cluster.system, plan.cluster.version)

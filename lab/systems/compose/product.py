@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
 from lab.plans.plan import DIGEST_KEY, PLAN_NAME
+from lab.plans.system_names import ENTRIES
 from lab.systems.compose.plan_checks import IMAGE_KEY, service_mistakes, with_services
 from lab.systems.files.product import FileProduct
 from lab.systems.product import RELEASE_TIME_LIMIT, Choices
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
     from lab.plans.plan import Plan
     from lab.plans.topology import Topology
     from lab.recording.rundir import RunDir
+    from lab.systems.compose.compose_file import ComposeFile
     from lab.systems.contract import System
     from lab.systems.product import Survey
 
@@ -66,6 +69,15 @@ class ComposeProduct(FileProduct):
         yield from service_mistakes(plan)
         yield from super().mistakes(plan)
 
+    def server_system(self, plan: Plan) -> str:
+        """The driver that has recognized the services has the name of its system."""
+        name = self._compose_file(plan).findings.driver
+        return name if name in ENTRIES else plan.cluster.system
+
+    def version(self, plan: Plan) -> str:
+        found = re.search(r"\d+(\.\d+)+", self._compose_file(plan).findings.survey.product)
+        return found[0] if found else ""
+
     def with_versions(self, plan: Plan) -> Plan:
         surveyed = {key: text for key, text in plan.versions.items() if key == DIGEST_KEY or key.startswith(IMAGE_KEY)}
         return replace(plan, versions=surveyed)
@@ -75,10 +87,7 @@ class ComposeProduct(FileProduct):
 
     def claims(self, plan: Plan) -> Claims:
         """Advice for the servers needs an edit of the compose file."""
-        from lab.systems.compose.compose_file import ComposeFile
-
-        claims, file = super().claims(plan), self.system_file(plan)
-        assert isinstance(file, ComposeFile)
+        claims, file = super().claims(plan), self._compose_file(plan)
         promise = file.promise(plan)
         advice = (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress)
         caveats = [*claims.caveats, *file.caveats(plan)]
@@ -88,6 +97,13 @@ class ComposeProduct(FileProduct):
         from lab.systems.compose.system import SystemOfServices
 
         return SystemOfServices(plan, topology, folder, hosts)
+
+    def _compose_file(self, plan: Plan) -> ComposeFile:
+        from lab.systems.compose.compose_file import ComposeFile
+
+        file = self.system_file(plan)
+        assert isinstance(file, ComposeFile)
+        return file
 
 
 PRODUCT: Final = ComposeProduct()

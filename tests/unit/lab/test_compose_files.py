@@ -362,6 +362,14 @@ def checked(path, **options):
     return check_tables(*tables_of(path, RunOptions(**options)), may_start=False)
 
 
+def test_the_known_losses_are_those_of_the_recognized_product_and_its_version(surveyed, monkeypatch):
+    plan = checked(surveyed).plan
+    product, file = product_of(plan), system_file_of(plan)
+    assert (product.server_system(plan), product.version(plan)) == (plan.cluster.system, "1.0")
+    monkeypatch.setattr(file, "findings", Findings("nats", {}, file.findings.survey, (), {}, {}))
+    assert product.server_system(plan) == "nats"
+
+
 def test_services_keep_their_names_and_the_user_is_told_what_they_are(surveyed):
     plan = checked(surveyed, nemesis=("kill:red", "pause:namesrv", "partition:[[ui],[blue]]"))
     assert plan.topology.roles == {"broker": ("red", "blue"), "nameserver": ("namesrv",)}
