@@ -32,7 +32,7 @@ class ProgressLine:
             sum(getattr(worker, key) for worker in progress) for key in ("ok", "weak", "info", "fail")
         )
         remaining_s = (self._limit - now_ns) / 1e9
-        after_limit = "load goes on after a late fault" if self.is_overtime else "load has ended"
+        after_limit = "load goes on until the cluster has recovered" if self.is_overtime else "load has ended"
         parts = [f"{remaining_s:.0f} s left" if remaining_s > 0 else after_limit]
         parts.append(f"{self._rate(now_ns, done + unknown + failed):,.0f} sends/s")
         parts.append(f"{done - weak:,} acknowledged")
