@@ -37,7 +37,7 @@ from lab.systems.files.api import Node, NoSuchTopic, Status, Stored
 from lab.systems.files.application_topics import FileEmptying, FileSending
 from lab.systems.files.claims import claims_of, stall_s
 from lab.systems.files.clients import ANY_NODE, MEMBERS, FileClients
-from lab.systems.files.connection import Connection, Entry, checked_entries
+from lab.systems.files.connection import CLOSE_S, CONNECT_S, Connection, Entry, checked_entries
 from lab.systems.files.consumers import Member
 from lab.systems.files.description import description
 from lab.systems.files.group_progress import GroupProgress
@@ -182,7 +182,8 @@ class SystemOfFile:
 
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:
         """See `System`."""
-        return ClientsFactory(partial(FileClients, file=self.file, nodes=self.brokers(), partitions=self._partitions))
+        make = partial(FileClients, file=self.file, nodes=self.brokers(), partitions=self._partitions)
+        return ClientsFactory(make, CONNECT_S + CLOSE_S)
 
     def environment(self) -> dict[str, str]:
         """Return the addresses of the brokers as BROKERS, and those of each other role under its plural."""

@@ -1,6 +1,7 @@
 """The logical clients of a system that has a system file."""
 
 import asyncio
+import contextlib
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
@@ -52,6 +53,16 @@ class FileClients(Clients):
         super().__init__(host)
         self._arguments = file, nodes, partitions
         self._members: list[FileConsumer] = []
+
+    async def start(self) -> None:
+        """Make and close one client if the library runs in a JVM, whose start would look like a slow cluster. What
+        fails here fails again in the load, which records it."""
+        if self.context.plan.load.client == "java":
+            file, nodes, _ = self._arguments
+            connection = Connection(file, nodes, 0)
+            with contextlib.suppress(CallFailedError):
+                await connection.open()
+            await connection.close()
 
     def process(self, thread: Thread) -> "FileProcess":
         """See `Clients`."""

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, Final, ParamSpec, TypeVar
 
 from lab.infrastructure import Hosts, NodeSpec
-from lab.plans.plan import Plan
+from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology, property_text
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.apache.jvm_programs import java_program
@@ -232,7 +232,8 @@ class RocketMQSystem(PythonSystem):
 
     async def create_topic(self, node: str, topic: str, queues: int) -> str:
         """Create the topic on a master, only once. For the load's topic, also wait until slaves have copied the table
-        of topics, which 5.x does once a minute."""
+        of topics, which 5.x does once a minute. If the plan's faults await the cluster, no time in it depends on that
+        timer, and the slaves are given the topic at once."""
         if (node, topic) not in self._created:
             refusal = await super().create_topic(node, topic, queues)
             if refusal:
@@ -243,9 +244,13 @@ class RocketMQSystem(PythonSystem):
             return ""
         other_nodes = [other for other in group.nodes if other != node]  # any member may be the master
         without_topic = [slave for slave in other_nodes if not await self._knows(slave, topic)]
+        cluster = self._plan.cluster
+        if self._plan.awaits_service and cluster.mode == MASTER_SLAVE and not cluster.topic_types:
+            for slave in without_topic:
+                await super().create_topic(slave, topic, queues)  # one that refuses copies the topic by itself
         if without_topic:
             await asyncio.sleep(METADATA_POLL_S)
-        is_known_defect = self._plan.cluster.topic_types and self.release.version in TYPED_TOPICS_NOT_COPIED
+        is_known_defect = cluster.topic_types and self.release.version in TYPED_TOPICS_NOT_COPIED
         hint = f" ({TYPED_TOPICS_HINT})" if is_known_defect else ""
         return f"{', '.join(without_topic)} did not copy the topic from the master yet{hint}" if without_topic else ""
 
