@@ -97,6 +97,7 @@ class Containers:
         node = self._nodes[spec.name] = _Node(spec, container, storage)
         sources = storage.prepare(container, self._left_by_job)
         sources = {f"/etc/{name}": storage.write(name, text.encode()) for name, text in self._etc(node)} | sources
+        sources["/sys/fs/cgroup"] = storage.unlimited_cgroup()
         configuration = configuration_of(container, node.host_name, storage.root, sources)
         storage.write("config.json", json.dumps(configuration, ensure_ascii=False).encode(errors="replace"))
         shutil.rmtree(storage.folder / "state", ignore_errors=True)  # of a runtime that was killed
@@ -195,8 +196,11 @@ class Containers:
 
     def _etc(self, node: _Node) -> list[tuple[str, str]]:
         """Return the files that an engine provides in /etc."""
-        own = dict.fromkeys((node.host_name, node.host_name.partition(".")[0]), self._hosts.address(node.spec.host))
+        full_name = ".".join(filter(None, (node.host_name, node.container.domain_name)))
+        names = (full_name, node.host_name, node.host_name.partition(".")[0])
+        own = dict.fromkeys(names, self._hosts.address(node.spec.host))
         hosts = self._hosts.endpoints.hosts_file(own | dict(node.container.extra_hosts), with_shared_names=False)
+        hosts = hosts.replace("\n::1 ", "\n::1 localhost ", 1)  # not in the lab's hosts, which publish ports over IPv4
         return [("hosts", hosts), ("resolv.conf", RESOLVER), ("hostname", f"{node.host_name}\n")]
 
     def _left_by_job(self, mounted: Mount) -> Path | None:

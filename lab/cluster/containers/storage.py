@@ -21,6 +21,7 @@ from lab.cluster.parent_thread import detach, mount
 from lab.container_spec import Container, Mount, MountKind
 
 STORE_OPTIONS: Final = "mode=755,size=4g"
+UNLIMITED: Final = {"cgroup.controllers": "cpu memory", "cpu.max": "max 100000", "memory.max": "max"}
 
 
 class Storage:
@@ -75,6 +76,13 @@ class Storage:
         path.chmod(0o644)
         return path
 
+    def unlimited_cgroup(self) -> Path:
+        """Return a folder with the files of a cgroup without limits, in which start scripts look for theirs."""
+        _make_folder(self.folder / "cgroup")
+        for name, text in UNLIMITED.items():
+            self.write(f"cgroup/{name}", f"{text}\n".encode())
+        return self.folder / "cgroup"
+
     def release(self) -> None:
         """Unmount the overlay, which syncs the store. The container must have ended."""
         if self.root in self._mounted:
@@ -102,7 +110,7 @@ class Storage:
             if (seed := left or original).exists():
                 _copy(seed, copy)
             else:
-                _make_folder(copy, 0o777 if mounted.kind is MountKind.BIND else 0o755)  # its owner is not known
+                _make_folder(copy)  # it belongs to root, as in an engine
         return copy
 
     def _mount_overlay(self, image: Path) -> None:
@@ -131,10 +139,10 @@ def _file_name(target: str) -> str:
     return quote(os.path.normpath(f"/{target}").strip("/"), safe="")
 
 
-def _make_folder(folder: Path, mode: int = 0o755) -> None:
+def _make_folder(folder: Path) -> None:
     if not folder.exists():
         folder.mkdir()
-        folder.chmod(mode)  # whatever the lab's umask is
+        folder.chmod(0o755)  # whatever the lab's umask is
 
 
 def _copy(source: Path, copy: Path) -> None:

@@ -131,7 +131,7 @@ def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
 
 
 def test_a_bug_report_stands_alone_and_only_its_plan_has_the_password(played, search, tmp_path):
-    source = first_system_file(None).replace("settings = {", 'settings = {"client.token": "", ', 1)
+    source = f"{first_system_file(None)}\nSystem.other_settings = True\n"
     (system := tmp_path / "own.py").write_text(source)
     played.rule, played.drawn = lambda plan: LOSS, lambda seed: ("kill:all",)
     played.log_lines = {"refused": "a: WARN Tulip-4711 is refused by /srv/lab/bin/server"}
