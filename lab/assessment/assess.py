@@ -86,17 +86,24 @@ def read_candidates(
     """Return the cluster of each source; without one, that of `system`. Raises PlanError with the mistakes of all."""
     if len(sources) > MOST_CANDIDATES:
         raise PlanError(f"{len(sources)} candidates: at most {MOST_CANDIDATES} fit side by side")
+    candidates: list[Path | None] = [*sources] or [None]
     configurations, mistakes = [], []
-    for source in [*sources] if sources else [None]:
+    for source, own in zip(candidates, _version_of_each(version, len(candidates)), strict=True):
         try:
-            configurations.append(
-                configuration_of(source, system=system, version=version, settings=settings, topic=topic)
-            )
+            configurations.append(configuration_of(source, system=system, version=own, settings=settings, topic=topic))
         except PlanError as error:
             mistakes.append(str(error))
     if mistakes:
         raise PlanError("\n".join(mistakes))
     return configurations
+
+
+def _version_of_each(text: str | None, count: int) -> list[str | None]:
+    """Return the version of each candidate from "4.9.7,5.3.3" or from one for all; None leaves a candidate its own."""
+    versions = [version.strip() or None for version in (text or "").split(",")]
+    if len(versions) not in (1, count):
+        raise PlanError(f"--version {text}: name one version, or one for each candidate; you have {count}")
+    return versions * (count // len(versions))
 
 
 def preview_text(configurations: Sequence[Configuration], request: Request) -> str:

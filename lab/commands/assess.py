@@ -14,7 +14,7 @@ from lab.plans.system_names import names_text
 @click.command()
 @click.argument("sources", nargs=-1, type=click.Path(path_type=Path), metavar="[CANDIDATE]...")
 @click.option("--system", help=f"Without a candidate, or if its files do not tell: {names_text()}.")
-@click.option("--version", metavar="VERSION", help="The release of the system.")
+@click.option("--version", metavar="VERSION,…", help="The release of the system, or one for each candidate.")
 @click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Overrule a setting; repeatable.")
 @click.option("--topic", metavar="NAME", help="The topic, stream or queue, if the files have several.")
 @click.option("--only", multiple=True, metavar="EVENT,…", help="Only these events; repeatable.")
