@@ -1,9 +1,14 @@
 """Kafka's Java client: what its settings promise, and the requests to its JVM, which a Python program plays."""
 
+import asyncio
 import sys
+from types import SimpleNamespace
 
 import pytest
 
+from lab.systems.files import clients
+from lab.systems.files.system_file import CallFailedError
+from lab.systems.kafka.java import process
 from lab.systems.kafka.java.clients import JavaMember, JavaProducer
 from lab.systems.kafka.java.process import JavaClientError, JavaProcess, shared_process
 from lab.systems.kafka.product import PRODUCT
@@ -84,3 +89,30 @@ def test_an_open_request_fails_when_the_jvm_ends():
     with pytest.raises(ConnectionError, match="has ended"):
         java.ask("exit")
     java.close()
+
+
+def test_the_clients_of_a_host_compile_one_after_the_other(tmp_path, monkeypatch):
+    """The second finds the classes of the first. Without the lock each thread would start a compiler."""
+    held = []
+    monkeypatch.setattr(process, "server_folder", lambda *_: tmp_path)
+    monkeypatch.setattr(process, "compiled", lambda *_, **__: held.append(process._COMPILING.locked()))
+    process.java_command(["java"], "4.1.0")
+    assert held == [True]
+
+
+@pytest.mark.parametrize(("library", "calls"), [("java", ["open", "close"]), ("python", [])])
+def test_a_jvm_is_started_before_the_load_and_its_failure_is_left_to_the_load(library, calls, monkeypatch):
+    made = []
+
+    class Refusing:
+        async def open(self):
+            made.append("open")
+            raise CallFailedError("no broker", is_mistake=False)
+
+        async def close(self):
+            made.append("close")
+
+    monkeypatch.setattr(clients, "Connection", lambda *_: Refusing())
+    context = SimpleNamespace(plan=plan_with(load={"client": library}))
+    asyncio.run(clients.FileClients(SimpleNamespace(context=context, threads=(), overtime_ns=0), None, [], {}).start())
+    assert made == calls

@@ -98,6 +98,31 @@ def test_a_broker_is_asked_for_its_role_once_a_start(tmp_path: Path, monkeypatch
     assert [told()[2], told()[2]] == [3, 4], "one that does not tell when it started is asked every time"
 
 
+@pytest.mark.parametrize(("fault", "given_to"), [({"await_service": "9s"}, 2), ({}, 1)])
+def test_slaves_are_given_the_topic_only_if_the_faults_await_the_cluster(fault, given_to, tmp_path, monkeypatch):
+    """Other plans begin just after the slaves have copied their tables, and their times count from there."""
+    holders = []
+
+    async def create(self, node, topic, queues):
+        holders.append(node)
+        return ""
+
+    async def knows(self, node, topic):
+        return node in holders
+
+    monkeypatch.setattr(system, "release_of", lambda plan: Release("5.3.3", tmp_path))
+    monkeypatch.setattr(system, "METADATA_POLL_S", 0)
+    monkeypatch.setattr(system.PythonSystem, "create_topic", create)
+    monkeypatch.setattr(Slave, "_knows", knows)
+    kill = {"kind": "kill:leader", "at": "0s", "for": "1s", **fault}
+    nodes = Slave(
+        build_plan({"cluster": {"system": "rocketmq", "version": "5.3.3"}, "fault": [kill]}, "plan"), tmp_path
+    )
+    refusals = [asyncio.run(nodes.create_topic("broker-a-0", "lab", 4)) for _ in range(2)]
+    assert holders == ["broker-a-0", "broker-a-1"][:given_to]
+    assert ("did not copy the topic" in refusals[1]) == (given_to == 1)
+
+
 # How far the queues lead of a log of 900 bytes, and how far behind the broker says that it is; None: no answer.
 AHEAD, DONE, MUTE = (400, 500), (900, 0), None
 NEARER = ((400, 500), (500, 400), (600, 300), (700, 200))
