@@ -90,25 +90,27 @@ def _catching_faults(facts: Facts, group: str, rows: Int) -> list[Window | None]
 
 def _may_follow_reset(facts: Facts, group: str, rows: Int) -> list[bool]:
     """Tell for each send whether the group may have chosen a new position before it went past the message: at its
-    beginning in that queue, or after a fault that hit a member or can have cost the cluster its position."""
+    beginning in that queue, or after a fault that hit a member or can have cost the cluster its position. It has not
+    if it has received an older message of the queue that was sent after that fault."""
     history, queue = facts.history, facts.send_queue
     passed = passed_by_consumers(history, queue, rows, group)
     received = receipts(history, group)[0]
     received = received[facts.promised[received]]
-    answers = history.sends.returned[received]
-    first_answer = {number: answers[queue[received] == number].min() for number in set(queue[received].tolist())}
     has_losses = bool(len(facts.lost.lost) + len(facts.lost.vanished))
-    resets = [
-        fault.inject_begin
+    resets = [(-1, -1)] + [
+        (fault.inject_begin, fault.heal_end)
         for fault in facts.windows
         if hits_consumer(history, fault)
         or (fault in facts.cluster_windows and (has_losses or fault.has(Effect.ENDS_PROCESS)))
     ]
-    first_fault = min(resets, default=NEVER + 1)
-    return [
-        bool(first_fault <= time or history.sends.invoked[row] < first_answer.get(number, NEVER))
-        for row, number, time in zip(rows.tolist(), queue[rows].tolist(), passed.tolist(), strict=True)
-    ]
+    sent, answered = history.events.time[history.sends.invoked], history.events.time[history.sends.returned]
+    may_follow = np.zeros(len(rows), dtype=bool)
+    for begin, end in resets:
+        later = received[sent[received] > end]
+        resumed = np.full(len(history.queues) + 1, NEVER, dtype=np.int64)
+        np.minimum.at(resumed, queue[later], answered[later])
+        may_follow |= (begin <= passed) & (sent[rows] < resumed[queue[rows]])
+    return [bool(one) for one in may_follow]
 
 
 def explain_unhandled(facts: Facts, records: Sequence[Record]) -> UnhandledExplanation:

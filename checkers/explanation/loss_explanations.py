@@ -352,7 +352,8 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     meta = facts.history.meta
     if meta.workload != APPLICATION and not meta.invisible_ns:
         return None
-    later = [window for window in facts.windows if window.injected.holds and window.inject_end >= loss.first_ack]
+    proven = (window for window in facts.windows if window.injected.holds and window.inject_begin <= loss.gone_by)
+    later = [window for window in proven if window.inject_end >= loss.first_ack]
     change: dict[str, str] = {}
     sentences = []
     faults = []

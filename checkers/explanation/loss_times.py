@@ -7,6 +7,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.message_order import first_of_later, passed_by_consumers, skipping_reads
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
@@ -51,7 +52,8 @@ def loss_times(facts: Facts, rows: Int) -> LossTimes:
     if history.meta.workload == APPLICATION or history.meta.invisible_ns:  # these clients do not learn the queue
         stored = time[sends.returned[rows]] - IN_FLIGHT_NS
         gap_begin = _gap_begins(facts, rows, survivors, stored)
-        return LossTimes(stored, np.full(len(rows), -1), never, never, gap_begin, np.zeros(len(rows), dtype=bool))
+        gone_by = _followed_in_every_group(facts, rows, survivors)
+        return LossTimes(stored, np.full(len(rows), -1), never, gone_by, gap_begin, np.zeros(len(rows), dtype=bool))
     skipping = skipping_reads(history, queue, rows)
     skipped = never.copy()
     skipped[skipping >= 0] = time[history.reads.returned[skipping[skipping >= 0]]]
@@ -67,6 +69,29 @@ def loss_times(facts: Facts, rows: Int) -> LossTimes:
         gap_begin=_gap_begins(facts, rows, survivors, stored),
         is_displaced=(reassigned < NEVER) | _is_overwritten(facts, rows, survivors),
     )
+
+
+def _followed_in_every_group(facts: Facts, rows: Int, survivors: Int) -> Int:
+    """Return for each send by when every group had acknowledged a later message of its topic that survived; NEVER if
+    one did not. The final read tells where these are. A message that waits for a timer may be lost so much later."""
+    history, time = facts.history, facts.history.events.time
+    sends, reads, entries = history.sends, history.reads, history.entries
+    found = np.flatnonzero((reads.kind == DRAIN)[entries.read] & (entries.value >= 0))
+    found_in = np.full(len(history.values), -1, dtype=np.int64)
+    found_in[entries.value[found]] = reads.queue[entries.read[found]]
+    topic, group = np.array([split_queue(name)[:2] for name in (*history.queues, "")]).T
+    survivors = survivors[np.argsort(time[sends.invoked[survivors]], kind="stable")]
+    place, asked = found_in[sends.value[survivors]], topic[facts.send_queue[rows]]
+    later_than = time[sends.returned[rows]] + IN_FLIGHT_NS + (history.meta.delay_ns or 0)
+    followed = np.full(len(rows), -1, dtype=np.int64)
+    for name in np.unique(asked).tolist():
+        in_topic = (topic[place] == name) | (not name)
+        for one in {*history.meta.groups, *group[place[in_topic]].tolist()} - {""}:
+            theirs = survivors[in_topic & (group[place] == one)]
+            answers = np.minimum.accumulate(np.append(time[sends.returned[theirs]], NEVER)[::-1])[::-1]
+            first = answers[np.searchsorted(time[sends.invoked[theirs]], later_than)]
+            followed = np.where(asked == name, np.maximum(followed, first), followed)
+    return np.where(followed < 0, NEVER, followed)
 
 
 def _last_reads(facts: Facts) -> Int:

@@ -176,7 +176,7 @@ def _losses(
         gone |= decided_by_dumps & ~held[sends.value] & ~kept
         decided |= decided_by_dumps
     weak = (sends.type == 1) & ~promised
-    removed = ~kept & retention.removed[sends.value]
+    removed = ~logs.drained[sends.value] & retention.removed[sends.value]
     missing = ~kept & (~decided | retention.doubtful[sends.value] | removed & (not history.meta.consumer_groups))
     gone &= retention.beyond_limits(sends.value)
     return Lost(

@@ -8,12 +8,20 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.facts import Facts
+from checkers.history.columns import INFO, OK
 
 MIN_SHARE: Final = 0.9
 """Share of the requested rate that counts as reached."""
 
 MIN_CALM_S: Final = 3
 """Seconds of load before the first fault that a statement needs."""
+
+SILENT_SHARE: Final = 0.02
+"""So many sends that wait for their timeout can hold the clients back."""
+
+MOST: Final = 0.9
+QUICK: Final = 0.1
+"""Answers are quick if MOST of them take less than this share of the timeout."""
 
 SECOND: Final = 1_000_000_000
 
@@ -36,6 +44,17 @@ def shortfall_text(facts: Facts, until: int | None = None) -> str:
     if seconds < MIN_CALM_S:
         return ""
     managed = np.count_nonzero((begun >= span.load_begin) & (begun < span.load_begin + seconds * SECOND)) / seconds
-    if managed >= MIN_SHARE * rate:
+    if managed >= MIN_SHARE * rate or _waited_for_silence(facts, calm_until):
         return ""
     return f"asked for {rate:,.0f} sends/s, managed {managed:,.0f}"
+
+
+def _waited_for_silence(facts: Facts, until: int) -> bool:
+    """Tell whether clients were held back by sends without an answer, while the answered ones were quick. Too much load
+    makes answers slow before they stay out."""
+    history, sends = facts.history, facts.history.sends
+    begun, answered = history.events.time[sends.invoked], history.events.time[sends.returned]
+    early = (begun < until) & (sends.returned >= 0)
+    took = (answered - begun)[early & (sends.type == OK) & (answered < until)]
+    is_quick = not len(took) or np.quantile(took, MOST) < QUICK * history.meta.operation_timeout_ns
+    return bool(is_quick and np.count_nonzero(early & (sends.type == INFO)) > SILENT_SHARE * np.count_nonzero(early))

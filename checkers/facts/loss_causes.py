@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
+from weakref import WeakKeyDictionary
 
 import numpy as np
 
@@ -44,7 +45,9 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
         return []
     history = facts.history
     sends, time = history.sends, history.events.time
-    changes = _changes(facts)
+    if facts not in _CHANGES:
+        _CHANGES[facts] = _changes(facts)
+    changes = _CHANGES[facts]
     result: list[Cause] = []
     group_windows: dict[str, list[Window]] = {}
     cause_by_epoch: dict[tuple[str, int], Cause | None] = {}
@@ -78,6 +81,9 @@ class _Change:
     term: int
     low: int
     high: int
+
+
+_CHANGES: Final[WeakKeyDictionary[Facts, dict[str, list[_Change]]]] = WeakKeyDictionary()
 
 
 def _changes(facts: Facts) -> dict[str, list[_Change]]:

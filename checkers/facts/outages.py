@@ -31,13 +31,15 @@ WAIT_NS: Final = 500_000_000
 @dataclass(frozen=True, eq=False)
 class Scope:
     """The operations of one scope, such as the sends to a queue, in any order. `answer` has the kind of each answer
-    (`send_answers.py`). `may_wait` is set for reads, which wait for messages without an outage."""
+    (`send_answers.py`). `may_wait` is set for reads, which wait for messages without an outage. `is_complete` is set if
+    the operations show all need for the service, so that there is no outage while none is under way."""
 
     name: str
     begin: Int
     end: Int
     answer: Int
     may_wait: bool = False
+    is_complete: bool = False
 
     def __len__(self) -> int:
         return len(self.begin)
@@ -135,7 +137,7 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
     unserved_until = np.where(waited, wait_end, scope.begin)
     # A fault or the end of the load may fail an operation that began while the service was there.
     failed = scope.failed & (scope.end <= load[1]) & ~_any_within(injections, scope.begin, scope.end)
-    rows = np.flatnonzero(failed | waited)
+    rows = np.flatnonzero((failed | waited) & ~_is_lone_last(scope, faults))
     if not len(rows):
         return []
     rows = rows[np.argsort(scope.begin[rows], kind="stable")]
@@ -154,11 +156,19 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
         last_success = int(edges[first_gap])
         earlier, until_first = np.searchsorted(injections, [last_success, first + 1]).tolist()
         struck = faults[earlier:until_first]
-        certain = min(first, struck[-1].inject_end) if struck else first
+        certain = min(first, struck[-1].inject_end) if struck and not scope.is_complete else first
         is_only_cause = struck and lasting_until[earlier] < last_success
         possible = struck[0].inject_begin if is_only_cause else last_success
         result.append(Outage((certain, end), (possible, int(edges[last_gap + 1])), noticed))
     return result
+
+
+def _is_lone_last(scope: Scope, faults: Sequence[Window]) -> Mask:
+    """Mark the last operation if it alone follows a success that came after all faults. No other one shows whether the
+    service was down, or had only failed this one."""
+    is_last: Mask = scope.gap_number == len(scope.done)
+    is_back = len(scope.done) > 0 and all(_fault_end(fault) < scope.done[-1] for fault in faults)
+    return is_last & (is_back and not scope.is_complete and int(is_last.sum()) == 1)
 
 
 def _any_within(instants: Int, after: Int, until: Int) -> Mask:

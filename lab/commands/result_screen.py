@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import click
 
+from checkers.explanation.explain_verdict import LOSSES_EXPLAINED
 from checkers.explanation.formatting import many
 from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
@@ -103,7 +104,9 @@ def render_screen(
         return "\n\n".join("\n".join(part) for part in (head, reasons, advice, footer) if part)
     free = ROWS - PROMPT - sum(screen.rows(part) + 1 for part in (head, advice, footer) if part) + 1
     table = min(len(verdict.faults), FAULTS_LEAST) + 2 if verdict.faults else 0
-    reasons = list(_reason_lines(why, screen, max(min(WHY_ROWS, free - 1 - table), WHY_LEAST)))
+    causes = min(len({cause.name for cause in summary.causes}), LOSSES_EXPLAINED)
+    least = max(WHY_LEAST, causes * SENTENCE_ROWS + 1)  # each cause is shown, whatever else must go
+    reasons = list(_reason_lines(why, screen, max(min(WHY_ROWS, free - 1 - table), least)))
     free -= len(reasons) + 1 if reasons else 0
     faults = _fault_table(
         [_fault_row(fault, _faults_with_losses(verdict)) for fault in verdict.faults], screen, free - 1

@@ -21,6 +21,7 @@ SHOWN_MESSAGES = 40
 def main(seeds, first, seed, out):
     """Run the model broker, and print each statement of the lab that its record contradicts. Exits with 1 after one."""
     gc.set_threshold(100_000)  # as in the tests
+    gc.freeze()
     if seed is not None:
         out.mkdir(parents=True, exist_ok=True)
         trial = trial_of(seed, out.absolute())

@@ -20,6 +20,7 @@ from lab.recording.merge import merge_journals
 from lab.stored.outcome import read_outcome
 
 NO_CAUSE = "unknown"
+ROUNDING_S = 0.001
 
 
 @dataclass(frozen=True)
@@ -50,8 +51,12 @@ class Answer:
 
     def fault_ids(self, hits):
         """Return the ids of the lab's faults that the model has felt as these hits."""
-        times = [hit.at_s for hit in hits]
-        return {row["id"] for row in self.faults for at_s in times if row["from"][0] - 1e-3 <= at_s <= row["from"][1]}
+        injections = {row["id"]: row["from"] for row in self.faults}
+        return {
+            fault
+            for fault, (begin_s, end_s) in injections.items()
+            if any(begin_s - ROUNDING_S <= hit.at_s <= end_s + ROUNDING_S for hit in hits)
+        }
 
 
 def answer_about(run):

@@ -68,7 +68,7 @@ class Broker:
         return None if self._stalls(partition.number) else partition.server(host)
 
     def store(self, node, message, body):
-        """Store a message; return its position, or None if the producer gets no answer."""
+        """Store a message; return its entry, or None if the producer gets no answer."""
         partition, number = self.partitions[message.partition], message.partition
         entry = partition.append(node, message, body)
         if self.acts(DROP, number):
@@ -78,7 +78,7 @@ class Broker:
         elif self.acts(LATE, number):
             entry.visible_s = self.now + LATE_S
         partition.apply_limit()
-        return entry.position if partition.can_commit(node) and not self.acts(SILENCE, number) else None
+        return entry if partition.can_commit(node) and not self.acts(SILENCE, number) else None
 
     # --- defects
 

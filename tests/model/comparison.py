@@ -24,6 +24,7 @@ def wrong_verdict(truth, answer):
         yield from (("false valid", reason) for reason in truth.why_not_valid())
     if answer.is_excused_by_search and HANG in truth.record.defects:
         yield "search passes", "the broker never served again"
+    yield from (("false overload", text) for text in answer.summary.why if text.startswith("Overloaded"))
     yield from (("crash", text) for text in answer.crashes)
 
 
@@ -95,7 +96,7 @@ def wrong_unhandled(truth, answer):
     possible = [message for message in truth.having(UNHANDLED, EXPIRED) if message.value not in answer.lost]
     certain = [
         message
-        for message in truth.having_only(UNHANDLED, LOST)
+        for message in truth.having_only(UNHANDLED, EXPIRED, LOST)
         if message in possible and message.value not in answer.undecided
     ]
     if stated > len(possible) or (stated < len(certain) and answer.is_group_decided):
@@ -109,11 +110,26 @@ def wrong_unhandled(truth, answer):
                 yield "wrong cause of unhandled", f"in truth {len(messages)}: {sentence}"
 
 
+def wrong_expired(truth, answer):
+    """The number of messages that expired unhandled, and that of all which the limit has removed."""
+    stated = sum(cause.messages for cause in answer.summary.causes if cause.name == "expired")
+    possible = [message for message in truth.having(EXPIRED) if message.value not in answer.lost]
+    certain = [message for message in truth.having_only(EXPIRED) if message.value not in answer.undecided]
+    if stated > len(possible) or (stated < len(certain) and answer.is_group_decided):
+        yield "wrong expired", f"{stated} expired unhandled, in truth {len(certain)} to {len(possible)}"
+    removable = truth.removable()
+    for sentence in answer.summary.why:
+        if (found := re.search(r"has removed (\d+) old message", sentence)) and int(found[1]) > len(removable):
+            yield "wrong removed", f"in truth at most {len(removable)}: {sentence}"
+
+
 def wrong_words_about_late_messages(truth, answer):
-    """A run that is invalid only because the lab's reader passed late messages must say how to do without it."""
+    """A run that is invalid only because the lab's reader passed late messages must say how to do without it,
+    unless they had been acknowledged before: no system may hide those."""
     kinds = {finding.kind for finding in answer.violations}
     is_only_late = kinds and truth.record.defects.keys() == {LATE} and all("poll-skip" in kind for kind in kinds)
-    if is_only_late and not any("load.readers" in sentence for sentence in answer.summary.why):
+    is_named = any("load.readers" in sentence for sentence in answer.summary.why)
+    if is_only_late and truth.scenario.behaviour.answers_when_visible and not is_named:
         yield "reader not named", " ".join(answer.summary.why)
 
 
@@ -124,6 +140,7 @@ COMPARISONS = (
     wrong_causes,
     wrong_table_of_losses,
     wrong_unhandled,
+    wrong_expired,
     wrong_words_about_late_messages,
     wrong_downtimes,
     wrong_standstills,
@@ -138,6 +155,7 @@ def wrong_advice(truth, answer, truth_with_advice):
         for message in truth.having_only(LOST, UNHANDLED)
         for cause in _causes(message)
         if cause not in (DROP, SKIP) or not (message.alibi or truth.faults_on_the_way(message))
+        if cause != SKIP or not truth.may_be_passed_at_start(message)
     }
     left = {cause for message in truth_with_advice.having_only(LOST, UNHANDLED) for cause in _causes(message)}
     if TAKEOVER in left and truth_with_advice.scenario.copies > 1:

@@ -9,11 +9,14 @@ from math import inf
 from tests.model.broker import STEP_S
 from tests.model.record import Period
 from tests.model.scenario import ELECTION_S, TIMEOUT_S
+from tests.model.truth import HEALING_S
 
 RELAPSE_S = 5.0
 """By the manual, an outage goes on if a send fails again within this time."""
 WAIT_S = 0.5
 """By the manual, a shorter wait is no outage."""
+STANDSTILL_S = 1.0
+"""A wait that is younger at an injection, apart from one handling, cannot be told from one that began with it."""
 TOLERANCE_S = 2 * STEP_S
 
 
@@ -32,6 +35,12 @@ def wrong_downtimes(truth, answer):
         yield from _wrong_interval(
             "downtime", row, row["rto"]["rto"], _longest(record, down), _longest(record, impaired)
         )
+        if row["rto"]["state"] == "never" and _serves_in_the_end(record):
+            yield "false not back", f"beside {row['id']} ({row['title']})"
+        if row["consumer rto"] and not truth.scenario.shape.consumers:  # a read fails only where a send would
+            yield from _wrong_interval(
+                "outage of reads", row, row["consumer rto"]["rto"], 0, _longest(record, impaired)
+            )
 
 
 def _joined(periods):
@@ -43,6 +52,14 @@ def _joined(periods):
         else:
             joined.append(Period(period.begin_s, period.end_s + TIMEOUT_S))
     return joined
+
+
+def _serves_in_the_end(record):
+    """Tell whether each partition has acknowledged one of its last two sends, which began after all faults."""
+    healed_s = max(hit.until_s for hit in record.hits) + HEALING_S
+    load = [message for message in record.messages.values() if healed_s < message.sent_s < record.load.end_s]
+    last = ([message for message in load if message.partition == number][-2:] for number in record.down)
+    return all(any(message.acknowledged_s for message in messages) for messages in last)
 
 
 def _was_tried(record, period):
@@ -67,12 +84,14 @@ def _wrong_interval(what, row, interval, at_least_s, at_most_s):
 def wrong_standstills(truth, answer):
     """A standstill of the group belongs to a fault only if it began with it, or with the recovery from it."""
     record, behaviour = truth.record, truth.scenario.behaviour
+    if not truth.scenario.shape.consumers:
+        return
     standstills = [period for number in record.down for period in _standstills(record, number)]
     for row in answer.faults:
         if not row["consumer rto"] or row["consumer rto"]["state"] == "no data":
             continue
         begin_s, end_s = row["from"][0], row["to"][1]
-        usual_s = WAIT_S + truth.scenario.handling_s  # so long before the fault a message may have been handled last
+        usual_s = STANDSTILL_S + truth.scenario.handling_s
         recovered_s = end_s + ELECTION_S + TIMEOUT_S + behaviour.redelivery_s
         possible = [period for period in standstills if begin_s - usual_s <= period.begin_s <= recovered_s]
         certain = [p for p in possible if begin_s <= p.begin_s <= row["to"][0] - WAIT_S and p.length_s > WAIT_S]

@@ -7,7 +7,7 @@ connected majority that followed the newest leader furthest, so that only a loss
 from dataclasses import dataclass, field
 from math import inf
 
-from tests.model.record import TAKEOVER, Fate, Hit, Message
+from tests.model.record import KILL, POWER, TAKEOVER, Fate, Hit, Message
 from tests.model.scenario import DROP, ELECTION_S
 
 CATCH_UP_S = 0.15
@@ -175,7 +175,7 @@ class Partition:
             if not entry.is_dropped:
                 message.taken = None if entry in kept else message.taken or self._fate(entry, before, node)
             elif entry.stored_s > last_kept and message.overtaken_s == inf:
-                message.alibi = message.alibi or self._fate(entry, before, node)
+                message.alibi = message.alibi or self._alibi(entry, before, node)
 
     def _fate(self, entry, before, leader):
         """Return why a new leader lacks an entry."""
@@ -185,6 +185,13 @@ class Partition:
             causes.add(TAKEOVER)
             hits |= self._hits(entry, [before, leader])
         return Fate(frozenset(causes), self.broker.now, frozenset(hits))
+
+    def _alibi(self, entry, before, leader):
+        """Return what could have taken a dropped entry. No history shows whether it had been synced by chance."""
+        fate = self._fate(entry, before, leader)
+        erasing = {"power": POWER} | ({} if self._scenario.behaviour.is_written else {"kill": KILL})
+        hits = {hit for hit in self._hits(entry, self.broker.nodes) if hit.kind in erasing and not self._is_synced}
+        return Fate(fate.causes | {erasing[hit.kind] for hit in hits}, fate.at_s, fate.hits | hits)
 
     def _hits(self, entry, nodes):
         return frozenset(self.broker.hits_on(nodes, entry.stored_s - CATCH_UP_S))

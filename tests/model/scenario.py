@@ -46,6 +46,9 @@ class Behaviour:
     is_written: bool  # False: a kill loses what is not synced
     deposed_goes_on: bool  # a leader that waits for nobody acknowledges until it hears of its successor
     has_replica_method: bool
+    status_s: float = 0.0  # how long a node takes to tell its status
+    read_s: float = 0.0  # how long a read under load takes
+    answers_when_visible: bool = True  # a send whose message shows late
 
 
 @dataclass(frozen=True)
@@ -194,6 +197,9 @@ def _behaviour(rng, shape):
         is_written=shape.replicas > 1 or rng.random() < 0.7,
         deposed_goes_on=rng.random() < 0.3,
         has_replica_method=shape.has_positions and rng.random() < 0.5,
+        status_s=rng.choice([0.0, 0.25, 0.5, 0.75]),
+        read_s=rng.choice([0.0, 0.1, 0.25, 0.4]),
+        answers_when_visible=rng.random() < 0.7,
     )
 
 

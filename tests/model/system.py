@@ -60,6 +60,7 @@ class ModelSystem:
 
     async def status(self, node, topic):
         broker = BROKER.get()
+        await _wait_under_load(broker, broker.scenario.behaviour.status_s)
         await _until(lambda: broker.works(node.name) or node.name not in broker.running, TIMEOUT_S)
         if node.name not in broker.running:
             raise ConnectionRefusedError
@@ -86,6 +87,11 @@ def _status(broker, partition, node):
     follows = partition.replicas[partition.leader].leads and broker.connects(node, partition.leader)
     leader = node if replica.leads else partition.leader if follows and replica.term == partition.term else None
     return Status(leader, replica.term, position=partition.end(node))
+
+
+async def _wait_under_load(broker, seconds):
+    if seconds and broker.record.load.begin_s <= broker.now < broker.record.load.end_s:
+        await asyncio.sleep(seconds)
 
 
 async def _until(answer, timeout_s):
@@ -119,16 +125,21 @@ class Client(_Connection):
             message.is_answered = True
             raise NotStored("the connection was refused")
         node = await _until(lambda: broker.server(self.host, log), timeout_s)
-        position = broker.store(node, message, body)
+        entry = broker.store(node, message, body)
+        if entry and entry.visible_s > broker.now and broker.scenario.behaviour.answers_when_visible:
+            stored_s = broker.now
+            await asyncio.sleep(entry.visible_s - stored_s)
+            entry = None if broker.hits_on([node], stored_s) else entry
         await asyncio.sleep(self.latency_s)
-        if position is None or broker.is_cut(self.host, node):
+        if entry is None or broker.is_cut(self.host, node):
             await asyncio.sleep(message.sent_s + timeout_s - broker.now)
             raise TimeoutError
         message.acknowledged_s, message.is_answered = broker.now, True
-        return position if broker.scenario.shape.has_positions else None
+        return entry.position if broker.scenario.shape.has_positions else None
 
     async def ends(self, topic, partition):
         log = self.broker.partitions[partition]
+        await _wait_under_load(self.broker, self.broker.scenario.behaviour.read_s)
         node = await _until(lambda: log.server(self.host), TIMEOUT_S)
         entries = log.readable(node)
         self._snapshot = node, entries

@@ -17,6 +17,10 @@ GRACE_S = STALL_S + 3 + TIMEOUT_S
 """After its start and each fault a system gets its claimed timers, 3 s for clients to reconnect, and a timeout."""
 SURE_STALL_S = 3 + 1.5
 """A later stall must be found if it outlasts the lab's window of 3 s and the time between two sends to a partition."""
+UNDER_WAY_S = 1.0
+"""So long a delivery may take, as far as the lab knows."""
+HEALING_S = 1.0
+"""The lab has proven a healing at most so long after the model has felt it."""
 SILENT_SHARE = 0.1
 """Twice the share of unanswered sends that makes a run unknown."""
 
@@ -54,14 +58,32 @@ class Truth:
         since_s = message.sent_s - TIMEOUT_S
         return limit and sum(m.partition == message.partition and m.sent_s > since_s for m in others) > limit
 
+    def removable(self):
+        """Return the acknowledged messages that the limit has removed, or would have by now."""
+        gone = (message for message in self.record.acknowledged if not message.is_readable)
+        return [message for message in gone if message.expired_s is not None or self._has_reached_limit(message)]
+
     def faults_on_the_way(self, message):
         """Return the faults that can have cost a message on its way to a consumer: a delivery is its acknowledgement,
-        and they hit a consumer or a broker after it was sent and before the group had gone past it."""
+        and they hit a consumer or a broker after it was sent and before the group had gone past it. Of
+        several members one may go past it while it is still under way to another."""
         if not self.scenario.acknowledges_early or message.received_s is not None:
             return []
         hosts = self.record.consumer_hosts | self.record.brokers
         hits = [hit for hit in self.record.hits if hit.hosts & hosts]
-        return [hit for hit in hits if hit.overlaps(message.sent_s, message.overtaken_s)]
+        under_way_s = UNDER_WAY_S + self.scenario.handling_s if self.scenario.shape.consumers > 1 else 0
+        return [hit for hit in hits if hit.overlaps(message.sent_s, message.overtaken_s + under_way_s)]
+
+    def may_be_passed_at_start(self, message):
+        """Tell whether a group that starts at the end can have passed a message as it joined: for the first time, or
+        after a fault, and before it got an older message that was sent since."""
+        if self.scenario.settings["start"] != "latest":
+            return False
+        others = (m for m in self.record.acknowledged if m.partition == message.partition and m.received_s)
+        since_s = max((m.sent_s for m in others if m.acknowledged_s <= message.sent_s), default=None)
+        return since_s is None or any(
+            hit.overlaps(since_s - HEALING_S, message.overtaken_s) for hit in self.record.hits
+        )
 
     def having(self, *outcomes):
         """Return the messages of which one of these outcomes is right."""

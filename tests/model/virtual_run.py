@@ -26,6 +26,15 @@ from tests.model.broker import STEP_S, Broker
 from tests.model.system import BROKER, SCENARIO, system_file_text
 
 USERS_OF_THREADS = ("node_calls", "connection", "consumers")
+SHORTCUTS = {
+    "lab.run.runner._log_workers": lambda *_, **__: None,
+    "lab.systems.files.system_file.SystemFile.method_mistakes": lambda *_: [],
+    "lab.systems.files.system_file.SystemFile.error_text": lambda _, error, *__, **___: type(error).__name__,
+    "lab.systems.files.adapter.refused_faults": lambda *_: {},
+    "lab.workers.worker.PROGRESS_S": 1.0,
+}
+"""These save processor time in parts of the lab that no check depends on: logs, the wording of errors, the review of
+the system file, and the counts for the status line."""
 
 
 def recorded_run(scenario, folder):
@@ -43,7 +52,8 @@ def recorded_run(scenario, folder):
         for module in USERS_OF_THREADS:
             stack.enter_context(mock.patch(f"lab.systems.files.{module}.CallThread", partial(InlineCalls, errors)))
         stack.enter_context(mock.patch("lab.systems.files.consumers.handle", _recorded_handling))
-        stack.enter_context(mock.patch("lab.run.runner._log_workers"))
+        for name, replacement in SHORTCUTS.items():
+            stack.enter_context(mock.patch(name, replacement))
         run = Run(checked, run_folder, Silent(), 0.0, infrastructure, infrastructure.workers)
         stack.callback(run.close)
         run.record.phase = _noting_load(run.record.phase, broker)
@@ -109,6 +119,10 @@ class ModelInfrastructure(SimulatedInfrastructure):
         self.power = ModelPower(self.hosts, self.processes)
         self.network = ModelNetwork(self.network, self.broker)
         self.workers.processes = _ModelWorkers(self.broker)
+        self._stores = {node: folder.node(node) / "store" for node in topology.nodes}
+
+    def store_of(self, node):
+        return self._stores[node]
 
     async def open(self, on_exit):
         await super().open(on_exit)

@@ -78,10 +78,11 @@ def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
 def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
     """Tell whether a message would have come again by `until_ns`, according to the system's claims."""
     claims = facts.history.meta.claims
-    if claims.consuming_removes and not facts.logs.drained[facts.history.sends.value[message.row]]:
-        return bool(facts.drain.decided[facts.send_queue[message.row]])  # what has left the queue cannot come again
-    if facts.retention.removed[facts.history.sends.value[message.row]] and not _may_be_held(facts, message):
+    value = facts.history.sends.value[message.row]
+    if facts.retention.removed[value] and not _may_be_held(facts, message):
         return True
+    if claims.consuming_removes and not facts.logs.drained[value]:
+        return bool(facts.drain.decided[facts.send_queue[message.row]])  # what has left the queue cannot come again
     if not claims.redelivery_s:
         return True
     troubles = [w.inject_end if w.only_kills or w.permanent else w.heal_end for w in facts.windows]

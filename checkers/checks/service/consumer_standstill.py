@@ -8,13 +8,13 @@ standstill belongs to a fault only if it began with it.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
 import numpy as np
 
 from checkers.facts.client_absences import absent_hosts
+from checkers.facts.deliveries_under_way import hits_consumer
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
@@ -44,22 +44,30 @@ class Standstills:
     def _members(self) -> Members:
         return members_of(self._facts.history)
 
+    @cached_property
+    def _absences(self) -> list[Window]:
+        history = self._facts.history
+        return [w for w in self._facts.windows if absent_hosts(history, w) and hits_consumer(history, w)]
+
     def of(self, scope: Scope) -> list[Outage]:
-        """Return the outages of a scope, without those during which every member was busy."""
+        """Return the outages of a scope, without those during which every member was there and busy."""
         load = (self._facts.span.load_begin, self._facts.span.load_end)
         return [
             outage
             for outage in outages(scope, self._facts.windows, load)
-            if scope.may_wait or max(self._members.asking_ns(*outage.certain)) >= _idle_ns(outage)
+            if scope.may_wait or self._not_busy_ns(*outage.certain) >= _idle_ns(outage)
         ]
 
+    def _not_busy_ns(self, begin: int, end: int) -> int:
+        """Return for how much of a span one member asked for messages, or was away. A paused one only seems busy."""
+        away = (min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._absences)
+        return max(*self._members.asking_ns(begin, end), *away, 0)
+
     def began_before(self, outage: Outage, window: Window) -> bool:
-        """Tell whether the consumers stood still already when a fault was injected. A promotion is a part of the
+        """Tell whether a queue was not served already when a fault was injected. A promotion is a part of the
         recovery from an earlier fault, and shares its outage."""
-        begin, injected = outage.certain[0], window.inject_begin
-        if injected - begin < STANDSTILL_NS or window.has_only(Effect.PROMOTES):
-            return False
-        return min(self._members.asking_ns(begin, injected)) >= STANDSTILL_NS
+        usual_ns = STANDSTILL_NS + (self._facts.history.meta.handling_ns or 0)
+        return window.inject_begin - outage.certain[0] >= usual_ns and not window.has_only(Effect.PROMOTES)
 
     def began_with(self, outage: Outage, window: Window, period: FaultPeriod) -> bool:
         """Tell whether an outage began during a fault, or while the system may still have recovered from it."""
@@ -87,11 +95,6 @@ class Standstills:
                 if outage not in explained
                 and min(self._members.asking_ns(*outage.certain)) >= max(STANDSTILL_NS, _idle_ns(outage))
             ]
-        # No figure counts from a fault that the standstill does not belong to.
-        unexplained = [
-            replace(outage, certain=(max(outage.certain[0], outage.noticed - WAIT_NS), outage.certain[1]))
-            for outage in unexplained
-        ]
         return max(unexplained, key=lambda outage: outage.certain[1] - outage.certain[0], default=None)
 
 
@@ -143,4 +146,4 @@ def _waits(name: str, ready: Int, done: Int) -> Scope:
     first_ready = np.minimum.accumulate(ready[::-1])[::-1]
     previous = np.concatenate([[0], done])[: len(done)]
     begin = np.where(done < NEVER, np.clip(first_ready, previous, done), ready)
-    return Scope(name, begin, done, np.full(len(done), PROMISED))
+    return Scope(name, begin, done, np.full(len(done), PROMISED), is_complete=True)

@@ -44,7 +44,7 @@ from checkers.facts.send_answers import (
     sends_to,
 )
 from checkers.facts.serving_conditions import Span
-from checkers.history.columns import HANDLE, NEVER, OK, POLL, READ, Int, Mask
+from checkers.history.columns import HANDLE, INFO, NEVER, OK, POLL, READ, Int, Mask
 from checkers.summary import RECOVERY_VERSION, Interval, outage_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -177,7 +177,7 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
 
 def _deliveries(facts: Facts) -> Scope:
     """Return the deliveries to consumers as a scope: reads with a new message succeed, failing ones fail, and empty
-    ones do not count."""
+    ones do not count. Nor does a failure after the last send, when the lab breaks off slow reads."""
     history, logs = facts.history, facts.logs
     reads, entries, time = history.reads, history.entries, history.events.time
     wanted = ((reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)) & (
@@ -193,7 +193,9 @@ def _deliveries(facts: Facts) -> Scope:
     new = usable.copy()
     new[usable] = newest[logs.entry_row[usable]] == position[usable]
     fresh[entries.read[new]] = True
-    rows = np.flatnonzero(wanted & (((reads.type == OK) & fresh) | (reads.type != OK)))
+    last_send = history.sends.invoked[history.sends.sentinel == 0].max(initial=-1)
+    is_late = (reads.invoked > last_send) & (reads.type == INFO) & (last_send >= 0)
+    rows = np.flatnonzero(wanted & np.where(reads.type == OK, fresh, ~is_late))
     _, first = np.unique(reads.invoked[rows], return_index=True)
     rows = rows[np.sort(first)]
     begin, end = time[reads.invoked[rows]], time[reads.returned[rows]]

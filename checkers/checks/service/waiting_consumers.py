@@ -107,6 +107,16 @@ def _ordinary(facts: Facts) -> Mask:
     return ordinary
 
 
+def _is_there(facts: Facts) -> Mask:
+    """Mark the sends whose messages are neither lost, nor missing after a fault that may have taken them."""
+    lost, sends = facts.lost, facts.history.sends
+    last_fault = max((window.heal_end for window in facts.cluster_windows), default=-1)
+    is_there = np.ones(len(sends), dtype=bool)
+    is_there[lost.lost] = is_there[lost.vanished] = False
+    is_there[lost.undecided] = facts.history.events.time[sends.invoked[lost.undecided]] > last_fault
+    return is_there
+
+
 def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> Readers:
     """Return the readers that made the reads which `mine` marks."""
     history, time = facts.history, facts.history.events.time
@@ -127,7 +137,8 @@ def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> R
     ordinary &= of_group[reads.queue]
     # A reader that reads by offset may well read again what others have read.
     by_offset = ordinary & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
-    rows = np.flatnonzero(facts.promised & of_group[facts.send_queue] & (sends.sentinel == 0))
+    has_waited = facts.promised & (_is_there(facts) | (first_ever[sends.value] < NEVER))
+    rows = np.flatnonzero(has_waited & of_group[facts.send_queue] & (sends.sentinel == 0))
     timed = by_offset & (not history.meta.abilities.reads_wait_for_messages)
     took = (time[reads.returned] - time[reads.invoked])[timed]
     return Readers(

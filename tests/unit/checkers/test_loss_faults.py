@@ -1,12 +1,14 @@
 """Lost messages stand beside the faults that their explanation names, with one value wherever they are shown."""
 
 import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from checkers.judgement import judge
 from checkers.report.terminal import loss_text, render_text
+from checkers.summary import Cause
 from checkers.verdict import Verdict
 from lab.commands.result_screen import Screen, render_screen
 from lab.stored.outcome import decode_outcome
@@ -82,3 +84,10 @@ def test_a_loss_without_a_known_cause_says_that_its_fault_is_only_the_nearest() 
     verdict = judge(story.fault("pause", "pause", "heal", targets=NODES[:1]).drain("[]").events)
     assert "no known cause" in " ".join(verdict.summary.why)
     assert loss_text(verdict.faults[0]["rpo"], verdict.words).endswith("(nearest fault)")
+
+
+def test_the_screen_shows_every_cause_however_long_the_advice_is(two_empty_disks: Verdict) -> None:
+    why = ("Some are lost.", *(f"Cause {number}: {20 * 'and so '}on." for number in (1, 2)), "A remark.")
+    causes = (Cause("taken-over", "lost", 2), Cause("power-lost", "lost", 1))
+    summary = replace(two_empty_disks.summary, why=why, causes=causes, advice=(100 * "lab run ",))
+    assert "Cause 2" in render_screen(two_empty_disks, summary, Screen())

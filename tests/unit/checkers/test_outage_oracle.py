@@ -112,7 +112,8 @@ def rule_outages(sends: list[Send], faults: list[Fault]) -> list[dict[str, float
         ]
         waits = {send: until for send in begun if (until := min(send.end, after, END)) - send.begin >= WAIT}
         unserved = [send for send in begun if send in failed or send in waits]
-        if not unserved:
+        is_lone_last = after == inf and len(begun) == 1 and all(fault_end(fault) < before for fault in faults)
+        if not unserved or is_lone_last:
             continue
         until = max(waits.get(send, send.begin) for send in unserved)
         if (

@@ -131,3 +131,17 @@ def test_a_loss_names_the_setting_that_allows_it(kind, at_s, command, advice):
     assert ("because brokerRole=ASYNC_MASTER" in " ".join(summary.why)) == (advice is not None)
     assert list(summary.advice) == (advice or [])
     assert ("1 of 2 copies; check that the program reports" in " ".join(summary.why)) == (advice is None)
+
+
+@pytest.mark.parametrize(("survivors", "cause"), [(1, "allowed-by-setting"), (4, "unknown")])
+def test_a_fault_is_not_blamed_if_the_log_had_gone_on_without_the_message(survivors, cause):
+    value = {"id": "f1", "action": "inject", "kind": "destroy", "asked": "master"}
+    done = {**value, "targets": ["broker-a-0"], "t_done": 9 * S + 1, "done": "gone", "verified": True}
+    faults = [
+        {"time": 9 * S + step, "process": f"{NEMESIS}/f1", "type": "info", "f": "destroy", "value": step_value}
+        for step, step_value in enumerate((value, done))
+    ]
+    found = {str(number): 1 for number in range(survivors)}
+    keys = ["0", "lost", *list(found)[1:]]
+    summary = judged(acknowledged(*keys), [reading(found | {"lost": 0})], faults=faults).summary
+    assert [one.name for one in summary.causes] == [cause]
