@@ -263,11 +263,17 @@ def _offset(rows: Rows, value: Any) -> int:
 
 
 def append_log(source: Sequence[Operation], init: Any) -> Operations:
-    """Encode a log with offsets."""
+    """Encode a log with offsets. Those of a sparse log are replaced by their ranks."""
     values = initial_list(init, "append-log")
     rows = Rows(prepended(source, [("append", [None, v], [i, v]) for i, v in enumerate(values)]))
+    is_sparse = any(op.sparse for op in source)
+    aborted_and_read = _aborted_and_read(source, rows.ids) if is_sparse else set()
     for op in rows.each():
         if op.outcome == "fail":
+            if aborted_and_read and op.f == "append" and (value_number := rows.ids(op.argument[1])) in aborted_and_read:
+                aborted_and_read.remove(value_number)
+                rows.add(Code.APPEND, value_number)
+                rows.ret[-1] = NEVER
             continue
         offset_and_value = op.result if op.result is not None else op.argument
         if not isinstance(offset_and_value, list | tuple) or len(offset_and_value) != 2:
@@ -287,7 +293,25 @@ def append_log(source: Sequence[Operation], init: Any) -> Operations:
             rows.add(Code.LOG_END if value is None else Code.LOG_READ, rows.ids(value), _offset(rows, offset))
         else:
             raise rows.error("a log has append and read")
-    return rows.finish()
+    ops = rows.finish()
+    return _with_ranked_offsets(ops) if is_sparse else ops
+
+
+def _aborted_and_read(source: Sequence[Operation], ids: Ids) -> set[int]:
+    """Return the ids of the values that were read, and whose appends have all failed.
+
+    They take their places in the log, so that nothing else seems out of place. The file's findings report them.
+    """
+    read = {ids(op.result[1]) for op in source if op.f == "read" and op.result is not None}
+    return read - {ids(op.argument[1]) for op in source if op.f == "append" and op.outcome != "fail"}
+
+
+def _with_ranked_offsets(ops: Operations) -> Operations:
+    """Return a log without the offsets at which no message is known."""
+    assert ops.b is not None
+    has_offset = ops.b != NULL
+    known_offsets = np.unique(ops.b[has_offset & (ops.f != Code.LOG_END)])
+    return replace(ops, b=np.where(has_offset, np.searchsorted(known_offsets, ops.b), NULL))
 
 
 def member_set(source: Sequence[Operation], init: Any) -> Operations:

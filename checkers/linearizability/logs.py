@@ -146,16 +146,30 @@ def witnesses(log: Log) -> tuple[Witness, ...]:
     return tuple(out)
 
 
+def _recorded_offset(ops: Operations, offset: int) -> int:
+    """Return an offset as the history has it; in the columns of a sparse log it is a rank."""
+    assert ops.b is not None
+    rows = np.flatnonzero(ops.b == offset)
+    return _offset_of(ops, int(rows[np.argmin(ops.f[rows])])) if len(rows) else offset  # an end comes last
+
+
+def _offset_of(ops: Operations, row: int) -> int:
+    """Return the offset of a row as the history has it."""
+    assert ops.b is not None
+    op = ops.operation(row)
+    return int(op.result[0] if op is not None and op.sparse else ops.b[row])
+
+
 def _prove(log: Log, name: str, row: int) -> tuple[tuple[int, ...], str]:
     """Return the rows that prove an anomaly, and a sentence about it."""
     ops = log.ops
     assert ops.a is not None
     assert ops.b is not None
-    offset = int(ops.b[row])
+    offset, recorded = int(ops.b[row]), _offset_of(ops, row)
     if name == "clash":
         other = int(log.owner[offset])
         text = (
-            f"offset {offset} was given twice: to the {operation_text(ops, other)} and to the "
+            f"offset {recorded} was given twice: to the {operation_text(ops, other)} and to the "
             f"{operation_text(ops, row)}"
         )
         return (other, row), text
@@ -164,19 +178,19 @@ def _prove(log: Log, name: str, row: int) -> tuple[tuple[int, ...], str]:
         writer = int(log.owner[offset])
         other = writer if writer >= 0 and ops.b[writer] == offset else int(same[0])
         text = (
-            f"offset {offset} held {value_text(ops.value(int(log.value[offset])))} for the "
+            f"offset {recorded} held {value_text(ops.value(int(log.value[offset])))} for the "
             f"{operation_text(ops, other)}, "
         )
         return (other, row), text + f"but {value_text(ops.value(int(ops.a[row])))} for the {operation_text(ops, row)}"
     if name == "unwritten":
         text = (
             f"the {operation_text(ops, row)} found {value_text(ops.value(int(ops.a[row])))} at offset "
-            f"{offset}, which no append "
+            f"{recorded}, which no append "
         )
         return (row, *_writers(log, row)), text + "can have put there"
     if name == "hole":
         total = np.flatnonzero(ops.f == Code.APPEND)
-        text = f"the {operation_text(ops, row)} is at offset {offset}, but there are only {len(total)} appends in all"
+        text = f"the {operation_text(ops, row)} is at offset {recorded}, but there are only {len(total)} appends in all"
         return (*total[: offset + 1].tolist(), *((row,) if ops.f[row] != Code.APPEND else ())), text
     if name == "stale":
         return _stale(log, row, offset)
@@ -185,8 +199,9 @@ def _prove(log: Log, name: str, row: int) -> tuple[tuple[int, ...], str]:
     writer = int(writers[int(np.argmax(ops.call[writers]))])
     at = int(np.flatnonzero(log.owner == writer)[0])
     text = (
-        f"the {operation_text(ops, row)} at offset {offset} had returned at {return_text(ops, row)} before the "
-        f"{operation_text(ops, writer)}, which stands at offset {at}, was called at {call_text(ops, writer)}"
+        f"the {operation_text(ops, row)} at offset {recorded} had returned at {return_text(ops, row)} before the "
+        f"{operation_text(ops, writer)}, which stands at offset {_recorded_offset(ops, at)}, was called at "
+        f"{call_text(ops, writer)}"
     )
     own = _evidence(log, writer, at)
     return tuple(dict.fromkeys((writer, *own, row, *_evidence(log, int(log.owner[offset]), offset)))), text
@@ -222,8 +237,9 @@ def _stale(log: Log, row: int, offset: int) -> tuple[tuple[int, ...], str]:
     ends = np.flatnonzero((ops.f == Code.LOG_END) & (ops.b <= offset) & (ops.b >= 0))
     end = int(ends[int(np.argmax(ops.call[ends]))])
     text = (
-        f"the {operation_text(ops, row)} showed offset {offset} by {return_text(ops, row)}, but the "
-        f"{operation_text(ops, end)} called at {call_text(ops, end)} still found the end at offset {int(ops.b[end])}"
+        f"the {operation_text(ops, row)} showed offset {_offset_of(ops, row)} by {return_text(ops, row)}, but the "
+        f"{operation_text(ops, end)} called at {call_text(ops, end)} still found the end at offset "
+        f"{_offset_of(ops, end)}"
     )
     return tuple(dict.fromkeys((*_evidence(log, int(log.owner[offset]), offset), row, end))), text
 

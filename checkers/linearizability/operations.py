@@ -47,7 +47,8 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     clock). The operation is pending if `returned` is None or `outcome` is `info`: nobody knows whether it took effect,
     and if so when. Its `result` is then None unless the client received one. `fail`: it certainly did not happen. The
     answer "compare failed" of a compare-and-set is an observation where it is recorded as outcome `ok` with result
-    False. `invoked_line` and `returned_line` are for reports: the lines of the two events in the file.
+    False. `invoked_line` and `returned_line` are for reports: the lines of the two events in the file. `sparse` marks
+    the operations of a log in which some offsets show no message, as Kafka's markers and aborted transactions do.
     """
 
     f: str
@@ -63,6 +64,7 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     returned_line: int | None = None
     invoked_time: int | None = None
     returned_time: int | None = None
+    sparse: bool = False
 
 
 def with_integer_times(operations: Sequence[Operation]) -> Sequence[Operation]:

@@ -41,6 +41,7 @@ def as_pending(operation: Operation) -> Operation:
         f=operation.f, process=operation.process, invoked=operation.invoked, returned=None, outcome="info",
         argument=operation.argument, result=None, key=operation.key, node=operation.node,
         invoked_line=operation.invoked_line, returned_line=None, invoked_time=operation.invoked_time,
+        sparse=operation.sparse,
     )  # fmt: skip
 
 

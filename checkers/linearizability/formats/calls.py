@@ -51,6 +51,8 @@ class Call:
     """For a drain: the calls that its process made during it."""
     may_have_failed: bool = False
     """Whether the answer may also mean that the outcome is unknown; see `go_structs.interpreted`."""
+    sparse: bool = False
+    """See `Operation`."""
 
 
 @dataclass(slots=True)

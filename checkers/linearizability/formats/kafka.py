@@ -2,7 +2,8 @@
 
 A send is an append to the log of its key, and a poll a read of each message that it returned; a transaction has several
 of them. Beside linearizability, the anomalies that this workload names are found: `lost-write`, `duplicate`,
-`poll-skip`, `nonmonotonic-poll`, `int-nonmonotonic-send`, `precommitted-read` and `G1a`.
+`poll-skip`, `nonmonotonic-poll`, `int-nonmonotonic-send`, `precommitted-read` and `G1a`. So is a
+`torn-transaction`, of which only a part was polled.
 """
 
 from __future__ import annotations
@@ -23,7 +24,12 @@ ASSIGNMENTS: Final = frozenset({"assign", "subscribe", "crash"})
 
 
 def _finding(anomaly: str, calls: Sequence[Call], text: str) -> Finding:
-    return Finding(anomaly, tuple((call.f, call.line, hashable(call.result[1])) for call in calls), text)
+    return Finding(anomaly, tuple((call.f, call.line, _value(call)) for call in calls), text)
+
+
+def _value(call: Call) -> Hashable:
+    """Return the message of an append or a read."""
+    return hashable((call.argument if call.f == "append" else call.result)[1])
 
 
 @dataclass(slots=True)
@@ -46,16 +52,19 @@ def _steps(value: Any) -> list[list[Any]] | None:
     return value if good else None
 
 
-def as_log_calls(raw_history: RawHistory, calls: Sequence[Call]) -> tuple[list[Call], list[Finding], list[Call]]:
+def as_log_calls(
+    raw_history: RawHistory, calls: Sequence[Call], unseen: str | None = None
+) -> tuple[list[Call], list[Finding], list[Call]]:
     """Return sends and polls as appends and reads of logs, the anomalies found, and additional reads.
 
-    The additional reads belong to the history if acknowledged messages that nobody polled count as lost.
+    The additional reads belong to the history if acknowledged messages that nobody polled count as lost. ``unseen``
+    is the user's answer to that, if there is one.
     """
     names = {str(step[1]): step[1] for call in calls for step in _steps(call.argument) or () if len(step) > 1}
     log_calls: list[Call] = []
     polls: list[tuple[Call, dict[Any, list[Call]]]] = []
     findings: list[Finding] = []
-    transactions = 0
+    transactions: list[list[Call]] = []
     for call in calls:
         if call.f in ASSIGNMENTS:
             polls.append((call, {}))
@@ -66,7 +75,6 @@ def as_log_calls(raw_history: RawHistory, calls: Sequence[Call]) -> tuple[list[C
                 call.line, f"{call.f} {value_text(call.argument)} is neither [[:send key value]] nor [[:poll]]"
             )
             continue
-        transactions += len(steps) > 1
         sends: list[Call] = []
         for step, answered_step in zip(steps, _answers(raw_history, call, steps), strict=True):
             if step[0] == "send":
@@ -80,12 +88,19 @@ def as_log_calls(raw_history: RawHistory, calls: Sequence[Call]) -> tuple[list[C
             findings += _uncommitted_reads(sends, reads_by_key)
         log_calls += sends
         findings += _disordered_sends(sends)
+        if len(steps) > 1:
+            transactions.append(sends)
     if transactions:
-        raw_history.notes.append(f"{transactions} transactions are judged step by step, not as a whole")
+        raw_history.notes.append(f"{len(transactions)} transactions must be atomic; their isolation is not judged")
     log_calls = _without_unconfirmed_offsets(log_calls)
     logs = _logs(log_calls)
     findings += [*_aborted(log_calls), *_duplicates(logs), *_lost(logs), *_consumer_anomalies(logs, polls)]
-    log_calls = _with_dense_offsets(raw_history, log_calls)
+    torn, perhaps_torn = _torn(logs, transactions)
+    findings += torn + (perhaps_torn if unseen == "lost" else [])
+    if perhaps_torn and unseen is None:
+        raw_history.doubts.append(
+            f"{perhaps_torn[0].text}; --assume unseen=lost or unseen=unread says whether consumers read that far"
+        )
     return (
         log_calls,
         findings,
@@ -144,7 +159,7 @@ def _send(raw_history: RawHistory, call: Call, step: list[Any], answered_step: l
             f"answers {value_text(answered)}, which is not [offset value] of {value_text(value)}",
         )
     answer = [offset, value] if offset is not None or call.kind == OK else UNSET
-    yield replace(call, f="append", key=key, argument=[None, value], result=answer)
+    yield replace(call, f="append", key=key, argument=[None, value], result=answer, sparse=True)
 
 
 def _poll(
@@ -170,7 +185,8 @@ def _poll(
         for offset, value in pairs:
             if _offset(raw_history, call, offset) is None:
                 continue
-            yield replace(call, f="read", key=names.get(name, name), argument=[offset, None], result=[offset, value])
+            key = names.get(name, name)
+            yield replace(call, f="read", key=key, argument=[offset, None], result=[offset, value], sparse=True)
 
 
 def _disordered_sends(sends: Sequence[Call]) -> Iterator[Finding]:
@@ -239,7 +255,47 @@ def _aborted(calls: Sequence[Call]) -> Iterator[Finding]:
                 f"{call.key}: {value_text(call.result[1])} was polled in line {call.completed_line}, but its send "
                 f"of line {send_line} failed"
             )
-            yield _finding("G1a", (call,), text)
+            yield _finding("G1a", (failed[message], call), text)
+
+
+def _torn(logs: Mapping[Any, _Log], transactions: Sequence[Sequence[Call]]) -> tuple[list[Finding], list[Finding]]:
+    """Return the findings where one message of a transaction was polled and another was not: those where consumers have
+    passed the place of the other, and those of unknown outcome where they may not have read that far.
+
+    A transaction that shows was committed, so its messages were appended before its client asked for that. Whatever was
+    sent after its end therefore stands behind them.
+    """
+    polled = {(key, _value(read)): read for key, log in logs.items() for read in log.seen.values()}
+    last_sent: dict[Any, int] = {}  # by key: the latest beginning of a send that was polled
+    for key, log in logs.items():
+        last_sent[key] = max((send.invoked for send in log.sent.values() if (key, _value(send)) in polled), default=-1)
+    last_polled = {key: max(log.seen, default=-1) for key, log in logs.items()}
+    torn: list[Finding] = []
+    perhaps_torn: list[Finding] = []
+    for sends in transactions:
+        reads = [polled.get((send.key, _value(send))) for send in sends]
+        shown = next(filter(None, reads), None)
+        if shown is None or sends[0].kind == FAIL:
+            continue
+        ended = shown.completed if sends[0].completed < 0 else sends[0].completed
+        for place, send in enumerate(sends):
+            if reads[place] is not None:
+                continue
+            if send.result is not UNSET and send.result[0] is not None:
+                is_passed = send.result[0] < last_polled.get(send.key, -1)
+            else:
+                is_passed = 0 <= ended < last_sent.get(send.key, -1) or any(
+                    read is not None and read.key == send.key for read in reads[place:]
+                )
+            text = (
+                f"{value_text(shown.result[1])} of the transaction of line {send.line} was polled from {shown.key} in "
+                f"line {shown.completed_line}, but {value_text(send.argument[1])} never from {send.key}"
+            )
+            if is_passed:
+                torn.append(_finding("torn-transaction", (send, shown), f"{text}, unlike later messages"))
+            elif send.kind == INFO:
+                perhaps_torn.append(_finding("torn-transaction", (send, shown), text))
+    return torn, perhaps_torn
 
 
 def _duplicates(logs: Mapping[Any, _Log]) -> Iterator[Finding]:
@@ -331,26 +387,5 @@ def _reads_of_unpolled(calls: Sequence[Call], polls: Sequence[Call]) -> list[Cal
     for call in calls:
         if call.f == "append" and call.kind == OK and (call.key, hashable(call.argument[1])) not in polled:
             first_unpolled[call.key] = min(call.result[0] or 0, first_unpolled.get(call.key, NUMBER_MAX))
-    last = replace(polls[-1], f="read", process="last poll", invoked=end, completed=end + 1)
+    last = replace(polls[-1], f="read", process="last poll", invoked=end, completed=end + 1, sparse=True)
     return [replace(last, key=key, argument=[at, None], result=[at, None]) for key, at in first_unpolled.items()]
-
-
-def _with_dense_offsets(raw_history: RawHistory, calls: Sequence[Call]) -> list[Call]:
-    """Renumber the offsets without gaps: transaction markers and compaction leave offsets without a message."""
-    offsets: dict[Any, set[int]] = {}
-    for call in calls:
-        if call.result is not UNSET and call.result[0].__class__ is int:
-            offsets.setdefault(call.key, set()).add(call.result[0])
-    if all(len(known_offsets) == max(known_offsets) + 1 for known_offsets in offsets.values()):
-        return list(calls)
-    raw_history.notes.append("offsets without a known message are left out, and the others are renumbered")
-    new_offset = {
-        key: {offset: at for at, offset in enumerate(sorted(known_offsets))} for key, known_offsets in offsets.items()
-    }
-
-    def moved(pair: Any, key: Any) -> Any:
-        return pair if pair is UNSET or pair[0].__class__ is not int else [new_offset[key][pair[0]], pair[1]]
-
-    return [
-        replace(call, argument=moved(call.argument, call.key), result=moved(call.result, call.key)) for call in calls
-    ]

@@ -124,7 +124,9 @@ class Semantics:
             known = [
                 call for call in self.calls if call.f in kafka.ASSIGNMENTS or not left_out.is_harmless(call.f, model)
             ]
-            self.calls, self.findings, self.unseen = kafka.as_log_calls(self.raw_history, known)
+            self.calls, self.findings, self.unseen = kafka.as_log_calls(
+                self.raw_history, known, self.stated.get("unseen")
+            )
         elif model is not None:
             if model in keys.QUEUES:
                 self._take_keys_of_queues()
@@ -448,5 +450,5 @@ def _operation(raw_history: RawHistory, call: Call, shape: Shape) -> Operation |
         returned=call.completed if call.completed >= 0 and outcome != "info" else None,
         outcome=outcome, argument=argument, result=result, key=call.key, invoked_line=call.line,  # type: ignore[arg-type]
         returned_line=call.completed_line, invoked_time=call.time if clock else None,
-        returned_time=call.completed_time if clock else None,
+        returned_time=call.completed_time if clock else None, sparse=call.sparse,
     )  # fmt: skip

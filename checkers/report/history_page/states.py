@@ -214,10 +214,13 @@ class Log(State):
 
     def __init__(self, values: Sequence[Any]) -> None:
         self.values = list(values)
+        self.last_offset = -1  # of a sparse log
 
     def refusal(self, op: Operation) -> str | None:
         if op.result is None:
             return None
+        if op.sparse:
+            return self._refusal_in_sparse_log(op)
         offset, value = op.result
         length = len(self.values)
         if op.f == "append":
@@ -232,9 +235,22 @@ class Log(State):
             return f"it read {shown(value, LONG)}, but offset {offset} holds {shown(self.values[offset], LONG)}"
         return None
 
+    def _refusal_in_sparse_log(self, op: Operation) -> str | None:
+        offset, value = op.result
+        if op.f == "read" and value is not None:
+            is_there = any(comparable(entry) == comparable(value) for entry in reversed(self.values))
+            return None if is_there else f"it read {shown(value, LONG)}, which the log does not hold"
+        if offset is None or offset > self.last_offset:
+            return None
+        return (
+            f"it {'got' if op.f == 'append' else 'found nothing at'} offset {offset}, but {self.last_offset} is taken"
+        )
+
     def apply(self, op: Operation) -> None:
         if op.f == "append":
-            self.values.append((op.result or op.argument)[1])
+            offset, value = op.result or op.argument
+            self.values.append(value)
+            self.last_offset = self.last_offset if offset is None else offset
 
     def text(self, op: Operation, size: int) -> str:
         length = len(self.values)

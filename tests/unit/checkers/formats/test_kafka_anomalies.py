@@ -1,5 +1,7 @@
 """The anomalies of jepsen.tests.kafka, each with a correct history that differs from it in one thing."""
 
+import re
+
 import pytest
 
 from checkers import FormatError, witness_operations
@@ -73,3 +75,56 @@ def test_a_long_value_that_nobody_polled_may_be_lost(tmp_path):
 def test_a_step_of_another_shape_is_refused(tmp_path, mistake, reason):
     with pytest.raises(FormatError, match=reason):
         decided(tmp_path, "append-log", [send(*A), mistake], kind="edn")
+
+
+def transaction(end, answers=None):
+    """Sends 1 to the key 5 and 2 to the key 6."""
+    return done("txn", "[[:send 5 1] [:send 6 2]]", answers, process=7, end=end)
+
+
+def polled(shown):
+    return done("poll", "[[:poll]]", f"[[:poll {shown}]]", process=1)
+
+
+LATER = done("txn", "[[:send 5 3] [:send 6 4]]", "[[:send 5 [20 3]] [:send 6 [30 4]]]")
+PLACED = "[[:send 5 [10 1]] [:send 6 [15 2]]]"
+BOTH, NEITHER = polled("{5 [[10 1] [20 3]] 6 [[15 2] [30 4]]}"), polled("{5 [[20 3]] 6 [[30 4]]}")
+HALF = polled("{5 [[10 1] [20 3]] 6 [[30 4]]}")
+TRANSACTIONS = {
+    "unknown and whole": ([transaction("?"), LATER, BOTH], {}),
+    "unknown and absent": ([transaction("?"), LATER, NEITHER], {}),
+    "unknown and torn": ([transaction("?"), LATER, HALF], {"torn-transaction": 1}),
+    "unknown and torn, with offsets": ([transaction("?", PLACED), LATER, HALF], {"torn-transaction": 1}),
+    "committed and torn": ([transaction("<", PLACED), LATER, HALF], {"lost-write": 1, "torn-transaction": 1}),
+    "aborted and absent": ([transaction("x"), LATER, NEITHER], {}),
+    "aborted and read": ([transaction("x"), LATER, BOTH], {"G1a": 2}),
+}
+
+
+@pytest.mark.parametrize(("events", "counts"), TRANSACTIONS.values(), ids=TRANSACTIONS)
+def test_a_transaction_shows_wholly_or_not_at_all(tmp_path, events, counts):
+    decision = decided(tmp_path, "append-log", events, kind="edn")
+    assert (decision.verdict, dict(decision.counts)) == ("invalid" if counts else "valid", counts)
+
+
+@pytest.mark.parametrize(("unseen", "verdict"), [(None, "unknown"), ("lost", "invalid"), ("unread", "valid")])
+def test_half_a_transaction_at_the_end_of_the_polls_may_be_unread(tmp_path, unseen, verdict):
+    events, read = [transaction("?"), polled("{5 [[10 1]]}")], {"assume": {"unseen": unseen}} if unseen else None
+    assert decided(tmp_path, "append-log", events, kind="edn", read=read).verdict == verdict
+
+
+def test_an_aborted_read_is_proved_by_its_send_and_by_the_read_at_the_offset_of_the_file(tmp_path):
+    decision = decided(tmp_path, "append-log", TRANSACTIONS["aborted and read"][0], kind="edn")
+    assert [(op.outcome, op.result) for op in witness_operations(decision)] == [("fail", None), ("ok", [10, 1])]
+
+
+@pytest.mark.parametrize(
+    ("events", "text"),
+    [
+        ([send(70, 1), send(70, 2), poll((70, 1))], "offset 70 was given twice"),
+        ([send(70, 1), send(90, 2), poll((70, 1), (80, 9))], "found 9 at offset 80"),
+        ([send(90, 1), send(70, 2), poll((70, 2), (90, 1))], "at offset 90 had returned.*stands at offset 70"),
+    ],
+)
+def test_sentences_have_the_offsets_of_the_file(tmp_path, events, text):
+    assert re.search(text, decided(tmp_path, "append-log", events, kind="edn").witness.text)
