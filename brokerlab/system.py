@@ -16,10 +16,11 @@ from lab.systems.files.api import (
     Settings,
     Status,
     Stored,
+    Transactor,
     Words,
 )
 
 __all__ = [
     "Client", "Consumer", "Delivery", "Limit", "MessageSystem", "NeverComplete", "NoSuchTopic", "Node", "NotStored",
-    "Program", "Promise", "Role", "Settings", "Status", "Stored", "Words",
+    "Program", "Promise", "Role", "Settings", "Status", "Stored", "Transactor", "Words",
 ]  # fmt: skip

@@ -46,10 +46,10 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "unproven-heal": "Undecided: the probes contradict the healing, or never confirmed it.",
             "unhealed": "Undecided: the fault never ended.",
             "missing-fault": "Undecided: the plan has a fault that was never injected, or all were skipped.",
-            "skipped-fault": "A note: a fault found no target, or its moment never came, and the plan allows that.",
+            "skipped-fault": "A note: a fault had no target, no moment or no effect, and the plan allows that.",
             "no-target": "Undecided: the fault hit no node or host of this run.",
-            "no-effect": "Undecided: a killed, paused or cut-off node went on answering, a store had no messages, or "
-            "the faults of consumers hit none that had got a message.",
+            "no-effect": "Undecided: a killed, paused or cut-off node went on answering, a store had no messages, "
+            "the faults of consumers hit none that had got a message, or no client gave up a request during a hold.",
             "unknown-injection": "Undecided: a fault was healed whose injection is not in the history.",
         },
     ),

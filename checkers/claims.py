@@ -14,6 +14,10 @@ import msgspec
 Successor = Literal["majority", "in-sync", "any", "by-hand", "never", "leaderless"]
 """Who leads after a leader has failed: a replica that has all that a majority has, one that is in sync, or any replica;
 one that an operator promotes; or nobody. A leaderless group needs no leader."""
+Transactions = Literal["checked-back", "atomic", "not-atomic"]
+"""What a transaction means. A checked-back one has one message, which is stored at least once when the broker has
+learnt or asked for the producer's decision. The others have several messages, and are decided by their commit. If its
+outcome is unknown, an atomic one is there wholly or not at all."""
 ELECTED: Final = ("majority", "in-sync", "any")
 
 
@@ -111,6 +115,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """The client library may send a message again within one send, which the history does not show."""
     replication_port: int | None = None
     """The port through which followers copy, if the same nodes elect through another one."""
+    transactions: Transactions = "checked-back"
+    """What the transactions of the load mean, if it has any."""
 
     # --- Times, in seconds.
     election_s: float = 0.0
@@ -147,6 +153,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """The settings with which a consumer group goes past no message that it has not received."""
     to_stop_eviction: dict[str, str] = msgspec.field(default_factory=dict)
     """The settings with which a node that lacks memory refuses messages instead of dropping stored ones."""
+    to_be_atomic: dict[str, str] = msgspec.field(default_factory=dict)
+    """The settings with which a request that arrives late ends no later transaction. `--client` is that option."""
     edits: dict[str, str] = msgspec.field(default_factory=dict)
     """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
     vendor_advice: dict[str, str] = msgspec.field(default_factory=dict)

@@ -227,6 +227,10 @@ class Network(world.Network, Protocol):
     @property
     def ports(self) -> world.PortFilter | None:
         """Blocks single ports between hosts; None if this network cannot."""
+
+    @property
+    def holds(self) -> world.HeldConnections | None:
+        """Holds open connections between hosts; None if this network cannot."""
         ...
 
 

@@ -40,6 +40,7 @@ from nemesis.degraded_link import DegradedLink, Direction, parse_impairment
 from nemesis.disk import Disk
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault
+from nemesis.hold import Hold
 from nemesis.log_pattern import IN_SPEC, LOG, LogPattern
 from nemesis.log_pattern import without_pattern as without_pattern
 from nemesis.membership import Add, Remove, Transfer
@@ -325,6 +326,16 @@ def _parse_block(request: _Request) -> FaultSpec:
     return request.spec(lambda asked: Block(asked, int(port), word=request.word))
 
 
+def _parse_hold(request: _Request) -> FaultSpec:
+    word, to = request.word, request.options.get("to")
+    if to is not None and any(part.rpartition("/")[2] in MOMENT_WORDS for part in to.split("+")):
+        raise CatalogueError(
+            f"{request.text}: hold cannot wait for an election; add when=elected, and name {THAT_NODE}"
+        )
+    names = _names_in(request.text, word if to is None else f"{word}+{to}")
+    return request.spec(lambda asked: Hold(asked, word=word, to=to or ""), names=names)
+
+
 def _parse_partition(request: _Request) -> FaultSpec:
     text, options = request.text, request.options
     shape, word, components = _parse_shape(text, request.asked)
@@ -371,6 +382,7 @@ _PARSERS: Final[Mapping[str, Callable[[_Request], FaultSpec]]] = {
     "blackhole": lambda request: _on_targets(request, Partition, shape=Shape.ISOLATE, kind=request.kind),
     "line": _parse_degraded_link,
     "block": _parse_block,
+    "hold": _parse_hold,
     "unplug": lambda request: _on_targets(request, Unplug),
     "promote": lambda request: request.spec(Promote),
     "transfer": lambda request: request.spec(Transfer),

@@ -9,10 +9,13 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum
-from typing import Protocol
+from typing import Final, Protocol
 
 from nemesis.vocabulary import BY_WORD, effects_of
 from nemesis.world import World
+
+NO_EFFECT: Final = "no_effect"
+"""The key in the evidence of a proven healing that says why the fault has tested nothing."""
 
 
 class Action(StrEnum):
@@ -123,6 +126,11 @@ class Record:
     permanent: bool = False
     t_begun_ns: int | None = None
     skipped: bool = False  # it had no occasion, and the plan allows that
+
+    @property
+    def no_effect(self) -> str:
+        """Why the fault has tested nothing, although its lever worked; empty if nothing says so."""
+        return str(self.evidence.get(NO_EFFECT, ""))
 
     def value(self) -> dict[str, object]:
         """The ``value`` of the event that ends this half."""

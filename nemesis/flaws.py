@@ -113,6 +113,14 @@ class _FlawedPortFilter(_FlawedLever):
         return "unblocked" if LeverFlaw.NO_RESTORE in self._flaws else str(await self._real.unblock(fault_id))
 
 
+class _FlawedHeldConnections(_FlawedLever):
+    async def hold(self, fault_id: str, pairs: frozenset[Pair]) -> int:
+        return len(pairs) if LeverFlaw.NO_CUT in self._flaws else int(await self._real.hold(fault_id, pairs))
+
+    async def release(self, fault_id: str) -> str:
+        return "released" if LeverFlaw.NO_RESTORE in self._flaws else str(await self._real.release(fault_id))
+
+
 class _FlawedLinks(_FlawedLever):
     async def worsen(self, fault_id: str, lines: Mapping[Pair, Impairment]) -> str:
         if LeverFlaw.NO_WORSEN in self._flaws:
@@ -266,6 +274,7 @@ def with_flawed_levers(world: World, flaws: Collection[LeverFlaw]) -> World:
         corruption=None if world.corruption is None else _FlawedCorruption(world.corruption, flaws),
         failing=None if world.failing is None else _FlawedFailingDisks(world.failing, flaws),
         ports=None if world.ports is None else _FlawedPortFilter(world.ports, flaws),
+        holds=None if world.holds is None else _FlawedHeldConnections(world.holds, flaws),
         cables=None if world.cables is None else _FlawedInterfaces(world.cables, flaws),
         endings=None if world.endings is None else _FlawedTermination(world.endings, flaws, world.processes),
         members=None if world.members is None else _FlawedMembers(world.members, flaws),

@@ -119,6 +119,55 @@ class NetworkInterfaces(Protocol):
         ...
 
 
+@dataclass(frozen=True, slots=True)
+class Arrivals:
+    """Whether the bytes of a probe's old connection have arrived, and those of its new one."""
+
+    old: bool
+    new: bool
+
+
+class HoldProbe(Protocol):
+    """A connection from one host to another that was opened before a hold."""
+
+    def send(self) -> None:
+        """Write to the connection and close it, as a client does that gives up; then write to a new one."""
+        ...
+
+    def arrivals(self) -> Arrivals:
+        """Return what the other host has received so far."""
+        ...
+
+
+class HeldConnections(Protocol):
+    """Drops the packets of the TCP connections that are open at one moment. Levers raise LeverError."""
+
+    async def probe(self, fault_id: str, pair: Pair) -> HoldProbe | None:
+        """Open a connection that only this fault will hold; return None if it does not open."""
+        ...
+
+    async def hold(self, fault_id: str, pairs: frozenset[Pair]) -> int:
+        """Hold the connections between the hosts of each pair, whichever has opened them; return how many they are,
+        without probes. The hosts keep what is written to them, even if they are closed."""
+        ...
+
+    async def abandoned(self, fault_id: str) -> int:
+        """Return how many of them their clients have closed with bytes that are not delivered."""
+        ...
+
+    async def release(self, fault_id: str) -> str:
+        """Let their packets pass again; return what was done."""
+        ...
+
+    def retransmission_s(self, fault_id: str) -> float:
+        """Return how long it may take after the release until the hosts send again what they have kept."""
+        ...
+
+    async def end(self, fault_id: str) -> None:
+        """Close the probes, and let the hosts treat closed connections as before, once these have delivered."""
+        ...
+
+
 class PortFilter(Protocol):
     """Drops the packets of TCP connections to single ports. Levers raise LeverError."""
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from nemesis.degraded_link import DegradedLink
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault, FaultError
+from nemesis.hold import Hold
 from nemesis.moments import AtMoment
 from nemesis.partition import Partition
 from nemesis.power import Power
@@ -39,6 +40,8 @@ def check_reach(
         fault.cut_among(hosts, roles, rng)
     elif isinstance(fault, DegradedLink):
         fault.links_among(hosts, roles, rng)
+    elif isinstance(fault, Hold):
+        fault.pairs_among(hosts, roles, rng)
     elif not effects.has(Effect.ADDS_MEMBER):
         targets = [roles[node] for node in resolve(word, roles, rng)]
         _check_targets(fault, effects, word, targets)

@@ -43,6 +43,7 @@ class Drawn:
     weight: int = 1  # how likely it is to join the first fault of a run
     options: str = ""  # with which it is drawn
     with_restarts: bool = False  # it shows little unless nodes also restart, and then read their files or catch up
+    joins_every: int = 0  # it takes no turn, and joins one seed in so many; the others keep their meaning
 
 
 @dataclass(frozen=True, slots=True)
@@ -294,6 +295,18 @@ KINDS: Final = (
         target="brokers",
         options=(Option("port", "the port; it must be named", "block:brokers,port=9092"),),
         effects=Effects.of(Effect.DEGRADES_NETWORK, Need.PORT_FILTER),
+    ),
+    Kind(
+        "hold",
+        "the targets' open connections deliver nothing, and new ones work",
+        "delivers what they hold: a request that its client has given up arrives after the retry",
+        "bytes of a closed connection arrive after those of a newer one; if no client has given up a request, the hold "
+        "has tested nothing",
+        "hold:clients",
+        target="clients",
+        options=(Option("to", "the hosts at the other end; without it all others", "hold:leader,to=followers"),),
+        effects=Effects.of(Effect.DEGRADES_NETWORK),
+        drawn=Drawn(10, "held connections", joins_every=3),
     ),
     Kind(
         "unplug",

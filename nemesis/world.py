@@ -28,6 +28,7 @@ from nemesis.disk_levers import DiskProbe as DiskProbe
 from nemesis.disk_levers import Disks as Disks
 from nemesis.disk_levers import FailingDisks as FailingDisks
 from nemesis.disk_levers import Tail as Tail
+from nemesis.network_levers import HeldConnections as HeldConnections
 from nemesis.network_levers import Links as Links
 from nemesis.network_levers import Matrix as Matrix
 from nemesis.network_levers import Network as Network
@@ -336,6 +337,7 @@ class World:
     endings: GracefulTermination | None = None  # None: nodes here cannot be asked to end
     watch: Watch | None = None  # None: faults can wait for nothing but ``elections``
     ports: PortFilter | None = None  # None: single ports cannot be blocked
+    holds: HeldConnections | None = None  # None: single connections cannot be held
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -92,6 +92,9 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     for window in facts.windows:
         if not window.injected.holds or not window.targets:
             doubts.setdefault((_injection_doubt(facts, window), window.title), []).append(at(window.inject_begin))
+        elif window.no_effect and not facts.history.meta.skip_missed:
+            doubt = ("", f" tested nothing: {window.no_effect}.")
+            doubts.setdefault((doubt, window.title), []).append(at(window.inject_begin))
     for window in unhealed(facts.windows, facts.drain.excluded):
         if window.injected.holds:
             doubts.setdefault((_NO_END, window.title), []).append(at(window.inject_begin))

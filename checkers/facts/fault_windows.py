@@ -96,6 +96,12 @@ class Window:
         return self.has_only(Effect.ENDS_PROCESS)
 
     @property
+    def no_effect(self) -> str:
+        """Return why the fault has tested nothing, as its healing found; empty if that found no such thing."""
+        evidence = self.evidence.get("heal")
+        return str(evidence.get("no_effect", "")) if isinstance(evidence, Mapping) else ""
+
+    @property
     def title(self) -> str:
         """Return the fault as text: its kind, and the targets that were asked for."""
         return self.kind if not self.asked or self.asked in self.kind else f"{self.kind} {self.asked}"

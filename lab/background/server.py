@@ -394,8 +394,10 @@ class Server:
                 return {"error": f"no open fault is called {fault_id}; open: {open_faults}"}
             records = [record]
         lines = [f"{r.id}: {r.done} ({'proven' if r.verified.value is True else 'NOT proven'})" for r in records]
-        proven = all(record.verified.value is True for record in records)
-        return {"said": "\n".join(lines) or "nothing to heal", "proven": proven,
+        no_effects = [f"{r.kind}:{r.asked} has tested nothing: {r.no_effect}" for r in records if r.no_effect]
+        proven = all(record.verified.value is True for record in records) and not no_effects
+        return {"said": "\n".join(lines + no_effects) or "nothing to heal", "proven": proven,
+                **({"no_effect": "; ".join(no_effects)} if no_effects else {}),
                 "healed": [self._fault_answer(record) for record in records]}  # fmt: skip
 
     def _fault_answer(self, record: Record) -> Answer:

@@ -1,6 +1,6 @@
 """Makes the plans that repeat what happened in a stored run, from which shrinking starts."""
 
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -12,6 +12,7 @@ from lab.plans.planfile import build_plan, read_plan
 from lab.recording.rundir import RunDir
 from lab.stored.settings import stored_plan
 from nemesis.catalogue import kind_of
+from nemesis.fault import NO_EFFECT
 
 CHANCE_WORDS: Final = ("one", "broker", "minority", "majority", "follower", "slave", "namesrv")
 """The targets that are drawn from the seed. A plan with fewer faults draws other nodes for those that remain."""
@@ -26,6 +27,7 @@ class Injection(msgspec.Struct, frozen=True):
     targets: tuple[str, ...] = ()
     verified: bool | str | None = None
     is_skipped: bool = msgspec.field(default=False, name="skipped")
+    evidence: dict[str, Any] = {}
 
     @property
     def is_proven(self) -> bool:
@@ -39,7 +41,9 @@ def injections(folder: RunDir) -> list[Injection]:
         rows = msgspec.json.Decoder(Injection).decode_lines(read_regular(folder.faults, folder.path))
     except (OSError, msgspec.MsgspecError):
         return []
-    return [row for row in rows if row.action == "inject"]
+    without_effect = {row.id for row in rows if NO_EFFECT in row.evidence}
+    injected = [row for row in rows if row.action == "inject"]
+    return [replace(row, verified=False) if row.id in without_effect else row for row in injected]
 
 
 def repeatable_plan(folder: RunDir, plan: Plan | None = None) -> Plan:

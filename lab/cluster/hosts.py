@@ -54,6 +54,8 @@ SECOND_LINK = (("rp_filter", "0"), ("ignore_routes_with_linkdown", "1"))
 arrive over the other link."""
 
 FAST_HEAL = (("net/ipv4/tcp_rto_max_ms", "1000"), ("net/ipv4/tcp_retries2", "100"))
+"""TCP retransmits at least every second, and keeps an open connection through a cut of 100 s. It therefore gives up a
+closed one after two seconds, so that a partition hardly ever delivers a request late."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Protocol
 
+from lab.cluster.held_connections import LabHeldConnections
 from lab.cluster.hosts import Hosts
 from lab.cluster.iptables import IptablesLever
 from lab.cluster.links import LabLinks, without_lines
@@ -53,6 +54,7 @@ class LabNetwork:
         self._lever: Lever = NftLever(hosts.switch_fd) if lever is LeverName.NFT else IptablesLever(hosts)
         self.lines = LabLinks(hosts)
         self.ports = LabPortFilter(hosts)
+        self.holds = LabHeldConnections(hosts)
         self._prober = ReachabilityProber(hosts)
         self._listings: list[tuple[str, int, Nft | None]] = []
         self._at_start: list[str] = []
@@ -78,6 +80,7 @@ class LabNetwork:
         self._prober.close()
         self._lever.close()
         self.lines.close()
+        self.holds.close()
         for _, _, nft in self._listings:
             if nft is not None:
                 nft.close()
@@ -142,7 +145,7 @@ class LabNetwork:
             if nft is not None:
                 with inside(fd), contextlib.suppress(NftError):
                     listing = self.ports.without_active(without_lines(nft.run("list ruleset")))
-                    filter_rules += [f"{name}: {rule}" for rule in rules(listing)]
+                    filter_rules += [f"{name}: {rule}" for rule in rules(self.holds.without_active(listing))]
             filter_rules += [f"{name}: {rule}" for rule in _legacy_rules(fd)]
         return filter_rules
 

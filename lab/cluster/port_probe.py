@@ -3,34 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import ipaddress
 import socket
-import struct
-from pathlib import Path
-from typing import Final
 
 from lab.cluster.reachability import PROBE_PORT
+from lab.cluster.socket_table import LISTENING, tcp_sockets
 from lab.infrastructure import Hosts
 from nemesis.world import PortState
-
-LISTENING: Final = "0A"
 
 
 def listening_ports(hosts: Hosts, host: str) -> list[int]:
     """Return the TCP ports at which the host accepts connections from other hosts, in ascending order and without
     that of the lab's own probes."""
-    rows = []
-    with hosts.run_inside(host):
-        for table in ("tcp", "tcp6"):
-            with contextlib.suppress(FileNotFoundError):  # the kernel has no IPv6
-                rows += [line.split() for line in Path("/proc/thread-self/net", table).read_text().splitlines()[1:]]
-    ports: set[int] = set()
-    for digits, port in (row[1].split(":") for row in rows if row[3] == LISTENING):
-        words = [int(digits[at : at + 8], 16) for at in range(0, len(digits), 8)]  # in the machine's byte order
-        address = ipaddress.ip_address(struct.pack(f"={len(words)}I", *words))
-        if not (getattr(address, "ipv4_mapped", None) or address).is_loopback:
-            ports.add(int(port, 16))
+    addresses = (one.local for one in tcp_sockets(hosts, host) if one.state == LISTENING)
+    ports = {port for address, port in addresses if not ipaddress.ip_address(address).is_loopback}
     return sorted(ports - {PROBE_PORT})
 
 

@@ -188,6 +188,8 @@ class Aiming:
                 return target, {"how": rng.choice(_DISK_FAILURES)}
             case "disk" if given["how"] == "slow":
                 return target, {"how": "slow", "delay": rng.choice(("100ms", "300ms", "700ms"))}
+            case "hold" if not given and word.family not in self._envelope.alone and rng.random() < 0.5:
+                return "+".join(state.replicas), {"to": "clients"}
             case "line" if not given:
                 return target, dict([rng.choice(_IMPAIRMENTS)])
         return target, {}

@@ -24,6 +24,8 @@ LONG_ABSENCE_BYTES: Final = 24_000_000
 """A replica that lacks so much usually gets a snapshot, and not the single records. If the load sends that much in
 half a run, one absence may last so long."""
 DAMAGE_SHARES: Final = (0.35, 0.5)  # the part of a run that passes before a bit is flipped
+HOLD_TIMEOUTS: Final = (1.4, 3.0)
+"""A hold lasts for so many of the clients' timeouts, since a shorter one tests nothing."""
 RETURN_S: Final = 2.5  # how long a fault waits for a moment of a node that has returned
 _FIRST_AIMS: Final = (Aim.LEADER, Aim.LEADER, Aim.FOLLOWER)
 _WIDE_AIMS: Final = (Aim.LEADER, Aim.MAJORITY, Aim.MAJORITY, Aim.ALL, Aim.ALL)
@@ -48,6 +50,7 @@ class Episodes:
         self._pace_s = log_uniform(rng, *PACE_S) if plan.nemesis.lasting is None else plan.nemesis.lasting.s
         self._words = [FaultWord.parse(text) for text in plan.nemesis.faults]
         self._has_helpers = envelope.has_name_servers or any(plan.cluster.roles.values())
+        self._timeout_s = plan.load.operation_timeout.s
         self._is_damaged = False
         self._damage_s = rng.uniform(*DAMAGE_SHARES) * plan.time_limit.s
         absence_s = LONG_ABSENCE_BYTES / (plan.load.rate * plan.load.message_bytes)
@@ -67,13 +70,13 @@ class Episodes:
         word = rng.choices(words, [3 if self._is_free(word) else 1 for word in words])[0]
         rest_s = self._short()
         if self._is_alone(word):
-            step = Step(word, Aim.VICTIM, self._lasting(), outlasts_failover=word.kind != "corrupt")
+            step = Step(word, Aim.VICTIM, self._lasting_of(word), outlasts_failover=word.kind != "corrupt")
             return Episode((step,), rest_s, needs_level=True)
         if word.kind == "transfer":
             aim = Aim.VICTIM if self._is_damaged else Aim.FOLLOWER
             return Episode((Step(word, aim, None),), rest_s, needs_level=True)
         if word.target and self._envelope.reach[word.family] is Reach.ANY:
-            return Episode((Step(word, Aim.AS_WRITTEN, self._lasting()),), rest_s)
+            return Episode((Step(word, Aim.AS_WRITTEN, self._lasting_of(word)),), rest_s)
         if not self._is_free(word):
             return Episode(self._beside(word), rest_s)
         shapes: list[tuple[Callable[[], Sequence[Step]], int]] = [
@@ -192,7 +195,7 @@ class Episodes:
     def _beside(self, word: FaultWord) -> tuple[Step, ...]:
         """One node's disk or link works badly or fails, and other faults may come meanwhile."""
         aim = self._first_aim() if self._envelope.reach[word.family] is Reach.ANY else Aim.VICTIM
-        lasting_s = self._lasting(2.0)
+        lasting_s = self._lasting_of(word, 2.0)
         steps = [Step(word, aim, lasting_s)]
         if self._free_words():
             steps.append(replace(self._step(Aim.LEADER), during=0, delay_s=self._rng.uniform(0, lasting_s)))
@@ -225,6 +228,9 @@ class Episodes:
 
     def _lasting(self, scale: float = 1.0) -> float:
         return max(SHORTEST_S, scale * self._pace_s * log_uniform(self._rng, 0.4, 1.8))
+
+    def _lasting_of(self, word: FaultWord, scale: float = 1.0) -> float:
+        return self._timeout_s * self._rng.uniform(*HOLD_TIMEOUTS) if word.kind == "hold" else self._lasting(scale)
 
     def _short(self) -> float:
         return log_uniform(self._rng, 0.02, 1.0) * min(1.0, self._pace_s)

@@ -96,6 +96,8 @@ def drawn_families(envelope: Envelope, seed: int, named: Sequence[str] = ()) -> 
     kinds = list(dict.fromkeys(map(kind_of, named or envelope.kinds)))
     if not kinds:
         raise PlanError(f"there is no fault to try. {' '.join(envelope.assumptions)}")
+    joining = [] if named else [kind for kind in kinds if DRAWN[kind].joins_every]
+    kinds = [kind for kind in kinds if kind not in joining] or kinds
     chosen, count = [kinds[seed % len(kinds)]], rng.choice(FAMILY_COUNTS)
     if chosen[0] in NEED_RESTARTS and (restarting := [kind for kind in kinds if kind in RESTARTING]):
         chosen.append(rng.choice(restarting))
@@ -108,6 +110,8 @@ def drawn_families(envelope: Envelope, seed: int, named: Sequence[str] = ()) -> 
     cuts_power = any(effects_of(kind).has(Effect.LOSES_UNSYNCED) for kind in chosen)
     if cuts_power and len(chosen) < max(FAMILY_COUNTS) and SLOW_DISK in envelope.reach and rng.random() < 0.5:
         chosen.append(SLOW_DISK)  # so that power cuts come between the syncs of one change
+    for kind in (kind for kind in joining if seed % DRAWN[kind].joins_every == 0):
+        chosen += [kind] if len(chosen) < max(FAMILY_COUNTS) and kind not in chosen else []
     return tuple(f"{kind},{DRAWN[kind].options}" if kind in DRAWN and DRAWN[kind].options else kind for kind in chosen)
 
 

@@ -6,7 +6,7 @@ from typing import Final
 from checkers.check_names import code_of, name_of
 from lab.errors import PlanError
 from lab.plans.mistakes import Mistake, Place
-from lab.plans.plan import Load, Plan
+from lab.plans.plan import FAST_HEAL, Load, Plan
 from lab.systems.registry import product_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Need
@@ -49,6 +49,8 @@ def _real_parts(plan: Plan) -> Iterator[tuple[Place, str, str]]:
         yield ("load", "client"), f"the client {plan.load.client}", NO_PROGRAMS
     if plan.cluster.proxies and plan.load.client == Load().client:
         yield ("cluster", "proxies"), "a proxy", NO_PROGRAMS
+    if plan.cluster.tcp != FAST_HEAL:
+        yield ("cluster", "tcp"), "Linux's own TCP", "simulated hosts retransmit every second"
     if plan.monitor.watches:
         yield ("monitor", "command" if plan.monitor.command else "webhook"), "monitoring", NO_PROGRAMS
     faults: list[tuple[Place, str]] = [(("fault", number, "kind"), step.kind) for number, step in enumerate(plan.fault)]

@@ -46,7 +46,9 @@ CONTROLLERS = 3  # unless the plan sets a number; the default of replicas, too
 TRANSACTIONS = "transactions"
 TIMERS = "timers"
 ORDERED = "ordered"
-WORKLOADS = ("queue", "log", TRANSACTIONS, TIMERS, ORDERED)
+PIPELINE = "pipeline"
+TRANSACTIONAL = (TRANSACTIONS, PIPELINE)
+WORKLOADS = ("queue", "log", TRANSACTIONS, TIMERS, ORDERED, PIPELINE)
 GRPC = "grpc"
 GRPC_WORKLOADS = {"queue": "NORMAL", TRANSACTIONS: "TRANSACTION", TIMERS: "DELAY", ORDERED: "FIFO"}
 """The workloads of the gRPC client, each with the type of its topic."""
@@ -66,6 +68,8 @@ FARTHEST = Duration.seconds(2)
 LONGEST_WAIT = Duration.seconds(600)
 MIN_ROUTE_POLL = Duration.seconds(0.1)
 LEVERS = ("nft", "iptables")
+FAST_HEAL = "fast-heal"
+TCPS = (FAST_HEAL, "linux")
 SWITCH = "switch"
 DISKS = ("folder", "ext4", "xfs")
 PROMOTE_BYS = ("call", "restart", SWITCH)
@@ -180,6 +184,15 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             words=LEVERS,
         ),
     ] = "nft"
+    tcp: Annotated[
+        str,
+        key_doc(
+            "the hosts' TCP: fast-heal (it retransmits every second, and soon gives up a closed connection) or linux "
+            "(the kernel's defaults: it may wait after a cut for as long as that lasted, and deliver requests late)",
+            "linux",
+            words=TCPS,
+        ),
+    ] = FAST_HEAL
     lines: Annotated[
         int,
         Meta(ge=1, le=2),
@@ -257,7 +270,8 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         str,
         key_doc(
             "what clients do: queue (send and consume) or log (append, read, ask for ends); with client grpc also "
-            "transactions, timers or ordered, and the first two with consume pop",
+            "transactions, timers or ordered, and the first two with consume pop; with a system file that has them "
+            "transactions, or pipeline (read, process and write in transactions)",
             "log",
             words=WORKLOADS,
         ),
@@ -338,7 +352,8 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     transaction_time: Annotated[
         Duration,
         key_doc(
-            "workload transactions: how long the local transaction takes, between half message and commit",
+            "how long a transaction stays open: in RocketMQ between half message and commit, with a system file in "
+            "pauses after each of its two messages",
             "500ms",
             least=Duration(0),
             most=Duration.seconds(5),

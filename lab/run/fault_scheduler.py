@@ -306,4 +306,6 @@ def make_fault(fault: FaultPlan) -> Fault:
 
 
 def _proof(record: Record) -> str:
+    if record.no_effect:
+        return f"without effect: {record.no_effect}"
     return {Verified.TRUE: "proven", Verified.FALSE: "NOT proven"}.get(record.verified, "unsupported")

@@ -21,7 +21,7 @@ from lab.cluster.parent_thread import ParentThread
 from lab.cluster.supervisor import Supervisor
 from lab.errors import SetupError
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
-from lab.plans.plan import Plan
+from lab.plans.plan import FAST_HEAL, Plan
 from lab.plans.topology import Topology, disk_of, disks_fail, has_effect, needs_slow_links
 from lab.recording.rundir import RunDir
 from lab.run.store_disks import StoreDisks
@@ -56,7 +56,7 @@ class LocalInfrastructure:
         self._manifest = Manifest(folder.manifest)
         self._manifest.will_create(Kind.FOLDER, folder.nodes)  # removed after a killed run; the recording stays
         try:
-            self.hosts = Hosts.build(topology.hosts, lines=plan.cluster.lines)
+            self.hosts = Hosts.build(topology.hosts, fast_heal=plan.cluster.tcp == FAST_HEAL, lines=plan.cluster.lines)
         except NamespaceError as error:
             self._manifest.finish()
             raise SetupError(f"this machine cannot make hosts: {error}") from None

@@ -1,17 +1,19 @@
 """The first event of a history: what the run is, what its groups guarantee, and what checkers may expect of it."""
 
 import dataclasses
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
 from lab.generator.faults import fault_schedule
 from lab.plan_checks.demands import waived_by_load
 from lab.plan_checks.simulation import NOT_JUDGED
-from lab.plans.plan import Plan
+from lab.plans.plan import FAST_HEAL, Plan
 from lab.plans.topology import NAMESRV, site_latencies
 from lab.recording.event import FORMAT
 from lab.run.testcluster import TestCluster
+
+LINUX_TCP: Final = "Downtimes include the back-off of Linux's own TCP, which may be as long as the cut before it."
 
 
 def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[str, Any]:
@@ -23,12 +25,15 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
     others = {role: nodes for role, nodes in topology.roles.items() if role not in (topology.broker_role, NAMESRV)}
     others |= topology.others
     has_faults = plan.fault or plan.nemesis.faults
+    claims = cluster.system.claims(replicas)
+    if plan.cluster.tcp != FAST_HEAL:
+        claims = msgspec.structs.replace(claims, caveats=[*claims.caveats, LINUX_TCP])
     return {
         "format": FORMAT,
         "run": run,
         "workload": plan.load.workload,
         "system": declaration.name,
-        "claims": msgspec.to_builtins(cluster.system.claims(replicas)),
+        "claims": msgspec.to_builtins(claims),
         "words": dataclasses.asdict(declaration.words),
         "seed": seed,
         "roles": {role: list(nodes) for role, nodes in topology.roles.items()},

@@ -133,6 +133,7 @@ class TestCluster:
             disks=infrastructure.power,
             lines=self.network.lines,
             ports=self.network.ports,
+            holds=self.network.holds,
             corruption=infrastructure.corruption,
             clocks=infrastructure.clocks,
             limits=infrastructure.limits,

@@ -11,6 +11,7 @@ import click
 from lab.errors import LabBugError
 from lab.simulation.clocks import HostClock
 from lab.simulation.disk import Volume
+from lab.simulation.held_connections import SimulatedHeldConnections
 from lab.simulation.network import SimulatedNetwork
 from lab.simulation.scheduler import ProcessLoop, Scheduler
 from lab.simulation.tcp import HostLoop, Socket, Tcp
@@ -35,6 +36,7 @@ class SimulatedHosts:
         self.clocks = {name: HostClock(scheduler) for name in names}
         self.volumes = {name: Volume(scheduler.random("disk", name)) for name in names}
         self._tcp = Tcp(self.network, self.kernel)
+        self.network.holds = SimulatedHeldConnections(self._tcp, lambda host: self.new_process(host, report))
         self._admin_random = scheduler.random("mqadmin")
 
     def new_process(self, host: str, report: Report) -> HostLoop:

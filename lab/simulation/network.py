@@ -13,6 +13,7 @@ from typing import Final
 
 from lab.simulation.scheduler import Scheduler
 from nemesis.impairment import Impairment, ProbeResult
+from nemesis.network_levers import HeldConnections
 from nemesis.world import LeverError, Matrix, Pair
 
 ADDRESSES: Final = "10.77.0"
@@ -40,6 +41,7 @@ class SimulatedNetwork:
         self.address_of = {host: f"{ADDRESSES}.{number}" for number, host in enumerate(hosts, 1)}
         self.host_at = {address: host for host, address in self.address_of.items()}
         self.lost_pairs: frozenset[Pair] = frozenset()
+        self.holds: HeldConnections | None = None  # set by the hosts, which have the TCP
         self._random = scheduler.random("network").random
         self._cuts: dict[str, frozenset[Pair]] = {}
         self._impairments: dict[str, Mapping[Pair, Impairment]] = {}

@@ -44,6 +44,7 @@ class Tcp:
         self.network = network
         self.kernel = kernel
         self.listeners: dict[tuple[str, int], Listener] = {}  # by host and port
+        self.client_ends: dict[Connection, None] = {}  # of the connections that their clients have not closed
         self._ports_used = 0
 
     def free_port(self) -> int:
@@ -70,6 +71,7 @@ class Tcp:
         near = Connection(loop, (source, target), near_address, far_address)
         far = Connection(listener.loop, (target, source), far_address, near_address)
         near.peer, far.peer = far, near
+        self.client_ends[near] = None
         listener.loop.call_later(there_s, lambda: far.begin(listener.protocol_factory()))
         return near
 
@@ -166,6 +168,8 @@ class Connection(asyncio.Transport):
         self._network = loop.tcp.network
         self._scheduler = loop.scheduler
         self._pair, self._back = pair, (pair[1], pair[0])
+        self.holds: set[str] = set()  # the faults that drop the packets of this end
+        self._was_held = False  # its kernel does not give it up when it is closed
         self._protocol: Any = None
         self._closing = False  # the program has closed the transport, or was told of its end
         self._closed = False  # the socket has no owner any more
@@ -275,12 +279,28 @@ class Connection(asyncio.Transport):
 
     # --- the kernel
 
+    @property
+    def pair(self) -> tuple[str, str]:
+        """The host of this end, and that of the other."""
+        return self._pair
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether the socket is closed, and has bytes that are not delivered."""
+        return self._closed and any(isinstance(segment, bytes) for segment in self._unsent)
+
+    def hold(self, fault_id: str) -> None:
+        """Lose all packets of this end until the fault is taken out of `holds`."""
+        self.holds.add(fault_id)
+        self._was_held = True
+
     def close_socket(self) -> None:
         """Close the socket as Linux does: by a reset if received bytes are unread, else after all written bytes."""
         if self._closed:
             return
         self._closed = self._closing = True
         del self._loop.connections[self]
+        self._loop.tcp.client_ends.pop(self, None)
         has_unread = any(isinstance(segment, bytes) for _, segment in self._inbox)
         self._inbox.clear()
         if has_unread:
@@ -302,7 +322,7 @@ class Connection(asyncio.Transport):
     def _retransmit(self, unsent: deque[bytes | Ending]) -> None:
         if unsent is not self._unsent or not unsent:
             return
-        if self._closed and self._pause_s >= RETRANSMIT_MAX_S:
+        if self._closed and self._pause_s >= RETRANSMIT_MAX_S and not self._was_held:
             unsent.clear()
             return
         self._flush(0.0)
@@ -322,6 +342,8 @@ class Connection(asyncio.Transport):
     def _transmit(self, segment: bytes | Ending, after_s: float = 0.0) -> bool:
         """Put a segment on the network; return whether it arrives."""
         network, peer, now = self._network, self.peer, self._scheduler.now
+        if self.holds:
+            return False
         if self._back in network.lost_pairs and segment is not Ending.RESET:
             sent = self._unacknowledged
             if peer._closed or len(sent) >= WINDOW_SEGMENTS or (sent and now - sent[0] > RETRANSMIT_MIN_S):

@@ -40,6 +40,7 @@ def check_fault_proof(facts: Facts) -> Record:
         _judge_injection(facts, findings, window)
         _contradicted(facts, findings, window)
         _missed_data(facts, findings, window)
+        _without_effect(facts, findings, window)
         _judge_healing(facts, findings, window)
     _heals_without_injection(facts, findings)
     _idle_consumers(facts, findings)
@@ -49,7 +50,7 @@ def check_fault_proof(facts: Facts) -> Record:
             text = f"the plan asked for {wanted} × {kind}, proven are {proven[kind]}"
             findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
     findings.counts["faults"] = len(facts.windows)
-    findings.counts["injections proven"] = sum(1 for window in facts.windows if window.injected.holds)
+    findings.counts["injections proven"] = sum(map(_has_tested, facts.windows))
     findings.counts["heals proven"] = sum(1 for window in facts.windows if window.healed is Proof.TRUE)
     if facts.history.meta.skip_missed:
         _skipped(facts, findings)
@@ -58,6 +59,20 @@ def check_fault_proof(facts: Facts) -> Record:
     if facts.windows:
         findings.coverage["faults"] = findings.counts["injections proven"] / len(facts.windows)
     return findings.record()
+
+
+def _has_tested(window: Window) -> bool:
+    return window.injected.holds and not window.no_effect
+
+
+def _without_effect(facts: Facts, findings: Findings, window: Window) -> None:
+    """Report a fault whose healing found that it has tested nothing. Where faults may be skipped, it is one of them."""
+    if window.no_effect:
+        text = f"{window.title} ({window.id}) at {seconds_text(window.inject_begin)} tested nothing: {window.no_effect}"
+        if facts.history.meta.skip_missed:
+            findings.found(Anomaly("skipped-fault", Severity.NOTE, text, ops=window.ops, core=window.ops))
+        else:
+            findings.found(_undecided_fault("no-effect", text, window))
 
 
 def _proven_by_kind(facts: Facts) -> Counter[str]:
@@ -104,8 +119,9 @@ def _skipped(facts: Facts, findings: Findings) -> None:
         reason = evidence.get("reason", "") if isinstance(evidence, dict) else ""
         text = f"{event.f} {value.get('asked', '')} ({value.get('id')}) at {seconds_text(event.time)}: {reason}"
         findings.found(Anomaly("skipped-fault", Severity.NOTE, text, ops=(event.index,), core=(event.index,)))
-    if not any(window.injected.holds for window in facts.windows):
-        text = f"no fault was proven, and {len(skipped)} {'was' if len(skipped) == 1 else 'were'} skipped"
+    if not any(map(_has_tested, facts.windows)):
+        count = len(skipped) + sum(bool(window.no_effect) for window in facts.windows)
+        text = f"no fault was proven, and {count} {'was' if count == 1 else 'were'} skipped"
         findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
 
 

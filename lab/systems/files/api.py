@@ -34,6 +34,7 @@ class Settings(dict[str, str]):
     topic: str = ""  # the topic of the load
     group: str = ""  # the consumer group of the load; empty if the plan has no consumers
     library: str = "python"  # the plan's load.client; only a shipped system can have another one
+    workload: str = "queue"  # the plan's load.workload
 
     def below(self, prefix: str) -> dict[str, str]:
         """Return the settings whose names begin with this word and a dot, without that beginning."""
@@ -150,6 +151,10 @@ class Promise:
     """The settings by which the topic removes old messages. What they removed is not lost."""
     to_stop_eviction: Mapping[str, str] = field(default_factory=dict)
     """Advised after a loss if a node has reported `Status.evictions`."""
+    atomic: bool = True
+    """False if a transaction whose outcome is unknown may be stored in part. That is then noted, and no violation."""
+    to_be_atomic: Mapping[str, str] = field(default_factory=dict)
+    """Advised if a transaction was broken although only the network had faults."""
     election_s: float | None = None
     """How long a failover may take with these settings, if that is not the system's attribute ``election_s``."""
     operated_faults: Mapping[str, str] = field(default_factory=dict)
@@ -191,7 +196,7 @@ class Delivery:
 
 
 class NotStored(Exception):
-    """Raised by `Client.send`: the message is certainly not stored, and never will be."""
+    """Raised by `Client.send` and `Transactor.commit`: the messages are certainly not stored, and never will be."""
 
 
 class NeverComplete(Exception):
@@ -253,6 +258,38 @@ class Consumer(Protocol):
         ...
 
 
+class Transactor(Protocol):
+    """A producer of transactions. Its methods repeat their requests after a timeout, as the library's manual asks.
+
+    After an exception the lab closes it, and makes a new one with the same name. That must abort what the old one has
+    left open. `send` takes the partition's number as its last argument in a system with ``partitioned = True``.
+
+    The workload pipeline needs two more methods. ``consumed(topic, position)`` adds to the open transaction that the
+    consumer group with the transactor's name has processed partition 0 of a topic up to this position, which is the
+    next to read. ``progress(topic)`` returns the position that the group has committed, or else 0.
+    """
+
+    def begin(self) -> Awaitable[None] | None:
+        """Begin a transaction."""
+        ...
+
+    def send(self, topic: str, body: bytes) -> int | Awaitable[int | None] | None:
+        """Add a message to the transaction, and return its position (None in a system without positions)."""
+        ...
+
+    def commit(self) -> Awaitable[None] | None:
+        """Commit. After any exception but `NotStored` the transaction may or may not be committed."""
+        ...
+
+    def abort(self) -> Awaitable[None] | None:
+        """Abort the transaction."""
+        ...
+
+    def close(self) -> Awaitable[None] | None:
+        """Close the connection."""
+        ...
+
+
 class MessageSystem(Protocol):
     """A message system.
 
@@ -273,6 +310,9 @@ class MessageSystem(Protocol):
     With the optional method ``consumer(nodes, topic, group, name)`` the system has consumer groups: it joins the group
     and returns a `Consumer`. Each new member has a name of its own. ``consumer_reconnects = True`` keeps a member after
     an exception.
+
+    With the optional method ``transactor(nodes, name, timeout_s)`` the system has transactions: it returns a
+    `Transactor` whose single requests time out after so many seconds.
     """
 
     @property

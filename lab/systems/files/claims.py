@@ -5,7 +5,7 @@ from typing import Final, cast
 
 from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
 from checkers.explanation.formatting import many
-from lab.plans.plan import Plan
+from lab.plans.plan import TRANSACTIONAL, Plan
 from lab.plans.topology import majority
 from lab.systems.files.api import Promise
 from lab.systems.files.system_file import SystemFile
@@ -57,6 +57,8 @@ def claims_of(
         successor=successor,
         restarted_need_leader=promise.restarted_need_leader,
         resends=file.resends if promise.resends is None else promise.resends,
+        transactions="atomic" if promise.atomic else "not-atomic",
+        to_be_atomic=_texts(promise.to_be_atomic) if plan.load.workload in TRANSACTIONAL else {},
         replication_port=promise.replication_port,
         lag_s=promise.lag_s,
         vendor_advice=_texts(promise.vendor_advice),

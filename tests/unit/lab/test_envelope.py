@@ -1,12 +1,14 @@
 """Random faults stay within what a system promises to survive, and a search's plans follow from their seeds."""
 
+import dataclasses
+
 import pytest
 
 from checkers.claims import Claims
 from lab.errors import PlanError
 from lab.generator.envelope import Reach, envelope_for
 from lab.generator.log_lines import line_pattern
-from lab.generator.search_plans import search_plan
+from lab.generator.search_plans import drawn_families, search_plan
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan
 from lab.systems import envelope_of
@@ -60,7 +62,7 @@ def test_the_assumptions_say_what_is_not_promised():
     assert envelope_for(claims(1, 1, True, False, "never")).assumptions == (
         "An acknowledged message is on at least 1 node, written and not synced to disk.",
         "No other node takes over from a leader that fails.",
-        "Kills, partitions, pauses and slow links may hit any number of nodes at once.",
+        "Kills, partitions, pauses, slow links and held connections may hit any number of nodes at once.",
         (
             "Power cuts, flipped bits, failing disks and wiped disks are not tried: "
             "the only copy of a message may be lost."
@@ -107,6 +109,15 @@ def test_consecutive_seeds_try_every_family_and_each_has_few():
     assert all(1 <= len(plan.nemesis.faults) <= 3 and plan.load.bodies == "noise" for plan in plans)
     assert len({plan.load.message_bytes for plan in plans}) > 1 < len({plan.nemesis.lasting for plan in plans})
     assert search_plan(base, envelope, 7) == search_plan(base, envelope, 7)
+
+
+def test_holds_join_some_seeds_and_change_no_other_family():
+    envelope = envelope_of(build_plan(DLEDGER, "test"))
+    without = dataclasses.replace(envelope, reach={kind: one for kind, one in envelope.reach.items() if kind != "hold"})
+    drawn = [drawn_families(envelope, seed) for seed in range(60)]
+    assert 5 < sum("hold" in faults for faults in drawn) <= 20
+    others = [tuple(fault for fault in faults if fault != "hold") for faults in drawn]
+    assert others == [drawn_families(without, seed) for seed in range(60)]
 
 
 def test_a_plan_narrows_the_search():

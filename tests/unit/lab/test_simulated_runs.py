@@ -182,6 +182,7 @@ EVERY_FAULT = [
     "partition:one-way-in:leader",
     "blackhole:leader",
     "line:leader,rate=1mbit,duplicate=5%,delay=10ms,reorder=25%",
+    "hold:leader",
     "unplug:leader",
     "transfer:follower",
     "add,back=yes",
