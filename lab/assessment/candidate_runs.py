@@ -26,8 +26,6 @@ from lab.stored.outcome import Outcome
 from lab.systems.configuration import Configuration
 from lab.systems.registry import product_of
 
-REPEATS: Final = 1
-"""How often a run without a result is repeated."""
 INTERRUPTED: Final = "The assessment ended before this event."
 
 
@@ -148,7 +146,7 @@ class CandidateRuns:
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:
         settings = ", ".join(f"{key}={value}" for key, value in sorted(variant.changes.items()))
         column = f"{self.name} with {settings}" if settings else self.name
-        cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=REPEATS)
+        cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=event.repeats)
         try:
             plan = variant.plan_of(event)
             if self._is_local:

@@ -86,6 +86,7 @@ class Event:
     is_promised: Callable[[Claims], bool]
     load: Mapping[str, Any] = field(default_factory=dict)
     promise: Callable[[Claims], str] | None = None  # says why, if the claims about copies do not
+    repeats: int = 1  # how often a run without a result is repeated
 
 
 def events_of(target: Target) -> tuple[Event, ...]:
@@ -260,6 +261,7 @@ EVENTS: Final = (
         lambda claims: not claims.to_acknowledge_late,
         load={"consumers": 1, "handling": "10ms"},
         promise=_consumer_promise,
+        repeats=3,  # about one kill in five falls between two batches
     ),
     Event(
         "lag-then-lose-leader",

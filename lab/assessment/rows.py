@@ -108,7 +108,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         is_promised=event.is_promised(claims) if is_valid else None,
         promise=promise_text(event, claims) if is_valid else "",
         operator=_operator_text(faults, claims),
-        notes=tuple(_notes(outcome, faults)),
+        notes=tuple(_notes(outcome, faults, claims)),
         report=None if outcome.report is None else Path(outcome.report),
         command=command,
     )
@@ -147,7 +147,7 @@ def _operator_text(faults: Faults, claims: Claims) -> str:
     )
 
 
-def _notes(outcome: Outcome, faults: Faults) -> Iterator[str]:
+def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
     """Yield what limits the figures of a row."""
     for fault in _lasting(faults):
         reaction, lasted = fault["reaction"], f"{fault['lasted_s']:.0f} s"
@@ -156,8 +156,11 @@ def _notes(outcome: Outcome, faults: Faults) -> Iterator[str]:
         waiting = " and ".join(who for who in (PRODUCERS, CONSUMERS) if _waited(fault, who)).capitalize()
         if waiting and fault is faults.get(CONSUMER):
             yield f"The lab started the only consumer again after {lasted}. Add the time that yours needs to return."
-        elif waiting:
-            yield f"{waiting} went on only when the lab ended the fault, so a longer fault stops them for longer."
+        elif waiting:  # consumers may have stopped long after the fault began, so its length would mislead
+            after = f" after {lasted}" if _waited(fault, PRODUCERS) else ""
+            yield f"{waiting} went on only when the lab had ended the fault{after}; a longer fault stops them longer."
+        if fault is faults.get(CONSUMER) and outcome.redelivered and claims.redelivery_s:
+            yield f"What a dead consumer held may wait for up to {claims.redelivery_s:.0f} s."
         if fault[PRODUCERS] == AFTER_HEAL and reaction.get(PRODUCERS):
             yield "Sends worked again during the fault, but some failed until its end; the figure counts those."
     if during := sum(cause.during_fault for cause in outcome.causes if cause.outcome == "lost"):

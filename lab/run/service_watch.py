@@ -7,6 +7,7 @@ only decide how long faults and load last; the checks judge the history without 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final
 
+from checkers.facts.outages import HOLD_NS
 from lab.plans.fault_tables import FAILOVER, SERVING
 from lab.plans.topology import Queue
 from lab.run.overtime import COUNT_LAG_S, LONGEST_S
@@ -106,7 +107,11 @@ class ServiceWatch:
         if await _await(clock, lambda: [sends(), deliveries()][0], deadline_ns):
             if until == FAILOVER:
                 deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
-            return seen | {"producers": True, "consumers": await _await(clock, deliveries, deadline_ns)}
+            # A healing may fail sends, too. If it came sooner, the checks would count them to the same outage.
+            back_ns = min(deadline_ns, clock.now() + HOLD_NS - SERVING.ns)
+            has_deliveries = await _await(clock, deliveries, deadline_ns)
+            await clock.until(back_ns)
+            return seen | {"producers": True, "consumers": has_deliveries}
         return seen | {"producers": False}
 
     async def after_fault(self, record: Record) -> None:

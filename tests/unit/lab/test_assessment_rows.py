@@ -35,7 +35,7 @@ def test_consumers_that_waited_for_the_healing_get_no_second_figure():
     waited = row("disk", consumers="after heal", reaction={"failover": True, "producers": True, "consumers": False})
     assert waited.waited_for_healing == ("consumers",)
     assert waited.notes == (
-        "Consumers went on only when the lab ended the fault, so a longer fault stops them for longer.",
+        "Consumers went on only when the lab had ended the fault; a longer fault stops them longer.",
     )
 
 

@@ -58,7 +58,8 @@ def test_a_fault_ends_soon_after_the_failover_and_one_before_it_when_it_begins(t
     assert kill["from"][1] <= lag["to"][0] < kill["from"][1] + 1
     assert kill["evidence"]["inject"]["service"]["behind"] == lag["targets"]
     assert kill["evidence"]["heal"]["reaction"] == {"failover": True, "producers": True, "consumers": True}
-    assert 3 < kill["to"][0] - kill["from"][1] < 12
+    assert 3 < kill["to"][0] - kill["from"][1] < 14
+    assert kill["to"][0] - kill["rto"]["certain"][1] > 5, "sends that the healing fails would prolong the outage"
 
 
 def test_without_a_failover_the_fault_lasts_to_its_limit_and_the_load_until_the_cluster_serves(tmp_path):
