@@ -306,6 +306,20 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         Share,
         key_doc("the share of messages that a push or gRPC consumer returns at first, to consume them later", 0.1),
     ] = 0.0
+    reconsume_times: Annotated[
+        int,
+        Meta(ge=1, le=3),
+        key_doc("consume pop, client grpc: to how many of a message's deliveries reconsume_share applies", 3),
+    ] = 1
+    invisible_for: Annotated[
+        Duration,
+        key_doc(
+            "consume pop: how long after its delivery a message comes again unless it is acknowledged",
+            "2s",
+            least=Duration.seconds(2),
+            most=Duration.seconds(INVISIBLE_S),
+        ),
+    ] = Duration.seconds(INVISIBLE_S)
     topic: Annotated[str, key_doc("the topic under load", "orders")] = "lab"
     group: Annotated[str, key_doc("the consumer group", "billing")] = "readers"
     queues: Annotated[Small, key_doc("partitions of the topic; of RocketMQ its queues in each group of brokers", 8)] = 4

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from lab.plans.duration import NS_PER_S
-from lab.plans.plan import DELAY_S, GRPC, INVISIBLE_S, TIMERS, TRANSACTIONS, Plan
+from lab.plans.plan import DELAY_S, GRPC, TIMERS, TRANSACTIONS, Plan
 
 
 def with_grpc_load(meta: Mapping[str, Any], plan: Plan) -> dict[str, Any]:
@@ -23,6 +23,6 @@ def with_grpc_load(meta: Mapping[str, Any], plan: Plan) -> dict[str, Any]:
         "consumer_groups": [],
         "gates": {**meta["gates"], "deliveries": 0},
         "required": [*meta["required"], *required],
-        "invisible_ns": INVISIBLE_S * NS_PER_S,
+        "invisible_ns": load.invisible_for.ns,
         "delay_ns": DELAY_S * NS_PER_S if load.workload == TIMERS else 0,
     }

@@ -20,8 +20,10 @@ CHECK_BACKS: Final = {"transactionCheckInterval": 2000, "transactionCheckMax": 1
 """Brokers ask often, so that the drain is short, and never give up: that would be no broken promise, and yet a loss."""
 CONSUME_WITHIN: Final = Duration.seconds(6 * INVISIBLE_S)
 """Long enough for a message to come again, and then for the silence that proves a missing one."""
+POP_KEYS: Final = ("reconsume_times", "invisible_for")
 UNUSED_KEYS: Final = {
     "consume": "its simple consumers receive and acknowledge",
+    "invisible_for": "proxies accept no shorter time",
     "retries": "it repeats failed sends by itself",
     "late_clients": "its clients share one producer",
     "wait_store_msg_ok": "its messages have no such property",
@@ -48,13 +50,21 @@ def grpc_load_mistakes(plan: Plan) -> Iterator[Mistake]:
         other = "" if load.workload == ORDERED else f', or load.consume = "{POP}"'
         mistake = f"workload {load.workload} needs RocketMQ 5's client: --client {GRPC}{other}"
         yield Mistake(mistake, WORKLOAD, (CLIENT,))
-    if not load.pops:
+    if load.pops:
+        yield from _mistakes_with_pop(plan)
         return
+    for key in POP_KEYS:
+        if getattr(load, key) != getattr(Load(), key):
+            yield Mistake(f'load.{key} needs load.consume = "{POP}"', ("load", key), (("load", "consume"),))
+
+
+def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
+    load, is_grpc = plan.load, plan.load.client == GRPC
     client, place = (f"client {GRPC}", CLIENT) if is_grpc else (f'consume = "{POP}"', ("load", "consume"))
     if load.workload == "log":
         yield Mistake(f"{client} cannot read by offset, which workload log does", WORKLOAD, (place,))
-    if load.handling_s > INVISIBLE_S / 2:
-        mistake = f"load.handling = {load.handling}: at most {INVISIBLE_S / 2:g}s with {client}"
+    if load.handling_s > load.invisible_for.s / 2:
+        mistake = f"load.handling = {load.handling}: at most {load.invisible_for.s / 2:g}s with {client}"
         yield Mistake(mistake, ("load", "handling"), (place,))
     for key, reason in (UNUSED_KEYS if is_grpc else UNUSED_WITH_POP).items():
         if getattr(load, key) != getattr(Load(), key):

@@ -5,7 +5,6 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from typing import Any, Final
 
-from lab.plans.plan import INVISIBLE_S
 from lab.plans.topology import Queue
 from lab.recording.randomness import random_stream
 from lab.systems.rocketmq.clients.grpc.shared_state import Mark, SharedState
@@ -28,7 +27,8 @@ class PopConsuming(ABC):
         self._state = state
         self._rng = random_stream(process.context.seed, "later", process.thread)
         # All messages of one receive must be handled well before they become visible again.
-        self._batch = min(BATCH, int(INVISIBLE_S / 2 / self._load.handling_s)) if self._load.handling_s else BATCH
+        handling_s = self._load.handling_s
+        self._batch = min(BATCH, int(self._load.invisible_for.s / 2 / handling_s)) if handling_s else BATCH
         self._goal: Mapping[Queue, int] | None = None
         self._has_goal = asyncio.Event()
         self.reached = asyncio.Event()
@@ -53,7 +53,8 @@ class PopConsuming(ABC):
             for message in await self._receive(clock):
                 if self._load.handling_s and not await clock.rest(self._load.handling_s):
                     break
-                is_left = message.delivery_attempt == 1 and self._rng.random() < self._load.reconsume_share
+                may_be_left = 1 <= message.delivery_attempt <= self._load.reconsume_times
+                is_left = may_be_left and self._rng.random() < self._load.reconsume_share
                 if is_left or not await self._acknowledge(message):
                     break  # the rest comes again, too; in an ordered group it must not be acknowledged before
             self._check_goal()

@@ -5,7 +5,6 @@ import contextlib
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, NamedTuple
 
-from lab.plans.plan import INVISIBLE_S
 from lab.plans.topology import Queue
 from lab.recording.event import fault_text
 from lab.systems.rocketmq.clients.grpc.shared_state import SharedState
@@ -130,8 +129,8 @@ class OwnConsuming(PopConsuming):
     async def _pop(self) -> list[_Received]:
         client, load = await self._client(), self._load
         pop = PopRequest(
-            load.group, load.topic, messages_max=self._batch, invisible_ms=INVISIBLE_S * 1000, poll_ms=POLL_MS,
-            from_first=True,
+            load.group, load.topic, messages_max=self._batch, invisible_ms=load.invisible_for.ns // 1_000_000,
+            poll_ms=POLL_MS, from_first=True,
         )  # fmt: skip
         command = request(RequestCode.POP_MESSAGE, pop.fields(client.clock.now_ms()))
         answer = await _call_master(client, self._queue, command, POLL_MS / 1000 + load.operation_timeout.s)
