@@ -24,6 +24,7 @@ LEADER: Final = "leader"
 LAG: Final = "lag"
 OPERATOR: Final = "operator"
 CONSUMER: Final = "consumer"
+DISK: Final = "disk"
 BACKLOG: Final = "backlog"
 ALL_BROKERS: Final = "all"
 
@@ -156,7 +157,7 @@ def _isolation(target: Target) -> list[Step]:
 
 def _full_disk(target: Target) -> list[Step]:
     """A node notices a full disk at once, so only an election can follow. An operator would only make room."""
-    step = _first("disk", f"disk:{target.of_group('leader')},how=full")
+    step = _first(DISK, f"disk:{target.of_group('leader')},how=full")
     if not target.claims.fails_over:
         return [step | {"for": _duration(FULL_DISK_S)}]
     return [step | {"until": FAILOVER, "for": _duration(max(FULL_DISK_S, target.claims.election_s + RESUMING_S))}]

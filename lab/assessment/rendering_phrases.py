@@ -54,7 +54,7 @@ def shown_row(row: Row) -> ShownRow:
     tone, result = _result(row)
     figures = (
         _lost(row),
-        cell(row.lost_age_s, " s") if row.lost else NOTHING,
+        NOTHING if not row.lost else "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s"),
         count(row.second_copies),
         standstill(row.producers_down_s, until_healed="producers" in row.waited_for_healing),
         standstill(row.consumers_down_s, until_healed="consumers" in row.waited_for_healing),

@@ -11,7 +11,7 @@ import msgspec
 from checkers.claims import Claims
 from checkers.safe_files import read_regular
 from checkers.summary import Interval, outage_text
-from lab.assessment.events import ALL_BROKERS, BACKLOG, CONSUMER, LAG, LEADER, OPERATOR, Event, promise_text
+from lab.assessment.events import ALL_BROKERS, BACKLOG, CONSUMER, DISK, LAG, LEADER, OPERATOR, Event, promise_text
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Row, RowVerdict
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import Outcome
@@ -70,6 +70,12 @@ def why_nothing_at_risk(outcome: Outcome, faults: Faults) -> str:
         return "No follower was seen to fall behind, and sends went on, so the event did not take place."
     if leader is not None and leader["reaction"].get("failover") is False and leader["producers"] in NO_OUTAGE:
         return f"In {leader['lasted_s']:.0f} s no other node took over and no send failed, so nothing was at risk."
+    disk = faults.get(DISK)
+    if disk is not None and not disk["reaction"].get("failover") and disk["producers"] in NO_OUTAGE:
+        return (
+            f"In {disk['lasted_s']:.0f} s with a full disk no send failed and no other node took over, so the leader "
+            "may have needed no room yet. What it does when it needs some was not seen."
+        )
     if CONSUMER in faults and not outcome.redelivered:
         return "The consumer held no message when it was killed, so nothing was at risk."
     return ""
@@ -91,7 +97,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         return replace(untried_row(event, outcome.reason), command=command)
     faults: Faults = outcome.examined.get("faults", {})
     is_valid, lost = outcome.verdict == VALID, lost_in(outcome)
-    ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s and cause.messages > cause.during_fault]
+    ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s]
     row = Row(
         event.name,
         event.title,
@@ -164,8 +170,8 @@ def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
         if fault[PRODUCERS] == AFTER_HEAL and reaction.get(PRODUCERS):
             yield "Sends worked again during the fault, but some failed until its end; the figure counts those."
     if during := sum(cause.during_fault for cause in outcome.causes if cause.outcome == "lost"):
-        yield f"{during:,} of the lost messages were acknowledged during the fault, so a longer one may lose more."
-    before = next((fault["before"]["acknowledged"] for fault in faults.values() if fault["before"]), 0)
+        yield f"{during:,} of the lost messages were acknowledged after the fault began; a longer one may lose more."
+    before = max((fault["before"]["acknowledged"] for fault in faults.values() if fault["before"]), default=0)
     older = sum(cause.messages - cause.during_fault for cause in outcome.causes if cause.age_s)
     if before and older >= NEARLY_ALL * before:
         yield "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."

@@ -7,7 +7,7 @@ import pytest
 from checkers.claims import Claims
 from checkers.summary import Cause
 from lab.assessment.events import EVENTS, Target
-from lab.assessment.rows import row_of
+from lab.assessment.rows import row_of, why_nothing_at_risk
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
@@ -49,6 +49,18 @@ def test_a_loss_without_a_cause_is_not_called_old():
     why = ("500 are lost.", "They were sent 9–19 s.", "For the same messages read-as-written fails, too.")
     losing = row(outcome=replace(SURVIVED, verdict="invalid", lost=500, why=why, causes=causes))
     assert (losing.reason, losing.notes) == ("The lost messages were sent 9–19 s.", ())
+
+
+def test_only_a_loss_of_nearly_all_messages_before_the_last_fault_may_reach_further_back():
+    losing = replace(SURVIVED, verdict="invalid", lost=160, causes=(Cause("taken-over", "lost", 160, (), (0.0, 4.0)),))
+    assert "reaches back" in row(outcome=losing).notes[0]
+    faults = {"lag": FAULT, "leader": FAULT | {"before": {"acknowledged": 310}}}
+    assert not row_of(EVENT["kill-leader"], Claims(), replace(losing, examined={"faults": faults}), "", None).notes
+
+
+@pytest.mark.parametrize(("producers", "is_survived"), [("none visible", False), ("after heal", True)])
+def test_a_full_disk_that_nobody_noticed_is_not_survived(producers, is_survived):
+    assert bool(why_nothing_at_risk(SURVIVED, {"disk": FAULT | {"producers": producers}})) is not is_survived
 
 
 def test_a_fault_that_the_lab_cannot_give_a_system_is_refused_unless_it_plays_the_operator():
