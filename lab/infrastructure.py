@@ -199,6 +199,10 @@ class NodeProcesses(world.Processes, world.GracefulTermination, Protocol):
         """Send the node's ping request to its port, from inside its host."""
         ...
 
+    async def delete_store(self, node: str) -> str:
+        """Delete the store of a dead node as an operator would, who means to start it again. Raises LeverError."""
+        ...
+
     def destroyed_by(self, node: str) -> str | None:
         """Return the id of the fault that destroyed the node; None if none did, or if it was started again since."""
         ...

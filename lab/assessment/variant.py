@@ -11,7 +11,7 @@ from lab.assessment.events import Event, Step, Target
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, CheckedPlan, check_tables
 from lab.plan_checks.options import RunOptions, apply_options
-from lab.plans.plan import MIN_TIME_LIMIT, SAME, Drain, Plan
+from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
 from lab.plans.topology import property_text
 from lab.systems.configuration import Configuration
 from lab.systems.registry import product_of
@@ -24,8 +24,9 @@ COMMON_LOAD: Final = {"rate": 50, "clients": 16, "hosts": 2, "message_bytes": 30
 """The same for all candidates. A cluster that syncs every message keeps up with this rate on a slow disk."""
 OWN_LOAD: Final = {"operation_timeout": "3s"}  # a JVM that has just started needs more than a second
 CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
-BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart"}
-"""An operator gives the promoted node the settings of the old leader."""
+BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart", "returns": EMPTY}
+"""An operator gives the promoted node the settings of the old leader. That one comes back with an empty store, since
+the end of its log may differ from the new leader's, and Apache's slaves never repair that."""
 _SETTING_TABLES: Final = ("master", "broker", "slave", "namesrv", "proxy")
 
 

@@ -29,6 +29,16 @@ class NodeTable(ABC, Generic[Process]):
     async def start(self, node: str) -> str:
         """Start the node's next incarnation."""
 
+    @abstractmethod
+    async def destroy(self, node: str, fault_id: str) -> str:
+        """Kill the node if it runs, and delete its store."""
+
+    async def delete_store(self, node: str) -> str:
+        """Delete the store of a dead node as an operator would, who means to start it again. Raises LeverError."""
+        done = await self.destroy(node, "")
+        del self._destroyed[node]
+        return done
+
     def declare(self, spec: NodeSpec) -> None:
         """Register a node, or change how its next incarnation runs."""
         self._specs[spec.name] = spec

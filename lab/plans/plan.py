@@ -74,7 +74,8 @@ SWITCH = "switch"
 DISKS = ("folder", "ext4", "xfs")
 PROMOTE_BYS = ("call", "restart", SWITCH)
 AS_IT_WAS = "as-it-was"
-RETURNS = ("as-slave", AS_IT_WAS)
+EMPTY = "empty"
+RETURNS = ("as-slave", AS_IT_WAS, EMPTY)
 SAME = "same"
 MASTER_ROLES = ("ASYNC_MASTER", "SYNC_MASTER")
 
@@ -231,8 +232,8 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     returns: Annotated[
         str,
         key_doc(
-            "mode master-slave: how a former master returns after another one was promoted: as-slave, or "
-            "as-it-was, with its old configuration file",
+            "mode master-slave: how a former master returns after another one was promoted: as-slave; empty, "
+            "as a slave without its store; or as-it-was, with its old configuration file",
             AS_IT_WAS,
             words=RETURNS,
         ),

@@ -122,13 +122,29 @@ class ServiceWatch:
             self._report(done)
 
     async def recovery(self, clock: LoadClock) -> None:
-        """Wait after the last fault until the cluster serves, consumers get messages, and all replicas are level."""
+        """Wait after the last fault until the cluster serves, no producer's sends fail any more, consumers get
+        messages, and all replicas are level."""
         cluster = self._cluster
         longest_s = min(max(cluster.system.declaration.recover_s, cluster.plan.drain.recover_within.s), LONGEST_S)
         sends, deliveries = self._sends(clock), self._deliveries(clock)
         if await _await(clock, lambda: [sends(), deliveries()][0], clock.now() + int(longest_s * 1e9)):
-            deadline_ns = clock.now() + STRAGGLERS_NS + int(self._redelivery_s() * 1e9)
-            await _await(clock, lambda: all([sends(), deliveries(), self._state.is_level()]), deadline_ns)
+            routes_ns = cluster.plan.load.route_poll.ns if cluster.topology.namesrvs else 0
+            deadline_ns = clock.now() + STRAGGLERS_NS + routes_ns + int(self._redelivery_s() * 1e9)
+            tests = (sends, deliveries, self._no_failures(clock), self._state.is_level)
+            await _await(clock, lambda: all([test() for test in tests]), deadline_ns)  # noqa: C419 - each takes in counts
+
+    def _no_failures(self, clock: LoadClock) -> Callable[[], bool]:
+        """Return a test of whether no send has failed for long enough. Some producers may still ask the old leader
+        while the others have found the new one."""
+        failures, since_ns = -1, 0
+
+        def holds() -> bool:
+            nonlocal failures, since_ns
+            if (count := sum(worker.fail + worker.info + worker.weak for worker in self._progress())) != failures:
+                failures, since_ns = count, clock.now()
+            return clock.now() - since_ns >= SERVING.ns
+
+        return holds
 
     def _redelivery_s(self) -> float:
         """Return for how long the group may wait for a consumer that a fault has hit; 0 if none was hit."""

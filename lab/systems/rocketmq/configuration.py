@@ -156,7 +156,10 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
         reading.assumed.append(f"Of the {len(built.groups)} groups, which replicate alike, {groups} are built.")
     if built.mode == MASTER_SLAVE and size > 1:
         reading.tables["cluster"] |= {"promote_by": "restart", "promote_as": SAME}
-        reading.assumed.append("An operator promotes a slave by starting it again with the settings of its master.")
+        reading.assumed.append(
+            "An operator promotes a slave by starting it again with the settings of its master, and brings the former "
+            "master back as a slave with an empty store."
+        )
     if built.mode == CONTROLLER and size == 1:
         reading.assumed.append("A group has as many brokers as files; add the file of each replica.")
     reading.assumed.append(

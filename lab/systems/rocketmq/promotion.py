@@ -4,7 +4,7 @@ them."""
 from collections.abc import Callable, Collection
 from typing import Final
 
-from lab.plans.plan import AS_IT_WAS, SAME, SWITCH, Plan
+from lab.plans.plan import AS_IT_WAS, EMPTY, SAME, SWITCH, Plan
 from lab.plans.topology import Topology
 from lab.systems.contract import RunningCluster
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
@@ -33,7 +33,7 @@ class SlavePromotion:
         before = system.assigned(node)
         master_role = settings_of(plan, master=True).get("brokerRole", "ASYNC_MASTER")
         new_role = Assigned(master_role if plan.cluster.promote_as == SAME else plan.cluster.promote_as, 0)
-        switched = ""
+        switched, emptied = "", []
         if plan.cluster.promote_by == SWITCH:
             if not isinstance(system, SwitchCalls):
                 raise LeverError("these nodes switch no masters; set cluster.promote_by = restart")
@@ -47,11 +47,13 @@ class SlavePromotion:
                     self.old_files[other] = old_role
                 else:
                     supervisor.declare(system.prepare(other))
+                if plan.cluster.returns == EMPTY and supervisor.state(other) is NodeState.DEAD:
+                    emptied.append(await supervisor.delete_store(other))
         system.assign(node, new_role)
         self.old_files.pop(node, None)
         changed()  # before the role changes, so that no answer is recorded as stronger than it is
         supervisor.declare(system.prepare(node))
-        return switched or await self._apply_role(cluster, node, new_role)
+        return "; ".join([switched or await self._apply_role(cluster, node, new_role), *emptied])
 
     async def demote_replaced(self, cluster: RunningCluster, leaders: Collection[str]) -> list[str]:
         """Make slaves of masters that were replaced while they were running, which ends the promotion procedure."""
@@ -73,8 +75,11 @@ class SlavePromotion:
 
     async def _apply_role(self, cluster: RunningCluster, node: str, role: Assigned) -> str:
         """Make a running broker take the role that its configuration already has. Raises LeverError."""
-        if self._plan.cluster.promote_by != "restart":
+        returns_empty = self._plan.cluster.returns == EMPTY and not role.master
+        if self._plan.cluster.promote_by != "restart" and not returns_empty:
             return await self._nodes.change_role(node, role)
         stopped = await cluster.supervisor.terminate(node, TERMINATE_S)
+        if returns_empty:
+            stopped += f"; {await cluster.supervisor.delete_store(node)}"
         started = await cluster.supervisor.start(node)
         return f"{stopped}; set brokerId={role.broker_id} and brokerRole={role.role} in its configuration; {started}"

@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 
 import pytest
+import zstandard
 
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
@@ -88,3 +89,19 @@ def test_the_stored_plan_keeps_the_waits(tmp_path):
     plan = build_plan({"fault": [KILL]}, "test")
     (tmp_path / "plan.toml").write_text(write_plan(plan))
     assert build_plan(read_plan(tmp_path / "plan.toml"), "stored") == plan
+
+
+@pytest.mark.parametrize(
+    ("kind", "role", "verdict"),
+    [("kill:leader", "SYNC_MASTER", "valid"), ("partition:isolate:leader,clients=free", "ASYNC_MASTER", "invalid")],
+)
+def test_a_former_master_returns_empty_and_the_load_lasts_until_no_send_fails(kind, role, verdict, tmp_path):
+    cluster = {"mode": "master-slave", "promote_by": "restart", "promote_as": "same", "returns": "empty"}
+    steps = [KILL | {"kind": kind, "for": "8s"}, {"kind": "promote:follower", "during": "kill", "at": "3s"}]
+    load = {**SMALL["load"], "route_poll": "15s"}
+    tables = {**SMALL, "simulated": True, "cluster": cluster, "load": load, "master": {"brokerRole": role}}
+    result = run_plan(check_tables(tables | {"fault": steps}, NOWHERE), tmp_path)
+    history = zstandard.open(result.folder.path / "history.jsonl.zst", "rt").read()
+    assert history.count("deleted the store of broker-a-0") == 1
+    assert json.loads(result.folder.verdict.read_text())["faults"][0]["rto"]["state"] != "never"
+    assert result.verdict.valid.word == verdict, result.verdict.why
