@@ -16,11 +16,11 @@ from lab.systems.files.api import (
     Settings,
     Status,
     Stored,
-    Transactor,
     Words,
 )
+from lab.systems.programs import Habit, ProgramGuide
 
 __all__ = [
-    "Client", "Consumer", "Delivery", "Limit", "MessageSystem", "NeverComplete", "NoSuchTopic", "Node", "NotStored",
-    "Program", "Promise", "Role", "Settings", "Status", "Stored", "Transactor", "Words",
+    "Client", "Consumer", "Delivery", "Habit", "Limit", "MessageSystem", "NeverComplete", "NoSuchTopic", "Node",
+    "NotStored", "Program", "ProgramGuide", "Promise", "Role", "Settings", "Status", "Stored", "Words",
 ]  # fmt: skip

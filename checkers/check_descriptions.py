@@ -249,6 +249,17 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "exit-of-a-hurt-node": "Note: a node exited while its disk failed, its log was damaged or it starved.",
         },
     ),
+    "programs-go-on": Description(
+        "Did your own programs go on after the faults, and handle every message?",
+        "after `lab try` or a test that found one of these",
+        {
+            "never-handled": "Consumers went on with later messages, and never handled these.",
+            "stored-twice": "Several messages have one key; a note unless `--once stored` is given.",
+            "handled-twice": "A key was handled several times; a note unless `--once handled` is given.",
+            "standstill": "Undecided: a producer that still ran, or consumers that had work, did not go on in time.",
+            "unproven": "Undecided: a program failed, or a fault or a read is not proven.",
+        },
+    ),
     "invariants-hold": Description(
         "Do the brokers' packets and positions agree with their disks at every step?",
         "in simulated runs",

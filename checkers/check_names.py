@@ -35,6 +35,7 @@ NAMES: Final[Mapping[str, str]] = {
     "C23": "transactions-hold",
     "C24": "received-until-acknowledged",
     "C25": "invariants-hold",
+    "C26": "programs-go-on",
     "delivery": "delivery",
 }
 """The name of each check by its code."""

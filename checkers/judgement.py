@@ -39,6 +39,7 @@ from checkers.checks.replication.positions_go_forward import check_positions
 from checkers.checks.replication.replicas_agree import check_replicas_agree
 from checkers.checks.replication.reported_terms import has_reported_terms
 from checkers.checks.service.monitoring_notices import check_monitoring, is_watched
+from checkers.checks.service.programs_go_on import check_programs
 from checkers.checks.service.progress_with_quorum import check_no_hang, check_progress, hangs
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.checks.service.routes_lead_to_leaders import check_routes
@@ -51,6 +52,7 @@ from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.history.builder import build_history, load_history
 from checkers.history.columns import History
 from checkers.history.event import Event
+from checkers.history.meta import PROGRAM_FINDING
 from checkers.run_verdict import INTERRUPTED as INTERRUPTED
 from checkers.run_verdict import not_applicable, unreadable_verdict, verdict_of
 from checkers.verdict import Record, Verdict
@@ -125,6 +127,7 @@ CHECKERS: Final[tuple[Checker, ...]] = (
         "C23", "transactions hold", check_transactions, lambda facts: facts.history.meta.workload == "transactions"
     ),
     Checker("C24", "messages come until they are acknowledged", check_received, has("receive")),
+    Checker("C26", "programs go on, and handle every message", check_programs, has(PROGRAM_FINDING)),
     Checker("delivery", "consumers get every promised message", check_delivery),
 )
 """All checkers in the order they run."""

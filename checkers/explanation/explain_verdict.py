@@ -229,6 +229,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         beginning = f"{missing} may be lost, and" if undecided else "No acknowledged message is known to be lost, but"
         if failing == [MONITORING]:
             return f"{beginning} the monitoring did not keep its bound."
+        if failing == ["C26"]:
+            return f"{beginning} the programs did not handle or store each message as often as demanded."
         checks = "one check fails" if len(failing) == 1 else f"{len(failing)} checks fail"
         return f"{beginning} the cluster broke other promises: {checks}."
     if undecided and not facts.span.drained:

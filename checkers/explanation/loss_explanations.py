@@ -362,9 +362,10 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     if (setting := weaknesses.to_copy) is not None and takeover is not None:
         change |= setting.change
         faults.append(takeover)
+        at_most = "at most " if meta.programs_wait_for else ""
         sentences.append(
-            f"{answer} meant {setting.copies} of {len(group.nodes)} copies{setting.because}, which allows a "
-            f"loss by {takeover.title} at {at(takeover.inject_end)}."
+            f"{answer} meant {at_most}{setting.copies} of {len(group.nodes)} copies"
+            f"{setting.because}, which allows a loss by {takeover.title} at {at(takeover.inject_end)}."
         )
     power = next((window for window in later if window.has(Effect.LOSES_UNSYNCED)), None)
     if (setting := weaknesses.to_sync) is not None and power is not None:
@@ -376,6 +377,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
         )
     if not sentences:
         return None
+    sentences += promised_to_programs(facts) if meta.programs_wait_for else []
     return LossExplanation("allowed-by-setting", (f"{sent_text(loss)}.", *sentences), change, tuple(faults))
 
 

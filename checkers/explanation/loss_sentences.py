@@ -81,7 +81,7 @@ def last_seen_text(facts: Facts, loss: Loss) -> str:
     lost = np.zeros(len(history.values), dtype=bool)
     lost[history.sends.value[loss.rows]] = True
     copies_by_node = copies_in_logs(facts, loss)
-    sent = f"{sent_text(loss)}, and no known cause explains the loss."
+    sent = f"{sent_text(loss)}{'' if history.meta.program_habits else ', and no known cause explains the loss'}."
     if copies_by_node:
         nodes_text = joined([f"{node} ({count:,})" for node, count in copies_by_node.items()])
         return f"{sent} In the end there are copies in the log of {nodes_text}, out of the readers' reach."
@@ -106,6 +106,11 @@ def promised_to_programs(facts: Facts) -> list[str]:
     meta = facts.history.meta
     if meta.workload != APPLICATION or not meta.groups:
         return []
+    if meta.program_habits:
+        return meta.program_habits
+    if meta.programs_wait_for:
+        waits = f"only for a program that waits for {meta.programs_wait_for}"
+        return [f"The promise of the lab's own client holds {waits}; check that yours reports a key only after that."]
     group, answer = next(iter(meta.groups.values())), capitalized(meta.words.an_acknowledgement)
     meaning = f"{answer} meant {group.copies} of {len(group.nodes)} copies"
     return [f"{meaning}; check that the program reports a key only after it."]

@@ -125,6 +125,8 @@ class Gates(msgspec.Struct, frozen=True):
     info_ratio: float = 0.05
 
 
+PROGRAM_FINDING: Final = "program-finding"
+"""The event of a finding about users' programs; its value has a `kind`, a `severity` and a `text`."""
 APPLICATION: Final = "application"
 """The workload of a run in which a user's own program sent the messages. Its output says which were acknowledged."""
 
@@ -189,6 +191,10 @@ class Meta(msgspec.Struct, frozen=True):
     hosts: dict[str, str] = msgspec.field(default_factory=dict)
     clients: list[str] = msgspec.field(default_factory=list)
     programs: list[str] = msgspec.field(default_factory=list)
+    programs_wait_for: str = ""
+    """What these programs must wait for to get the promise of the lab's client, if they may ask for less."""
+    program_habits: list[str] = msgspec.field(default_factory=list)
+    """Sentences about how the programs were seen to send, so that an acknowledgement promises less."""
     apart: bool = False
     simulated: bool = False
     progress: Progress = msgspec.field(default_factory=Progress)

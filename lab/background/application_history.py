@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from checkers.history.event import SEND_OK
-from checkers.history.meta import APPLICATION
+from checkers.history.meta import APPLICATION, PROGRAM_FINDING
+from checkers.verdict import Severity
 from lab.recording.event import LAB, Event, event
+from lab.systems.programs import ProgramGuide
 
 NOT_APPLICABLE: Final = {
     **dict.fromkeys(
@@ -51,6 +53,34 @@ class Reading:
     found: Mapping[str, Mapping[str, Sequence[tuple[str, int]]]]
 
 
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """Something other than a loss that was found while the programs ran; `programs-go-on` lists the kinds."""
+
+    kind: str
+    severity: Severity
+    text: str
+
+
+def with_other_client(cluster_meta: Mapping[str, Any], guide: ProgramGuide, habits: Sequence[str]) -> dict[str, Any]:
+    """Return the description of a cluster whose messages come from programs, and not from the lab's client. No setting
+    of that client is advised then, and its promise is not theirs. ``habits`` say how the programs were seen to send."""
+    claims, meta = dict(cluster_meta.get("claims", {})), {**cluster_meta, "program_habits": list(habits)}
+    if not guide.waits_for:
+        return meta
+
+    def of_servers(settings: Mapping[str, str]) -> dict[str, str]:
+        return {k: v for k, v in settings.items() if not k.startswith("client.") and k not in guide.client_settings}
+
+    for name in ("to_copy", "to_copy_after_promotion", "to_sync", "to_write"):
+        settings = of_servers((claims.get(name) or {}).get("settings", {}))
+        is_futile = bool(habits) and name.startswith("to_copy")
+        claims[name] = {"settings": settings} if settings and not is_futile else None
+    promise = f"what an acknowledgement promises depends on the program: it must wait for {guide.waits_for}"
+    settings = of_servers(meta.get("settings") or {})
+    return meta | {"claims": claims, "settings": settings, "promise": promise, "programs_wait_for": guide.waits_for}
+
+
 def application_meta(
     cluster_meta: Mapping[str, Any], name: str, started: Mapping[str, Any], programs: Sequence[str]
 ) -> Event:
@@ -80,6 +110,7 @@ def application_events(
     topic: str,
     start_ns: int,
     end_ns: int,
+    findings: Iterable[Finding] = (),
 ) -> Iterator[Event]:
     """Yield what the programs reported and what the readings found, in the order of time. Each time is later than the
     one before.
@@ -111,6 +142,9 @@ def application_events(
     timed += [(start_ns, _phase("load-begin")), (load_end, _phase("load-end"))]
     if last_readings:
         timed.append((max(reading.ended_ns for reading in last_readings.values()), _phase("drain-end")))
+    for finding in findings:
+        value = {"kind": finding.kind, "severity": finding.severity.value, "text": finding.text}
+        timed.append((end_ns, event(0, LAB, "info", PROGRAM_FINDING, value)))
     previous = 0
     for t_ns, item in sorted(timed, key=lambda pair: pair[0]):
         previous = max(previous + 1, t_ns - start_ns)

@@ -11,7 +11,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.safe_files import replace_file
-from lab.background.application_history import Acknowledgement, Reading, application_events, application_meta
+from lab.background.application_history import (
+    Acknowledgement,
+    Finding,
+    Reading,
+    application_events,
+    application_meta,
+    with_other_client,
+)
 from lab.errors import LabError
 from lab.interpreter import python_command
 from lab.recording.event import Event, encode_line
@@ -19,11 +26,13 @@ from lab.recording.merge import merge_journals
 from lab.recording.rundir import RunDir
 from lab.run.lab_journal import started
 from lab.stored.outcome import Outcome, read_outcome
+from lab.systems.programs import ProgramGuide
 
 PROGRAMS: Final = "programs"
 """The journal with what the programs reported. The faults are in the journal of the lab."""
 SUMMARY: Final = "summary.md"
 JUDGE_S: Final = 120.0
+THE_TEST: Final = "the test"  # stands for a program in the report
 
 
 class ApplicationRecording:
@@ -31,23 +40,36 @@ class ApplicationRecording:
 
     def __init__(self, answer: Mapping[str, Any]) -> None:
         self._start_ns = int(answer["start_ns"])
-        self._cluster_meta: Mapping[str, Any] = answer["meta"]
+        self.guide = ProgramGuide(**answer["guide"])
         self.readings: list[Reading] = []
-        self.caveats: list[str] = self._cluster_meta["claims"].get("caveats", [])
+        self.findings: list[Finding] = []
+        claims = answer["meta"]["claims"]
+        self.recovery_s: float = claims.get("recovery_s", 0.0)
+        self.caveats: list[str] = claims.get("caveats", [])
         """What a reader of any result must know about the cluster."""
+        if changed := ", ".join(f"{key}={shlex.quote(value)}" for key, value in self.guide.changed_settings.items()):
+            self.caveats = [*self.caveats, f"The servers differ from their vendor's defaults: {changed}."]
+        self._cluster_meta: Mapping[str, Any] = {**answer["meta"], "claims": {**claims, "caveats": self.caveats}}
 
     def write_report(
-        self, folder: RunDir, acknowledgements: Sequence[Acknowledgement], programs: Sequence[str], topic: str
+        self,
+        folder: RunDir,
+        acknowledgements: Sequence[Acknowledgement],
+        programs: Sequence[str],
+        topic: str,
+        habits: Sequence[str] = (),
     ) -> Outcome | str:
         """Judge what was recorded so far and write its page, as the function `write_report` does. ``programs`` has the
-        names of all programs, and ``topic`` is that of keys that the test has looked for nowhere."""
+        names of all programs, and ``topic`` is that of keys that the test has looked for nowhere. ``habits`` say how
+        the programs were seen to send."""
         name, command = _test_and_command()
-        start = {**started(self._start_ns), "command": command}
-        meta = application_meta(self._cluster_meta, name, start, programs)
+        start, cluster_meta = {**started(self._start_ns), "command": command}, self._cluster_meta
+        if {one.program for one in acknowledgements} != {THE_TEST}:
+            cluster_meta = with_other_client(cluster_meta, self.guide, habits)
         events = application_events(
-            acknowledgements, self.readings, programs, topic, self._start_ns, time.monotonic_ns()
+            acknowledgements, self.readings, programs, topic, self._start_ns, time.monotonic_ns(), self.findings
         )
-        return write_report(folder, [meta, *events])
+        return write_report(folder, [application_meta(cluster_meta, name, start, programs), *events])
 
 
 def _test_and_command() -> tuple[str, str]:

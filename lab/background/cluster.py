@@ -12,23 +12,26 @@ import itertools
 import os
 import shutil
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
 
-from lab.background.application_history import Acknowledgement
-from lab.background.application_report import ApplicationRecording
+from checkers.verdict import Severity
+from lab.background.application_history import Acknowledgement, Finding
+from lab.background.application_report import THE_TEST, ApplicationRecording
 from lab.background.blocking_clients import BlockingConsumer, BlockingProducer
 from lab.background.client_thread import ClientThread
 from lab.background.cluster_arguments import tables_of_arguments
 from lab.background.control_socket import ask, wait_for_end
 from lab.background.differences import LoggedDifferences, warn_of
-from lab.background.loss_explanation import EARLY_COMMIT, FaultTimes, render_loss, render_timeline, render_unhandled
+from lab.background.handling import await_handling, handled_counts, unhandled_finding
+from lab.background.loss_explanation import FaultTimes, render_loss, render_timeline, render_unhandled
 from lab.background.message_keys import count_keys
 from lab.background.messages import Lost, Messages
 from lab.background.program import Program, command_of, name_of
 from lab.background.program_targets import PARTITION, checked_action, isolation_of, split_client_fault
+from lab.background.standstill import RESUME_MIN_S, end_of, interrupting_fault, standstill_text
 from lab.background.startup import reap, start_cluster, with_spare_hosts
 from lab.background.system_clients import SystemConsumer, SystemProducer
 from lab.cluster.manifest import Owner
@@ -45,7 +48,8 @@ RUNS: Final = Path("runs")
 LAST_LINES: Final = 10
 HANDLED_S: Final = 60.0
 POLL_S: Final = 0.05
-THE_TEST: Final = "the test"  # stands for a program in the report
+OWN_TOPIC: Final = "leave it out of topics=[…], and call follow(NAME) so that faults hit its leader."
+SAMPLE_KEYS: Final = 100  # so many first keys of each program are looked for in its connections
 
 
 def cluster(
@@ -143,6 +147,9 @@ class Cluster:
         answer = ask(self._folder, {"do": "record"})
         self.began_ns = int(answer["start_ns"])  # times in `story` and on the report page are counted from here
         self._recording = ApplicationRecording(answer)
+        self.resume_s = max(RESUME_MIN_S, self._recording.recovery_s)  # for a program to go on after a healing
+        self._followed = ""  # the topic of `follow`
+        self._findings_reported = 0
         self._loss_text = ""  # the explanation of lost messages
         self._judgement: list[str] = []  # cause, advice and the place of the report; empty until that is written
         self._sent: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
@@ -166,17 +173,19 @@ class Cluster:
         program: str | Path,
         *arguments: object,
         acknowledged: str | None = None,
+        handled: str | None = None,
         host: str | None = None,
         env: Mapping[str, str] | None = None,
         cwd: str | Path | None = None,
     ) -> Program:
         """Start a program on a host of the cluster. It gets the variables of `environment`: BROKERS has the brokers'
         addresses, with commas between them, and each other role has its own, such as NAMESRV_ADDR or SENTINELS.
+        Further ones have the names that client libraries read.
 
         ``acknowledged`` is a regular expression. Its first group matches, in the program's output, the key of each
-        message that the program regards as safely stored. The program runs on ``client-1`` unless ``host`` names
-        another of `clients`. It can reach the cluster and the programs that run there, and nothing else. Raises
-        PlanError.
+        message that the program regards as safely stored. ``handled`` does the same for the messages that it has
+        handled as a consumer. The program runs on ``client-1`` unless ``host`` names another of `clients`. It can reach
+        the cluster and the programs that run there, and nothing else. Raises PlanError.
         """
         folder = Path.cwd() if cwd is None else Path(cwd).absolute()
         environment = {"PYTHONUNBUFFERED": "1", **os.environ, **self.environment, **(env or {})}
@@ -190,8 +199,14 @@ class Cluster:
         }
         number = next(self._numbers)  # makes the names unique, since each program has its own output file
         name = f"{name_of(program, arguments, folder)}-{number}"
-        self._programs.append(Program(self._folder, name, command, acknowledged))
+        self._programs.append(Program(self._folder, name, command, acknowledged, handled))
         return self._programs[-1]
+
+    def follow(self, topic: str) -> bool:
+        """Let faults go by the leaders of a topic that a program creates itself, and that is therefore not among the
+        ``topics``, from when it exists. Returns whether it exists now."""
+        self._followed = topic
+        return bool(self._ask({"do": "follow", "topic": topic})["exists"])
 
     def fault(self, spec: str, *programs: Program) -> Fault:
         """Inject a fault now, in the notation of `lab faults`: kill:leader, partition:halves, destroy:master, …
@@ -206,7 +221,7 @@ class Cluster:
             spec, programs = client_fault[0], self._programs_on(client_fault[1], client_fault[0])
         if any(program not in self._programs for program in programs):
             raise PlanError("after the fault, name programs that spawn() of this cluster has returned")
-        action = checked_action(spec) if programs else ""
+        action, asked_ns = checked_action(spec) if programs else "", time.monotonic_ns()
         if action == PARTITION:
             spec = isolation_of([program.host for program in programs])
         if action in ("", PARTITION):
@@ -219,7 +234,7 @@ class Cluster:
                     program.note_kill()
         done = answer["done"].replace(f"{self.folder}/", "")
         times = FaultTimes(answer["id"], answer["spec"], done, answer["lasts"], answer["t_ns"])
-        times.programs = tuple(program.name for program in programs)
+        times.programs, times.asked_ns = tuple(program.name for program in programs), asked_ns
         self._faults.append(times)
         if not answer["proven"]:
             raise UnprovenError(f"the fault is not proven to have taken effect: {answer['said']}")
@@ -237,7 +252,8 @@ class Cluster:
 
     def messages(self, topic: str, *, key: str | None = None) -> Messages:
         """Return the messages of a topic. ``key`` is a regular expression that finds the key in a message's body."""
-        return Messages(topic, key, None, self._ask, self._explain, self._recording.readings.append)
+        record = self._recording.readings.append
+        return Messages(topic, key, None, self._ask, self._explain, record, self._handled_keys, self._standstill)
 
     def unhandled(
         self, keys: Iterable[object], *programs: Program, timeout_s: float = HANDLED_S, timeout: float | None = None
@@ -253,23 +269,15 @@ class Cluster:
         expected = list(count_keys(keys))
         if not expected or not programs:
             raise UnprovenError("unhandled() needs keys that were acknowledged, and programs that handle them")
-        deadline = time.monotonic() + timeout_s
-        while True:
-            ended = all(program.ended for program in programs)
-            handled = {key for program in programs for key in program.acknowledged}
-            missing = [key for key in expected if key not in handled]
-            if not missing:
-                return Lost()
-            if ended or time.monotonic() >= deadline:
-                faults = [fault for fault in self._faults if {one.name for one in programs} & set(fault.programs)]
-                if still_open := [fault.spec for fault in faults if fault.healed_ns is None]:
-                    raise UnprovenError(f"{len(missing)} keys are not handled yet: heal {still_open[0]} first")
-                names = ", ".join(program.name for program in programs)
-                waited_for = f"{names}, which {'have ended' if ended else f'had {timeout_s:g} s'}"
-                text = render_unhandled(missing, len(expected), waited_for, self._times(), self._faults, self.began_ns)
-                is_killed = any(fault.spec.startswith("kill") for fault in faults)
-                return self._record_loss(missing, f"{text}\n{EARLY_COMMIT}" if is_killed else text)
-            time.sleep(POLL_S)
+        if not (missing := await_handling(expected, programs, timeout_s)):
+            return Lost()
+        if still_open := [fault.spec for fault in self._faults_of(programs) if fault.healed_ns is None]:
+            raise UnprovenError(f"{len(missing)} keys are not handled yet: heal {still_open[0]} first")
+        names, ended = ", ".join(program.name for program in programs), all(program.ended for program in programs)
+        waited_for = f"{names}, which {'have ended' if ended else f'had {timeout_s:g} s'}"
+        text = render_unhandled(missing, len(expected), waited_for, self._times(), self._faults, self.began_ns)
+        self.note(unhandled_finding(missing, expected, programs, self._faults))
+        return self._record_loss(missing, "\n".join([text, *self.handling_advice(programs)]))
 
     def producer(self, group: str = "brokerlab-test") -> BlockingProducer | SystemProducer:
         """Return a producer for the test's own code."""
@@ -338,6 +346,30 @@ class Cluster:
         self._differences_told += len(texts)
         return texts
 
+    # --- for explanations
+
+    def habits(self) -> dict[str, list[str]]:
+        """Return sentences about what the programs' connections show: how a program "sends" or "receives" so that
+        messages can get lost, and why a topic that it "creates" was refused. Nothing if the cluster is gone."""
+        keys = [key[:200] for program in self._programs for key in list(program.times)[:SAMPLE_KEYS]]
+        topics = [*self.topics, self._followed, *(reading.topic for reading in self._recording.readings)]
+        try:
+            return self._ask({"do": "habits", "topics": topics, "keys": keys[: 2 * SAMPLE_KEYS]})
+        except LabError:
+            return {"sends": [], "receives": [], "creates": []}
+
+    def handling_advice(self, programs: Sequence[Program]) -> list[str]:
+        """Return sentences about why these consumers may have left messages unhandled."""
+        seen, remedy = self.habits()["receives"], self._recording.guide.late_acknowledgement
+        if not seen and not any(fault.spec.startswith("kill") for fault in self._faults_of(programs)):
+            return []
+        rule = "A consumer loses what it has acknowledged and not yet handled when it is killed or cut off"
+        return [*seen, f"{rule}: {remedy}." if remedy else f"{rule}."]
+
+    def note(self, finding: Finding) -> None:
+        """Add a finding about the programs to the report."""
+        self._recording.findings.append(finding)
+
     # --- between tests, and the end
 
     def reset(self) -> None:
@@ -386,6 +418,10 @@ class Cluster:
         if not self._judgement:
             self._write_report(has_loss=False)
             lines = [*self._judgement, *lines]
+        elif self._findings_reported < len(self._recording.findings):
+            self._write_report(has_loss=False)
+        for refusal in self.habits()["creates"]:
+            lines.append(f"A program creates a topic that the lab has made ({refusal}): {OWN_TOPIC}")
         for program in self._programs:
             last = program.output.splitlines()[-LAST_LINES:]
             lines += [f"last output of {program.name}:", *(f"  {line}" for line in last or ["nothing"])]
@@ -449,6 +485,29 @@ class Cluster:
             )
         return programs
 
+    def _faults_of(self, programs: Sequence[Program]) -> list[FaultTimes]:
+        return [fault for fault in self._faults if any(program.name in fault.programs for program in programs)]
+
+    def _handled_keys(self) -> Container[str]:
+        return handled_counts([program for program in self._programs if program.is_consumer])
+
+    def _standstill(self, name: str) -> str:
+        """Wait for a program that a fault has interrupted to acknowledge a further key, and say so if it does not. One
+        whose last key the test has waited for may have done its work."""
+        program = next((program for program in self._programs if program.name == name), None)
+        if program is None or not program.has_unawaited_keys:
+            return ""
+        last_ns, is_open = program.acknowledged_ns[-1], any(not (f.lasts or f.healed_ns) for f in self._faults)
+        if is_open or (fault := interrupting_fault(self._faults, last_ns)) is None:
+            return ""
+        while program.acknowledged_ns[-1] == last_ns and not program.ended:
+            if time.monotonic() >= max(map(end_of, self._faults)) / 1e9 + self.resume_s:
+                silence = f"it still runs, and nothing was acknowledged for {self.resume_s:g} s after the healing"
+                self.note(Finding("standstill", Severity.UNDECIDED, text := standstill_text(name, fault, silence)))
+                return f"{text}; if that is expected, call its stop() first"
+            time.sleep(POLL_S)
+        return ""
+
     def _note_healing(self) -> None:
         for program in self._programs:
             program.note_healing()
@@ -472,7 +531,7 @@ class Cluster:
         acknowledgements = [
             Acknowledgement(key, program.name, t_ns)
             for program in self._programs
-            for key, t_ns in program.times.items()
+            for key, t_ns in dict(program.times).items()
         ]
         if not acknowledgements and not self._recording.readings:
             return
@@ -480,8 +539,9 @@ class Cluster:
         looked_for = {text for reading in self._recording.readings for text in reading.found}
         if own := [Acknowledgement(text, THE_TEST, t_ns) for text, t_ns in self._sent.items() if text in looked_for]:
             acknowledgements, programs = [*acknowledgements, *own], [*programs, THE_TEST]
-        topic = next(iter(self.topics), self.plan.load.topic)
-        result = self._recording.write_report(self._folder, acknowledgements, programs or [THE_TEST], topic)
+        topic, habits = self._followed or next(iter(self.topics), self.plan.load.topic), self.habits()["sends"]
+        result = self._recording.write_report(self._folder, acknowledgements, programs or [THE_TEST], topic, habits)
+        self._findings_reported = len(self._recording.findings)
         if isinstance(result, str):
             self._judgement = [f"no report: {result}"]
             return

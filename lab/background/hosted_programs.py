@@ -1,11 +1,13 @@
 """Starts, monitors and ends users' programs on the hosts of a background cluster. The cluster's supervisor runs them
 like nodes, so that none outlives the cluster."""
 
+import asyncio
 import signal
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from lab.background.program_connections import ProgramConnections, relevant_texts
 from lab.background.program_faults import ProgramFault
 from lab.background.program_targets import PROCESS_SPECS
 from lab.infrastructure import NodeSpec
@@ -23,6 +25,7 @@ class HostedPrograms:
         self._cluster = cluster
         self._known: set[str] = set()
         self._retired: set[str] = set()  # ended by the test, so that no healing starts them again
+        self.connections = ProgramConnections()
 
     async def start(self, command: Mapping[str, Any]) -> dict[str, Any]:
         """Run ``argv`` on a host with exactly the environment ``env``. Raises LeverError."""
@@ -43,6 +46,8 @@ class HostedPrograms:
             whole_env=True,
             cwd=Path(command["cwd"]),
         )
+        if self._cluster.system.abilities.habits is not None:
+            self.connections.watch(host, self._cluster.hosts.fd(host))
         pid = await self._cluster.supervisor.spawn(spec)
         self._known.add(name)
         return {"pid": pid, "output": str(folder / "stderr")}
@@ -71,6 +76,12 @@ class HostedPrograms:
             "signal": None if ended is None else ended.signal,
             "t_ns": None if ended is None else ended.t_ns,
         }
+
+    async def habits(self, command: Mapping[str, Any]) -> dict[str, Any]:
+        """Return, by kind, what the programs' connections show about the ``topics`` and the acknowledged ``keys``."""
+        habits_of, beginnings = self._cluster.system.abilities.habits, self.connections.beginnings()
+        habits = (habit for sent, received in beginnings if habits_of for habit in habits_of(sent, received))
+        return await asyncio.to_thread(relevant_texts, habits, command["topics"], command["keys"])
 
     def fault(self, spec: str, names: Sequence[str]) -> ProgramFault:
         """Return a fault of the processes of these programs, which is not injected yet. Raises ValueError."""

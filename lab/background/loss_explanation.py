@@ -9,10 +9,6 @@ from typing import Final
 SHOWN: Final = 10
 SHOWN_CHARS: Final = 100
 """How many characters the shown keys may have together. Pytest shows 640 characters of an explanation, in 8 lines."""
-EARLY_COMMIT: Final = (
-    "a killed consumer loses what it has committed or acknowledged and not yet handled; with librdkafka set "
-    "enable.auto.offset.store=false and store each offset after the handling"
-)
 
 
 @dataclass(slots=True)
@@ -26,6 +22,7 @@ class FaultTimes:
     at_ns: int
     healed_ns: int | None = None
     programs: tuple[str, ...] = ()  # the user's programs at which it is aimed
+    asked_ns: int = 0  # when the test asked for it; a shutdown takes seconds from then on
 
 
 def render_loss(
@@ -42,12 +39,12 @@ def render_loss(
     ``times`` says when each key was acknowledged, and ``checked`` how many keys were looked up. Seconds are counted
     from ``began_ns``. ``judgement`` has the checkers' cause and advice, and where the report page is.
     """
-    lines = [f"{len(lost)} of {checked} acknowledged keys are missing in {topic}: {_keys_text(lost)}"]
+    lines = [f"{len(lost)} of {checked} acknowledged keys are missing in {topic}: {keys_text(lost)}"]
     acknowledged_ns = sorted(times[key] for key in lost if key in times)
     return "\n".join([*lines, *judgement, *render_timeline(faults, began_ns, acknowledged_ns)])
 
 
-def _keys_text(keys: Sequence[str]) -> str:
+def keys_text(keys: Sequence[str]) -> str:
     """Return the first keys and the last one, as many as fit; a single long key is cut."""
     count = min(len(keys), SHOWN)
     while count > 1 and len(", ".join(keys[:count])) > SHOWN_CHARS:
@@ -66,7 +63,7 @@ def render_unhandled(
 ) -> str:
     """Return the explanation of keys that no program has acknowledged. ``waited_for`` names the programs, and how long
     they had."""
-    first = f"{len(keys)} of {expected} keys were acknowledged by none of {waited_for}: {_keys_text(keys)}"
+    first = f"{len(keys)} of {expected} keys were acknowledged by none of {waited_for}: {keys_text(keys)}"
     acknowledged_ns = sorted(times[key] for key in keys if key in times)
     return "\n".join([first, *render_timeline(faults, began_ns, acknowledged_ns)])
 

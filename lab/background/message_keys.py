@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final
 
 from lab.background.program_output import Acknowledged, words_in
@@ -32,6 +32,11 @@ def count_keys(keys: Iterable[object]) -> Counter[str]:
     return counts
 
 
+def is_among(text: str, keys: Container[str]) -> bool:
+    """Return whether an acknowledged text is one of these keys, or a batch of them with commas between them."""
+    return text in keys or ("," in text and all(part.strip(DELIMITERS) in keys for part in text.split(",")))
+
+
 class MessagesByKey:
     """The messages of one topic by their keys. With a ``pattern`` the keys are what it matches in a message's body;
     without one they are the message's keys, its ids and its whole body."""
@@ -41,17 +46,25 @@ class MessagesByKey:
         self.messages = messages
         self._pattern = pattern
         self._by_key: dict[str, list[Message]] = {}
-        self._places: dict[str, set[int]] = {}
+        self._places: dict[str, Counter[int]] = {}  # how many messages have a key in each position
         for message in messages:
             placed_keys = [(place, key) for place, key in self._keys(message) if key]
             for key in {key for _, key in placed_keys}:
                 self._by_key.setdefault(key, []).append(message)
-            for place, key in placed_keys:
-                self._places.setdefault(key, set()).add(place)
+            for place, key in set(placed_keys):
+                self._places.setdefault(key, Counter())[place] += 1
 
     def missing(self, acknowledged: Iterable[str]) -> list[str]:
         """Return the acknowledged keys that no message has; of a batch (see `separate`) only its missing keys."""
         return [part for parts in self.separate(acknowledged).values() for part in parts if part not in self._by_key]
+
+    def copies(self, acknowledged: Iterable[str]) -> dict[str, int]:
+        """Return how many messages have each of the acknowledged keys that any has. They are counted in the position in
+        which most keys are found, since the same text may mean something else in another one."""
+        keys = [key for parts in self.separate(acknowledged).values() for key in parts if key in self._places]
+        usual = Counter(place for key in keys for place in self._places[key])
+        places = {key: self._places[key] for key in keys}
+        return {key: counts[max(counts, key=lambda at: (usual[at], -counts[at]))] for key, counts in places.items()}
 
     def unconfirmed(self, acknowledged: Counter[str]) -> list[str]:
         """Return the acknowledged keys for which a further message could change the result."""
@@ -134,13 +147,13 @@ class MessagesByKey:
         The result is empty if some messages belong to several orders: then the later positions hold just such keys,
         each of them once.
         """
-        places = {key: self._places[key] for key in acknowledged if key in self._places}
+        places = {key: set(self._places[key]) for key in acknowledged if key in self._places}
         usual = Counter(place for key_places in places.values() for place in key_places - {ONLY_KEY}).most_common(1)
         if not usual:
             return []
         usual_places = {usual[0][0], ONLY_KEY}
         elsewhere = [key for key, key_places in places.items() if key_places.isdisjoint(usual_places)]
-        keys_elsewhere = sum(1 for key_places in self._places.values() if key_places - usual_places)
+        keys_elsewhere = sum(1 for key_places in self._places.values() if key_places.keys() - usual_places)
         once = sum(1 for key in elsewhere if len(self._by_key[key]) == 1)
         return (
             elsewhere if len(elsewhere) <= len(places) * SHARE_MIN and once < keys_elsewhere * (1 - SHARE_MIN) else []

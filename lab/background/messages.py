@@ -4,20 +4,23 @@ An incomplete read proves nothing, neither a loss nor its absence: it raises Unp
 """
 
 import base64
-import re
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from lab.background.application_history import Reading
-from lab.background.message_keys import MessagesByKey, count_keys
-from lab.background.program_output import Acknowledged
-from lab.errors import PlanError, UnprovenError
+from lab.background.message_keys import MessagesByKey, count_keys, is_among
+from lab.background.program_output import Acknowledged, compiled
+from lab.errors import UnprovenError
 from nodes.client.messages import Message
 
 READ_S: Final = 30.0
 POLL_S: Final = 0.2
+WITH_CONSUMERS: Final = (
+    "To test such a program, run its consumer too, and let it print each key that it has handled: lab try --consumer "
+    "COMMAND --handled PATTERN, or unhandled() in a test"
+)
 
 
 class Lost(list[str]):
@@ -72,7 +75,11 @@ def messages_in(topic: str, answer: Mapping[str, Any]) -> list[Message]:
 
 
 class Messages:
-    """The messages of one topic. They are read again at each use. ``wires`` is not used."""
+    """The messages of one topic. They are read again at each use. ``wires`` is not used.
+
+    ``handled`` returns the keys that consumers have handled. ``standstill`` takes the name of a program, and says why
+    it is not shown to go on after a fault, or returns an empty string.
+    """
 
     def __init__(
         self,
@@ -82,11 +89,15 @@ class Messages:
         ask: Ask,
         explain: Explain,
         record: Callable[[Reading], None] = lambda reading: None,
+        handled: Callable[[], Container[str]] = frozenset,
+        standstill: Callable[[str], str] = lambda program: "",
     ) -> None:
-        try:
-            self._key = None if key is None else re.compile(key)
-        except re.error as error:
-            raise PlanError(f"key={key!r} is not a pattern: {error}") from None
+        self._key = compiled("key", key)
+        self._handled = handled
+        self._standstill = standstill
+        self._last = MessagesByKey(topic, (), None)
+        self.is_never_complete = False
+        """Whether the last call of `lost` has found that no read can show all messages that the topic has had."""
         self.topic = topic
         self._ask = ask
         self._explain = explain
@@ -104,6 +115,8 @@ class Messages:
         began = time.monotonic()
         while True:
             answer = self._ask({"do": "read", "topic": self.topic, "whole": whole})
+            if answer.get("final"):
+                raise UnprovenError(f"not all messages of {self.topic} can be read: {answer['final']}")
             if not (reasons := answer["why"] or (answer["doubts"] if whole else [])):
                 return messages_in(self.topic, answer)
             if self._has_vanished(answer, began, reasons):
@@ -114,7 +127,8 @@ class Messages:
         """Return those of the keys that no message has, neither as its key or id nor as its body.
 
         With ``messages(topic, key=PATTERN)`` the key is what the pattern matches in the body. Raises UnprovenError if
-        there are no keys, since a program without any acknowledgement proves nothing.
+        there are no keys, since a program without any acknowledgement proves nothing. Where consumers remove messages,
+        the keys that a program has printed as ``handled`` are not missing.
         """
         acknowledged = count_keys(keys)
         if not acknowledged:
@@ -123,12 +137,16 @@ class Messages:
                 f"no key was acknowledged, so this does not show whether {self.topic} loses messages{no_keys_text}"
             )
         begun_ns = time.monotonic_ns()
-        stored = self._look_up(acknowledged)
+        stored, final = self._look_up(acknowledged)
+        self._last, self.is_never_complete, count = stored, bool(final), len(acknowledged)
+        removed = self._removed(stored, acknowledged) if final else set()
+        acknowledged = Counter({key: times for key, times in acknowledged.items() if key not in removed})
         missing, incomplete = stored.missing(acknowledged), stored.acknowledged_more_often(acknowledged)
-        count = len(acknowledged)
         if missing:
-            elsewhere = self._elsewhere(acknowledged) if len(missing) == count else ""
-            if doubt_text := elsewhere or stored.doubt_text(missing, count):
+            if final:
+                unseen = f"{len(missing)} of {count} keys ({missing[0]}, …) were not found in {self.topic}"
+                raise UnprovenError(f"{unseen}, and need not be lost: {final}. {WITH_CONSUMERS}")
+            if doubt_text := self._elsewhere(missing, acknowledged) or stored.doubt_text(missing, count):
                 raise UnprovenError(doubt_text)
         elif incomplete:
             raise UnprovenError(
@@ -149,35 +167,55 @@ class Messages:
                 "that acknowledged= matches, and were not checked: for a batch use a pattern that matches "
                 "each of its keys separately, or all of them with commas between them"
             )
-        self._record(Reading(self.topic, begun_ns, time.monotonic_ns(), stored.places_of(acknowledged)))
-        if not missing and isinstance(keys, Acknowledged) and keys.failure_text:
-            raise UnprovenError(f"all acknowledged keys are in {self.topic}, but {keys.failure_text}")
+        places = stored.places_of(acknowledged)
+        places |= {key: {key: [(f"{self.topic}/handled/0", at)]} for at, key in enumerate(removed)}
+        self._record(Reading(self.topic, begun_ns, time.monotonic_ns(), places))
+        printed = None if missing or not isinstance(keys, Acknowledged) else keys
+        if printed is not None and (problem := printed.failure_text or self._standstill(printed.program)):
+            raise UnprovenError(f"all acknowledged keys are in {self.topic}, but {problem}")
         return self._explain(self.topic, missing, list(acknowledged)) if missing else Lost()
 
-    def _look_up(self, acknowledged: Counter[str]) -> MessagesByKey:
-        """Read until all keys are found, or until complete reads have lacked the same keys for long enough."""
-        stored = self._read_once(self.topic, whole=False)[0]  # a proof of completeness may be slow
-        if not stored.unconfirmed(acknowledged):
-            return stored
+    def duplicates(self, keys: Iterable[str]) -> list[str]:
+        """Return those of the keys that more than one message has. Raises UnprovenError unless the read is proven
+        complete."""
+        stored = MessagesByKey(self.topic, self.read(whole=True), self._key)
+        return [key for key, count in stored.copies(count_keys(keys)).items() if count > 1]
+
+    def last_copies(self, keys: Iterable[str]) -> dict[str, int]:
+        """Return how many messages the last call of `lost` has seen with each of these keys, if any."""
+        return self._last.copies(keys)
+
+    def _removed(self, stored: MessagesByKey, acknowledged: Counter[str]) -> set[str]:
+        """Return the keys that are not found, and that a consumer has handled."""
+        handled = self._handled()
+        texts = stored.separate(acknowledged)
+        return {text for text, keys in texts.items() if is_among(text, handled) and stored.missing(keys)}
+
+    def _look_up(self, acknowledged: Counter[str]) -> tuple[MessagesByKey, str]:
+        """Read until all keys are found, or until complete reads have lacked the same keys for long enough. Returns the
+        last read, and the reason if no read can become complete."""
+        stored, answer = self._read_once(self.topic, whole=False)  # a proof of completeness may be slow
+        if not stored.unconfirmed(acknowledged) or answer.get("final"):
+            return stored, answer.get("final", "")
         began = missing_since = time.monotonic()
         last_missing: list[str] | None = None
         while True:
             stored, answer = self._read_once(self.topic, whole=True)
-            if not (missing := stored.unconfirmed(acknowledged)):
-                return stored
+            if not (missing := stored.unconfirmed(acknowledged)) or answer.get("final"):
+                return stored, answer.get("final", "")
             if reasons := answer["why"] or answer["doubts"]:
                 last_missing = None
                 if not answer["why"]:
                     reasons = [*reasons, f"{len(missing)} of {len(acknowledged)} keys were not found so far"]
                 if self._has_vanished(answer, began, reasons):
-                    return stored
+                    return stored, ""
             else:
                 if missing != last_missing:
                     if last_missing is not None:
                         self._has_vanished(answer, began, ["the missing keys keep changing"])
                     last_missing, missing_since = missing, time.monotonic()
                 if time.monotonic() >= missing_since + answer["standstill_s"]:
-                    return stored
+                    return stored, ""
             time.sleep(POLL_S)
 
     def _read_once(self, topic: str, *, whole: bool) -> tuple[MessagesByKey, Mapping[str, Any]]:
@@ -198,19 +236,44 @@ class Messages:
             return True
         raise UnprovenError(f"the read of {self.topic} is not proven complete: {'; '.join(reasons)}")
 
-    def _elsewhere(self, acknowledged: Collection[str]) -> str:
-        """Say that the program has sent its messages to another topic, if that is so: then they are not lost. Empty
-        otherwise."""
+    def _elsewhere(self, missing: Sequence[str], acknowledged: Collection[str]) -> str:
+        """Say that the missing keys are in another topic, or may have been: then they are not lost. Empty otherwise.
+
+        A topic that also has most of the keys which are not missing gets a copy of each message, and excuses none.
+        """
+        present = set(acknowledged).difference(missing)
+        absent = f"none of the {len(missing)} keys is in {self.topic}"
+        if present:
+            absent = f"{len(missing)} of {len(acknowledged)} keys are not in {self.topic}"
+        unreadable = ""
         for topic in self._others():
-            stored = self._read_once(topic, whole=False)[0]
-            if count := len(acknowledged) - len(stored.missing(acknowledged)):
-                return (
-                    f"none of the {len(acknowledged)} keys is in {self.topic}, but {count} are in {topic}: "
-                    f"use messages({topic!r})"
-                )
-        return ""
+            stored, reason = self._read_other(topic)
+            if len(present) - len(stored.missing(present)) > len(present) / 2:
+                continue
+            found = len(missing) - len(stored.missing(missing))
+            if found:
+                return f"{absent}, but {found} are in {topic}: {_use_text(topic)}"
+            if not present and any(missing[0].encode() in message.body for message in stored.messages):
+                return f"{absent}, but a message of {topic} contains {missing[0]}: {_use_text(topic)}"
+            if reason and not unreadable:
+                unreadable = f"{absent}, and they may have gone to {topic}, which the lab cannot read in full: {reason}"
+        return unreadable
+
+    def _read_other(self, topic: str) -> tuple[MessagesByKey, str]:
+        """Return the messages of another topic, and the reason if they may not be all."""
+        deadline = time.monotonic() + READ_S
+        while True:
+            stored, answer = self._read_once(topic, whole=False)
+            reason = answer.get("final") or ("" if answer.get("missing") else "; ".join(answer["why"]))
+            if not reason or answer.get("final") or time.monotonic() >= deadline:
+                return stored, reason
+            time.sleep(POLL_S)
 
     def _others(self) -> list[str]:
         """Return the topics of applications, without this one and without those of the system."""
         names: list[str] = self._ask({"do": "other-topics", "topic": self.topic})["names"]
         return names
+
+
+def _use_text(topic: str) -> str:
+    return f"use messages({topic!r}), or --topic {topic}"

@@ -8,13 +8,12 @@ import shutil
 import signal
 import threading
 import time
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 from lab.background.control_socket import ask
-from lab.background.program_output import Acknowledged, decode_line, keys_in, words_in
+from lab.background.program_output import Acknowledged, PrintedKeys, decode_line
 from lab.errors import LabError, PlanError, ProgramError
 from lab.recording.rundir import RunDir
 from nodes.pidfd import open_pidfd
@@ -64,22 +63,30 @@ def _arguments_text(arguments: object) -> str:
 class Program:
     """A program that runs or has run. Its output, standard error included, is read while it is printed."""
 
-    def __init__(self, folder: RunDir, name: str, command: Mapping[str, Any], acknowledged: str | None) -> None:
-        try:
-            self._pattern = None if acknowledged is None else re.compile(acknowledged)
-        except re.error as error:
-            raise PlanError(f"acknowledged={acknowledged!r} is not a pattern: {error}") from None
+    def __init__(
+        self,
+        folder: RunDir,
+        name: str,
+        command: Mapping[str, Any],
+        acknowledged: str | None,
+        handled: str | None = None,
+    ) -> None:
+        self._acknowledged = PrintedKeys("acknowledged", acknowledged)
+        self._handled = self._acknowledged if handled is None else PrintedKeys("handled", handled)
+        self.is_consumer = handled is not None
+        """Whether it was started with a pattern for the keys that it has handled."""
         answer = ask(folder, {"do": "start", "name": name, **command})
         self.name = name
         self.host = str(command.get("host", ""))
         self.output_file = Path(answer["output"])
-        self.times: dict[str, int] = {}
+        self.times = self._acknowledged.first_ns
         """When each acknowledged key was read, in nanoseconds of the machine's monotonic clock."""
-        self.acknowledged_ns: list[int] = []
+        self.acknowledged_ns = self._acknowledged.lines_ns
         """When each line with keys was read. This includes keys that come again, as they may after a restart."""
+        self.handled_ns = self._handled.lines_ns
+        """The same for the keys of `handled`."""
         self._folder = folder
-        self._key_counts: Counter[str] = Counter()
-        self._other_words: set[str] = set()  # the other words of lines with keys
+        self._lines_to_last_key = 0  # how many lines there are up to the last one with an acknowledged key
         self._lines: list[str] = []
         self._lines_searched = 0  # how many lines `wait_for` has searched
         self._changed = threading.Condition()
@@ -102,17 +109,19 @@ class Program:
     def acknowledged(self) -> Acknowledged:
         """The keys that the program has acknowledged so far, in their order, each once. Raises PlanError if the program
         was started without a pattern for them."""
-        if self._pattern is None:
-            raise PlanError(
-                f"{self.name} was started without acknowledged=PATTERN, which finds the keys of stored messages"
-            )
+        return self._keys(self._acknowledged)
+
+    @property
+    def handled(self) -> Acknowledged:
+        """The same for the keys that it has handled as a consumer. Without a pattern of their own, they are those of
+        `acknowledged`."""
+        return self._keys(self._handled)
+
+    @property
+    def has_unawaited_keys(self) -> bool:
+        """Whether it has acknowledged keys after the last line that the test has waited for."""
         with self._changed:
-            return Acknowledged(
-                self._key_counts,
-                self._other_words,
-                no_keys_text="" if self._key_counts else self._no_keys_text(self._pattern.pattern),
-                failure_text=self._unnoticed_failure_text(),
-            )
+            return self._lines_to_last_key > self._lines_searched
 
     @property
     def output(self) -> str:
@@ -208,6 +217,21 @@ class Program:
 
     # --- internal
 
+    def _keys(self, printed: PrintedKeys) -> Acknowledged:
+        if printed.pattern is None:
+            raise PlanError(
+                f"{self.name} was started without acknowledged=PATTERN, which finds the keys of stored messages"
+            )
+        with self._changed:
+            no_keys = f"{printed.option}={printed.pattern.pattern!r} finds nothing in the {len(self._lines)} lines"
+            return Acknowledged(
+                printed.counts,
+                printed.other_words,
+                no_keys_text="" if printed.counts else f"{no_keys} of {self.name}{self._last_lines_text()}",
+                failure_text=self._unnoticed_failure_text(),
+                program=self.name,
+            )
+
     def _read(self) -> None:
         """Read the output until the process has ended."""
         try:
@@ -239,16 +263,12 @@ class Program:
     def _add_lines(self, lines: Sequence[str], *, cut: bool = False) -> None:
         now_ns = time.monotonic_ns()
         with self._changed:
-            self._lines += lines
-            if self._pattern is not None:
-                for line in lines:
-                    keys = dict.fromkeys(keys_in(self._pattern, line, cut=cut))
-                    for key in keys:
-                        self.times.setdefault(key, now_ns)
-                        self._key_counts[key] += 1
-                    if keys:
-                        self.acknowledged_ns.append(now_ns)
-                        self._other_words.update(words_in(line))
+            for line in lines:
+                self._lines.append(line)
+                if self._acknowledged.add(line, now_ns, cut=cut):
+                    self._lines_to_last_key = len(self._lines)
+                if self.is_consumer:
+                    self._handled.add(line, now_ns, cut=cut)
             self._changed.notify_all()
 
     def _exited_with_0(self) -> bool:
@@ -284,13 +304,6 @@ class Program:
             return ""
         return (
             f"{self.name} ended by itself ({self._exit_text()}): if that is expected, call its wait() first"
-            f"{self._last_lines_text()}"
-        )
-
-    def _no_keys_text(self, pattern: str) -> str:
-        """Say what the program has printed in place of keys. The caller holds the lock."""
-        return (
-            f"acknowledged={pattern!r} finds nothing in the {len(self._lines)} lines of {self.name}"
             f"{self._last_lines_text()}"
         )
 

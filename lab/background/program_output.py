@@ -5,6 +5,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from lab.errors import PlanError
+
 ENCODINGS: Final = ("utf-8", "gb18030")
 """Encodings that are tried for each line. The second one is what Chinese systems print."""
 LEADING_MIN: Final = 4
@@ -22,17 +24,56 @@ class Acknowledged(list[str]):
     each.
 
     ``other_words`` are the other words of the same lines. ``no_keys_text`` says what the program printed if there is no
-    key at all. ``failure_text`` says how the program ended before it had acknowledged everything.
+    key at all. ``failure_text`` says how the program ended before it had acknowledged everything. ``program`` is
+    its name.
     """
 
     def __init__(
-        self, counts: Counter[str], other_words: Iterable[str] = (), *, no_keys_text: str = "", failure_text: str = ""
+        self,
+        counts: Counter[str],
+        other_words: Iterable[str] = (),
+        *,
+        no_keys_text: str = "",
+        failure_text: str = "",
+        program: str = "",
     ) -> None:
         super().__init__(counts)
         self.counts = Counter(counts)
         self.other_words = frozenset(other_words)
         self.no_keys_text = no_keys_text
         self.failure_text = failure_text
+        self.program = program
+
+
+class PrintedKeys:
+    """The keys that one pattern has found in the output of a program. Times are of the machine's monotonic clock."""
+
+    def __init__(self, option: str, pattern: str | None) -> None:
+        self.option = option
+        self.pattern = compiled(option, pattern)
+        self.counts: Counter[str] = Counter()
+        self.first_ns: dict[str, int] = {}  # when each key was read first
+        self.lines_ns: list[int] = []  # when each line with keys was read
+        self.other_words: set[str] = set()  # the other words of those lines
+
+    def add(self, line: str, now_ns: int, *, cut: bool) -> bool:
+        """Take the keys of a line, and return whether it has any. ``cut`` is as for `keys_in`."""
+        keys = {} if self.pattern is None else dict.fromkeys(keys_in(self.pattern, line, cut=cut))
+        for key in keys:
+            self.first_ns.setdefault(key, now_ns)
+            self.counts[key] += 1
+        if keys:
+            self.lines_ns.append(now_ns)
+            self.other_words.update(words_in(line))
+        return bool(keys)
+
+
+def compiled(option: str, pattern: str | None) -> re.Pattern[str] | None:
+    """Return the regular expression that was given for an option. Raises PlanError if it is none."""
+    try:
+        return None if pattern is None else re.compile(pattern)
+    except re.error as error:
+        raise PlanError(f"{option}={pattern!r} is not a pattern: {error}") from None
 
 
 def words_in(text: str) -> list[str]:

@@ -1,9 +1,10 @@
 """Reads the faults that are aimed at users' programs. Pure."""
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Final
 
+from lab.background.program import Program
 from lab.errors import PlanError
 
 PROCESS_SPECS: Final = ("kill", "kill,signal=TERM", "pause")
@@ -11,7 +12,7 @@ PROCESS_SPECS: Final = ("kill", "kill,signal=TERM", "pause")
 PARTITION: Final = "partition"
 _CLIENTS: Final = r"(?:client|producer|consumer)s?"
 _PROCESS_FAULT: Final = re.compile(rf"(kill|pause):({_CLIENTS}|client-\d+(?:\+client-\d+)*)(,.*)?")
-_ISOLATION: Final = re.compile(rf"partition:isolate[-:]{_CLIENTS}")
+_ISOLATION: Final = re.compile(rf"partition:isolate[-:]({_CLIENTS}|client-\d+)")
 
 
 def split_client_fault(spec: str) -> tuple[str, list[str]] | None:
@@ -20,13 +21,19 @@ def split_client_fault(spec: str) -> tuple[str, list[str]] | None:
     return None if match is None else (match[1] + (match[3] or ""), match[2].split("+"))
 
 
-def program_spec(spec: str, host: str) -> str | None:
-    """Return what a plan's fault does to the only program, which runs on ``host``, as `Cluster.fault` takes it together
-    with a program. Every word for clients means this program. None if the fault is aimed at something else."""
-    if _ISOLATION.fullmatch(spec.strip()) or spec.strip() == f"partition:isolate:{host}":
-        return PARTITION
-    action, words = split_client_fault(spec) or ("", [])
-    return action if any(word == host or re.fullmatch(_CLIENTS, word) for word in words) else None
+def program_fault(spec: str, producer: Program, consumers: Sequence[Program]) -> tuple[str, list[Program]]:
+    """Return a plan's fault with the programs that it hits, as `Cluster.fault` takes them; without any if it is aimed
+    at something else.
+
+    "consumer" is the first consumer, and without consumers the producer. "client" is the producer, and "clients" all.
+    """
+    isolation = _ISOLATION.fullmatch(spec.strip())
+    action, words = (PARTITION, [isolation[1]]) if isolation else split_client_fault(spec) or ("", [])
+    everyone, consumers = list(dict.fromkeys([producer, *consumers])), list(consumers or [producer])
+    named = dict.fromkeys(("client", "producer", "producers"), everyone[:1])
+    named |= {"clients": everyone, "consumer": consumers[:1], "consumers": consumers}
+    hit = [program for word in words for program in everyone if word == program.host or program in named.get(word, ())]
+    return (action, hit) if hit else (spec, [])
 
 
 def checked_action(spec: str) -> str:

@@ -10,6 +10,7 @@ import signal
 import socket
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -17,8 +18,9 @@ from typing import Any, Final
 from lab.background.cluster_reset import ClusterReset
 from lab.background.control_socket import LINE_MAX, peer_uid, short_path
 from lab.background.hosted_programs import HostedPrograms
+from lab.background.known_topics import KnownTopics
 from lab.background.masters import Masters
-from lab.background.stored_topics import is_unknown, other_topics, read_topic, send_message, store_doubts
+from lab.background.stored_topics import is_unknown, other_topics, send_message, store_doubts
 from lab.cluster.machines import Machines
 from lab.cluster.manifest import start_ticks
 from lab.errors import LabError, SetupError
@@ -35,6 +37,7 @@ from lab.run.local_infrastructure import PRELOAD, LocalInfrastructure
 from lab.run.meta_event import meta_value
 from lab.run.store_evidence import STORE_FAULTS
 from lab.run.testcluster import TestCluster
+from lab.systems.programs import ProgramGuide
 from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.fault import Fault, Record
@@ -73,7 +76,7 @@ class Server:
 
     def __init__(self, cluster: TestCluster, folder: RunDir, owner: str | None = None) -> None:
         self._cluster = cluster
-        self._topics: set[str] = set()  # those that the lab has created beside the plan's own
+        self._topics = KnownTopics(cluster)
         self._folder = folder
         self._owner = owner
         self._journal = Journal(folder.journal("lab"), time.monotonic_ns())
@@ -96,6 +99,7 @@ class Server:
             "topics": self._create_topics,
             "remember": self._reset.remember,
             "empty": self._empty,
+            "follow": self._follow,
             "stores": self._doubt_stores,
             "record": self._restart_recording,
         }
@@ -103,7 +107,8 @@ class Server:
             "status": lambda _: self._status(),
             "where": self._describe_host,
             "read": self._read,
-            "other-topics": lambda command: other_topics(cluster, self._topics, str(command["topic"])),
+            "other-topics": self._other_topics,
+            "habits": self._programs.habits,
             "send": self._send,
             "program": self._programs.state,
             "down": self._down,
@@ -128,6 +133,7 @@ class Server:
                 await self._end.wait()
                 await self._cancel_running_commands()
         finally:
+            self._programs.connections.close()
             await self._cluster.close()
             self._journal.close()
             if watched is not None:
@@ -244,22 +250,30 @@ class Server:
 
     async def _create_topics(self, command: Mapping[str, Any]) -> Answer:
         answer = await self._masters.create_topics(command)
-        self._topics.update(answer["made"])
+        self._topics.created.update(answer["made"])
         return answer
 
     async def _empty(self, command: Mapping[str, Any]) -> Answer:
-        await self._reset.empty({*self._topics, *command["names"]}, command["names"])
-        self._topics = set(command["names"])
+        self._topics.follow_first()
+        await self._reset.empty({*self._topics.created, *command["names"]}, command["names"])
+        self._topics.reset(command["names"])
         return {}
 
+    async def _follow(self, command: Mapping[str, Any]) -> Answer:
+        return {"exists": await self._topics.follow(str(command["topic"]))}
+
     async def _read(self, command: Mapping[str, Any]) -> Answer:
-        topic, whole = str(command["topic"]), bool(command.get("whole"))
-        return await read_topic(self._cluster, self._topics, topic, self._open_specs, whole=whole)
+        return await self._topics.read(str(command["topic"]), self._open_specs, whole=bool(command.get("whole")))
+
+    async def _other_topics(self, command: Mapping[str, Any]) -> Answer:
+        known = {*self._topics.created, *self._topics.incomplete()}
+        return await other_topics(self._cluster, known, str(command["topic"]))
 
     async def _send(self, command: Mapping[str, Any]) -> Answer:
         """Send a test's message. A topic that does not exist is created at its first use."""
         topic = str(command["topic"])
-        if topic not in (*self._topics, self._cluster.plan.load.topic) and await is_unknown(self._cluster, topic):
+        created = (*self._topics.created, self._cluster.plan.load.topic)
+        if topic not in created and await is_unknown(self._cluster, topic):
             await self._create_topics({"names": [topic]})
         return await send_message(self._cluster, command)
 
@@ -273,7 +287,8 @@ class Server:
         self._check_host(host)
         process_folder = f"/proc/{os.getpid()}"
         abilities, brokers = cluster.system.abilities, [cluster.address_of(node) for node in cluster.topology.brokers]
-        environment = {"BROKERS": ",".join(brokers), **cluster.system.environment()}
+        addresses = {"BROKERS": ",".join(brokers), **cluster.system.environment()}
+        environment = {**(abilities.guide().environment if abilities.guide else {}), **addresses}
         return {
             "namespace": f"{process_folder}/fd/{cluster.hosts.fd(host)}",
             "user": f"{process_folder}/ns/user",
@@ -312,7 +327,9 @@ class Server:
         self._store_faults.clear()
         self._folder.faults.unlink(missing_ok=True)
         meta = meta_value(self._cluster, "", self._cluster.plan.seed or 0, 0)
-        return {"start_ns": self._journal.start_ns, "meta": meta}
+        self._programs.connections.close()
+        guide = guide_of() if (guide_of := self._cluster.system.abilities.guide) else ProgramGuide()
+        return {"start_ns": self._journal.start_ns, "meta": meta, "guide": asdict(replace(guide, environment={}))}
 
     async def _down(self, command: Mapping[str, Any]) -> Answer:
         self._end.set()
@@ -357,6 +374,7 @@ class Server:
         if refusal := self._cluster.system.declaration.fault_refusal(spec):
             return {"error": refusal}
         parsed.check_names(topology.hosts, topology.target_names)
+        await self._topics.look()
         self._fault_count += 1
         record = await self._fault_scheduler.inject_now(FaultPlan(f"f{self._fault_count}", spec, 0, None))
         if record.kind in STORE_FAULTS:
@@ -385,6 +403,7 @@ class Server:
     async def _heal(self, fault_id: str | None) -> Answer:
         if self._fault_scheduler is None:
             return {"error": "the cluster has not started yet"}
+        await self._topics.look()
         if fault_id is None:
             records = await self._fault_scheduler.heal_all()
         else:

@@ -22,6 +22,7 @@ from lab.systems.contract import (
     TopicUnreadError,
     View,
 )
+from nemesis.world import NodeState
 
 STANDSTILL_S: Final = 3.0
 """For so long, complete reads must lack the same keys before those are called lost, unless leaders tell what they
@@ -41,7 +42,7 @@ async def read_topic(
     ``why`` has the reasons why they cannot be read now, and with ``whole``, ``doubts`` has those why further messages
     may exist. ``missing`` is set if the cluster denies the topic, and ``created`` if that proves its loss; an unknown
     topic may appear within ``appears_s``. ``patience_s`` is how long the system may take to recover, if it is healed,
-    and ``standstill_s`` how long a complete read may still grow.
+    and ``standstill_s`` how long a complete read may still grow. ``final`` says why no read can become complete.
     """
     answer: dict[str, Any] = {"why": [], "doubts": [], "patience_s": 0, "standstill_s": 0, "appears_s": 0}
     abilities = cluster.system.abilities
@@ -61,7 +62,20 @@ async def other_topics(cluster: TestCluster, created: Collection[str], topic: st
     if list_topics := cluster.system.abilities.list_topics:
         with contextlib.suppress(TopicUnreadError):
             names = await list_topics()
+    names = sorted({*names, *await described_topics(cluster)})
     return {"names": [name for name in names if name != topic]}
+
+
+async def described_topics(cluster: TestCluster) -> dict[str, str]:
+    """Return the topics that the brokers name which answer now, each with the reason if a read of it would not have
+    all messages that it has had. Empty if the system cannot tell."""
+    if (describe := cluster.system.abilities.describe_topics) is None:
+        return {}
+    brokers = [node for node in _running_brokers(cluster) if cluster.supervisor.state(node) is not NodeState.PAUSED]
+    topics: dict[str, str] = {}
+    for answer in await asyncio.gather(*map(describe, brokers)):
+        topics |= {name: reason or topics.get(name, "") for name, reason in answer.items()}
+    return topics
 
 
 async def is_unknown(cluster: TestCluster, topic: str) -> bool:
@@ -132,18 +146,16 @@ async def _read_with_all_replicas(
         if _leaders(after) != leaders:
             raise TopicUnreadError(f"the {words.leader} changes")
     except TopicIncompleteError as failure:
-        return answer | {"why": [str(failure)], "patience_s": 0}
+        return answer | {"why": [str(failure)], "final": str(failure)}
     except TopicUnreadError as failure:
         return answer | {"why": [str(failure)]}
-    return answer | {
-        "doubts": [*doubts, *reasons_not_complete(before, after, stored, has_leaders=system.has_leaders)],
-        "messages": _encoded(stored),
-    }
+    doubts += reasons_not_complete(before, after, has_leaders=system.has_leaders)
+    if not stored and not system.abilities.consuming_removes:  # an empty queue has a log, too
+        doubts += _reasons_against_emptiness(before)
+    return answer | {"doubts": doubts, "messages": _encoded(stored)}
 
 
-def reasons_not_complete(
-    before: GroupViews, after: GroupViews, stored: Sequence[StoredMessage], *, has_leaders: bool = True
-) -> list[str]:
+def reasons_not_complete(before: GroupViews, after: GroupViews, *, has_leaders: bool = True) -> list[str]:
     """Return why a read may have left messages out, given what the brokers reported before and after it.
 
     Programs may go on sending, so a replica need only have reached what its leader had before the read.
@@ -159,27 +171,30 @@ def reasons_not_complete(
             is_replica = leader is not None and (not leader.voters or view.node in leader.voters)
             if leader and is_replica and view.end is not None and view.end < (leader.end or 0):
                 reasons.append(f"{view.node} has {group} up to {view.end}, and {leader.node} up to {leader.end}")
-    # an empty log ends at 0 or at 1, depending on where a system begins to count
-    holders = {view.node for views in before.values() for view in views if view.amount or (view.end or 0) > 1}
-    if holders and not stored:
-        reasons.append(
-            f"the client read nothing, although {min(holders)} reports data; if the application writes in another "
-            "format than the client's send(), the client needs a method stored()"
-        )
     return reasons
+
+
+def _reasons_against_emptiness(by_group: GroupViews) -> list[str]:
+    # an empty log ends at 0 or at 1, depending on where a system begins to count
+    holders = {view.node for views in by_group.values() for view in views if view.amount or (view.end or 0) > 1}
+    return [
+        f"the client read nothing, although {holder} reports data; if the application writes in another format than "
+        "the client's send(), the client needs a method stored()"
+        for holder in sorted(holders)[:1]
+    ]
 
 
 async def store_doubts(
     cluster: TestCluster, faults: Sequence[tuple[str, Sequence[str]]], record: Callable[[object], object]
 ) -> list[str]:
     """Return a sentence for each of these faults of stores, given with its targets, that is not shown to have reached
-    messages of the plan's topic. ``record`` gets the value of the event ``stores``. This may end all nodes."""
+    messages of the first topic. ``record`` gets the value of the event ``stores``. This may end all nodes."""
     system, brokers = cluster.system, {*cluster.topology.brokers, *cluster.topology.spares}
     faults = [(spec, hit) for spec, targets in faults if (hit := sorted(brokers.intersection(targets)))]
     if not faults or not system.declaration.stores_need_evidence or system.abilities.read_topic is None:
         return []
     try:
-        stored = await system.abilities.read_topic(cluster.plan.load.topic)
+        stored = await system.abilities.read_topic(cluster.roles.topic)
     except TopicUnreadError as failure:
         return [f"there is no evidence that the messages lay in node.store: {failure}"]
     longest = {one.group: one.body[: 4 * SHORTEST_TEXT] for one in sorted(stored, key=lambda one: len(one.body))}
@@ -197,8 +212,7 @@ async def store_doubts(
 
 async def _views(cluster: TestCluster, topic: str) -> GroupViews:
     """Ask all running brokers about a topic. Raises TopicUnreadError if one does not answer."""
-    brokers = [node for node in cluster.supervisor.running_pids() if cluster.topology.group_of(node) is not None]
-    brokers = [node for node in brokers if node not in cluster.roles.left]
+    brokers = _running_brokers(cluster)
     answers = await asyncio.gather(*(cluster.system.observe(node, topic) for node in brokers))
     if silent := [f"{node} does not answer" for node, views in zip(brokers, answers, strict=True) if views is None]:
         raise TopicUnreadError("; ".join(silent))
@@ -207,6 +221,11 @@ async def _views(cluster: TestCluster, topic: str) -> GroupViews:
         if not view.lacks_topic:
             by_group.setdefault(group, []).append(view)
     return by_group
+
+
+def _running_brokers(cluster: TestCluster) -> list[str]:
+    brokers = [node for node in cluster.supervisor.running_pids() if cluster.topology.group_of(node) is not None]
+    return [node for node in brokers if node not in cluster.roles.left]
 
 
 def _leaders(by_group: GroupViews) -> dict[str, set[tuple[str | None, int | None]]]:

@@ -1,9 +1,9 @@
-"""`lab try`: runs a program on a cluster with the faults of a plan, and checks that every message it regards as stored
-is there."""
+"""`lab try`: runs a producer and its consumers on a cluster with the faults of a plan, and checks that every message
+which the producer regards as stored is there or was handled."""
 
 import os
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -11,20 +11,43 @@ from typing import Final
 from msgspec.structs import replace
 
 from checkers.explanation.formatting import many
-from lab.background.cluster import Cluster, Fault
-from lab.background.loss_explanation import FaultTimes
+from checkers.verdict import Severity
+from lab.background.application_history import Finding
+from lab.background.cluster import Cluster
+from lab.background.handling import await_handling, handled_counts, unhandled_finding
+from lab.background.loss_explanation import keys_text
+from lab.background.messages import Messages
 from lab.background.program import Program, command_of
-from lab.background.program_targets import program_spec
-from lab.errors import PlanError, ProgramError, UnprovenError
-from lab.generator.faults import fault_schedule
+from lab.background.program_output import compiled
+from lab.background.trial_faults import TOLD_AFTER_S, FaultedPrograms, doubt
+from lab.errors import ProgramError, UnprovenError
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.plan import Plan
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Live, Plain, Show
-from nemesis.catalogue import kind_of
 
 START_S: Final = 60.0
 POLL_S: Final = 0.02
+REFUSAL_POLL_S: Final = 1.0
+HANDLE_MIN_S: Final = 90.0
+"""Consumers get at least so long to go on. Common libraries take over a dead one's messages after up to a minute."""
+PROBE_TOPIC: Final = "brokerlab-probe"
+"""The lab's own topic if the program creates its own. It shows when the cluster serves."""
+
+
+@dataclass(frozen=True, slots=True)
+class Application:
+    """The programs of a trial, and what is demanded of them."""
+
+    command: Sequence[str]
+    acknowledged: str
+    topic: str
+    key: str | None = None
+    consumers: Sequence[Sequence[str]] = ()
+    handled: str | None = None  # matches the output of the consumers; without any, that of the command
+    once: Collection[str] = ()  # "stored", "handled": where a second copy is a failure
+    creates_topic: bool = False
+    resume_s: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,131 +58,196 @@ class Trial:
     explanation: str
 
 
+class _TopicRefusedError(Exception):
+    """The program could not create its topic, because the lab had done so."""
+
+
 def with_topic(plan: Plan, topic: str) -> Plan:
     """Return the plan with the program's topic as its own: each topic may have its own leader, and faults must hit that
     of the program's topic."""
     return replace(plan, load=replace(plan.load, topic=topic))
 
 
-def try_program(
-    checked: CheckedPlan, command: Sequence[str], acknowledged: str, topic: str, key: str | None, out: Path, show: Show
-) -> Trial:
-    """Start the plan's cluster and the program, inject the plan's faults at their times, and judge the result.
+def try_program(checked: CheckedPlan, application: Application, out: Path, show: Show) -> Trial:
+    """Start the plan's cluster and the programs, inject the plan's faults at their times, and judge the result.
 
-    Times are counted from the first acknowledged key. Raises PlanError, SetupError.
+    Times are counted from the first acknowledged key, or the first handled one. If the lab's topic keeps a program from
+    creating its own, everything starts again without it. Raises PlanError, SetupError.
     """
-    command_of(
-        command[0], command[1:], Path.cwd(), os.environ.get("PATH")
-    )  # a wrong command is refused before the cluster starts
-    plan = checked.plan
-    for sentence in render_foreign_programs(plan, watched=False):
+    for command in (application.command, *application.consumers):  # mistakes are refused before the cluster starts
+        command_of(command[0], command[1:], Path.cwd(), os.environ.get("PATH"))
+    for option in ("acknowledged", "handled", "key"):
+        compiled(option, getattr(application, option))
+    for sentence in render_foreign_programs(checked.plan, watched=False):
         show.line(sentence)
-    with Cluster(checked, [topic], out) as cluster:
-        if isinstance(show, Plain | Live):
-            show.count_from(cluster.began_ns / 1e9)  # times on the screen then match those of the cluster's report
-        roles = ", ".join(f"{node} {role}" for node, role in cluster.nodes(own_words=True).items())
-        show.line(f"cluster up, seed {plan.seed}: {roles}")
-        program = cluster.spawn(command[0], *command[1:], acknowledged=acknowledged)
-        try:
-            doubts = _play(cluster, program, plan, show)
-            lost = cluster.messages(topic, key=key).lost(program.acknowledged)
-        except (ProgramError, UnprovenError) as error:
-            cluster.failed = True
-            return Trial("unknown", f"{error}\n{cluster.story()}")
-        finally:
-            for text in cluster.new_differences():
-                show.line(f"warning: {text}")
-        count = len(program.acknowledged)
-        if lost:
-            return Trial("invalid", f"{cluster.story()}\nto repeat it: --seed {plan.seed}")
-        if doubts := doubts or cluster.store_doubts():
-            cluster.failed = True
-            return Trial("unknown", f"{'; '.join(doubts)}\n{cluster.story()}")
-        return Trial("valid", f"all {count:,} acknowledged keys are in {topic}\n{cluster.story(brief=True)}")
+    if not application.creates_topic:
+        with Cluster(checked, [application.topic], out) as cluster:
+            try:
+                return _trial(cluster, application, show)
+            except _TopicRefusedError as refusal:
+                show.line(f"the program creates {application.topic} itself, and the lab had done so ({refusal})")
+                show.line("starting again as with --no-create-topic")
+    with Cluster(with_topic(checked.plan, PROBE_TOPIC), [], out) as cluster:
+        return _trial(cluster, application, show)
 
 
-def _play(cluster: Cluster, program: Program, plan: Plan, show: Show) -> list[str]:
-    """Inject and heal the faults at their times, until the program ends or the time limit is reached. Returns the
-    reasons for which the absence of a loss would prove nothing."""
-    _first_key(program)
-    began = time.monotonic()
-    faults = fault_schedule(plan, plan.seed or 0)
-    steps = [(fault.at_ns, fault.id, fault.spec) for fault in faults]
-    steps += [(fault.heal_ns, fault.id, "") for fault in faults if fault.heal_ns is not None]
-    steps.sort()
-    broken: dict[str, Fault] = {}
-    doubts = []
-    for number, (at_ns, name, spec) in enumerate(steps):
-        if _ended(program, began + at_ns / 1e9):
-            if missed := [(at_ns, spec) for at_ns, _, spec in steps[number:] if spec]:
-                doubts.append(_too_short(time.monotonic() - began, missed))
-            break
-        try:
-            if spec:
-                action = program_spec(spec, program.host)
-                broken[name] = cluster.fault(spec) if action is None else cluster.fault(action, program)
-                show.line(f"{broken[name].times.spec}: {broken[name].times.done}")
-            elif name in broken:
-                broken[name].heal()
-                show.line(f"{broken[name].times.spec} is healed")
-        except (UnprovenError, PlanError) as error:  # for example, a group without a leader at that moment
-            doubts.append(str(error))
-    over = _ended(program, began + plan.time_limit.s)
-    cluster.heal()  # a fault that is not proven may have taken effect in part
-    if not over:
+def _trial(cluster: Cluster, application: Application, show: Show) -> Trial:
+    if isinstance(show, Plain | Live):
+        show.count_from(cluster.began_ns / 1e9)  # times on the screen then match those of the cluster's report
+    roles = ", ".join(f"{node} {role}" for node, role in cluster.nodes(own_words=True).items())
+    show.line(f"cluster up, seed {cluster.plan.seed}: {roles}")
+    host, handled = cluster.clients[-1], application.handled
+    consumers = [cluster.spawn(*command, handled=handled, host=host) for command in application.consumers]
+    producer = cluster.spawn(
+        *application.command, acknowledged=application.acknowledged, handled=None if consumers else handled
+    )
+    resume_s = application.resume_s or cluster.resume_s
+    handle_s = application.resume_s or max(resume_s, HANDLE_MIN_S)
+    programs = FaultedPrograms(cluster, producer, consumers or [producer] * bool(handled), resume_s, handle_s, show)
+    findings: list[Finding] = []
+    lost, summary = False, ""
+    try:
+        _await_first_keys(programs, application.topic)
+        findings += programs.play(cluster.plan)
+        lost, summary = _judge(programs, application, findings)
+    except (ProgramError, UnprovenError) as error:
+        findings.append(doubt(str(error)))
+    finally:
+        for text in cluster.new_differences():
+            show.line(f"warning: {text}")
+    findings.sort(key=lambda finding: list(Severity).index(finding.severity))
+    for finding in findings:
+        cluster.note(finding)
+    cluster.failed = lost or bool(findings)
+    worst = findings[0].severity if findings else Severity.NOTE
+    texts, story = [finding.text for finding in findings], cluster.story(brief=not cluster.failed)
+    repeat = f"to repeat it: --seed {cluster.plan.seed}"
+    if lost:
+        headline, *rest = story.splitlines()
+        return Trial("invalid", "\n".join([headline, *texts, *rest, repeat]))
+    if worst is Severity.NOTE:
+        return Trial("valid", "\n".join([summary, *texts, story]))
+    if worst is Severity.VIOLATION:
+        return Trial("invalid", "\n".join([*texts, story, repeat]))
+    return Trial("unknown", "\n".join([*texts, story]))
+
+
+def _judge(programs: FaultedPrograms, application: Application, findings: list[Finding]) -> tuple[bool, str]:
+    """End the programs, and add what became of the messages to the findings. Returns whether messages are lost, and
+    the first line of a valid result."""
+    cluster, producer, consumers = programs.cluster, programs.producer, programs.consumers
+    if producer not in consumers:
+        findings += _stop(producer)
+    keys = producer.acknowledged
+    unhandled = await_handling(keys, consumers, min(TOLD_AFTER_S, programs.handle_s)) if consumers else []
+    if unhandled:
+        waiting = f"waiting for {many(len(unhandled), 'key')} to be handled"
+        programs.show.line(f"{waiting}, until none is for {programs.handle_s:g} s (--resume-within)")
+        unhandled = await_handling(unhandled, consumers, programs.handle_s, renews=True)
+    for consumer in consumers:
+        findings += _stop(consumer)
+    unhandled = await_handling(unhandled, consumers, 0)  # a consumer may finish its work when it is stopped
+    messages, lost = cluster.messages(application.topic, key=application.key), set[str]()
+    try:
+        lost = set(messages.lost(keys))
+    except UnprovenError as error:
+        if not (unhandled and messages.is_never_complete):  # else the finding about those keys says what is known
+            findings.append(doubt(str(error)))
+    if unhandled := [key for key in unhandled if key not in lost]:
+        findings.append(_unhandled(programs, messages, unhandled, [key for key in keys if key not in lost]))
+    if consumers and (standstill := programs.late_consumers()):
+        findings.append(standstill)
+    findings += _second_copies(messages, keys, consumers, application.once)
+    if not lost and all(finding.severity is Severity.NOTE for finding in findings):
+        findings += map(doubt, cluster.store_doubts())
+    state = "were handled" if consumers else f"are in {application.topic}"
+    return bool(lost), f"all {len(keys):,} acknowledged keys {state}"
+
+
+def _stop(program: Program) -> list[Finding]:
+    """End a program; return a doubt if it has failed before."""
+    if not program.ended:
         program.stop()
     elif code := program.wait():
-        doubts.append(f"the program ended with {code}")
-    if not broken:
-        return doubts or ["no fault was injected"]
-    return doubts + _standstill([fault.times for fault in broken.values()], max(program.acknowledged_ns))
+        return [doubt(f"{program.name} ended with {code}")]
+    return []
 
 
-def _standstill(faults: Sequence[FaultTimes], last_ns: int) -> list[str]:
-    """Return a doubt if the program's last acknowledgement came before the first fault, or before it was first resumed,
-    reconnected or started again. ``faults`` are in the order of their injection."""
-    if last_ns < faults[0].at_ns:
-        return [f"nothing was acknowledged after {faults[0].spec}: the program may have stopped sending"]
-    first_of_each_kind = {kind_of(fault.spec): fault for fault in reversed(faults) if fault.programs}
-    return [
-        f"nothing was acknowledged after {fault.spec} was healed: the program hangs, or needs a longer --time-limit"
-        for fault in first_of_each_kind.values()
-        if fault.healed_ns is None or last_ns < fault.healed_ns
-    ]
+def _unhandled(programs: FaultedPrograms, messages: Messages, missing: Sequence[str], keys: Sequence[str]) -> Finding:
+    """Return the finding about keys that are not handled and not known to be lost, with where they are."""
+    finding = unhandled_finding(missing, keys, programs.consumers, programs.faults)
+    lines = [finding.text]
+    if stored := len(messages.last_copies(missing)):
+        lines.append(f"{stored} of them {'is' if stored == 1 else 'are'} still in {messages.topic}.")
+    if gone := len(missing) - stored:
+        lines.append(
+            f"The lab does not find {gone} of them in {messages.topic}, and cannot tell whether the cluster has lost "
+            "them or a consumer has taken them."
+        )
+        lines += programs.cluster.habits()["sends"]
+    lines += programs.cluster.handling_advice(programs.consumers)
+    return Finding(finding.kind, finding.severity, "\n".join(lines))
 
 
-def _too_short(lived_s: float, missed: Sequence[tuple[int, str]]) -> str:
-    """Say that the program ended before these faults were due."""
-    faults = " and ".join(f"{spec} ({at_ns / 1e9:.1f} s)" for at_ns, spec in missed)
-    return (
-        f"the program ended {lived_s:.1f} s after its first acknowledged message, before {faults}: "
-        "give it more to do, or let the faults begin sooner with a shorter --time-limit"
-    )
+def _second_copies(
+    messages: Messages, keys: Sequence[str], consumers: Sequence[Program], once: Collection[str]
+) -> list[Finding]:
+    """Return a finding each for keys that are stored, and that were handled, more than once."""
+    findings, handled = [], handled_counts(consumers)
+    repeated = {"stored": [key for key, count in messages.last_copies(keys).items() if count > 1]}
+    if "stored" in once:
+        try:
+            repeated["stored"] = messages.duplicates(keys)
+        except UnprovenError as error:
+            findings.append(doubt(f"second copies cannot be counted for --once stored: {error}"))
+    repeated["handled"] = [key for key in keys if handled[key] > 1]
+    for word, twice in repeated.items():
+        if twice:
+            verb = "was" if len(twice) == 1 else "were"
+            text = f"{len(twice)} of {len(keys)} acknowledged keys {verb} {word} more than once: {keys_text(twice)}"
+            if word in once:
+                findings.append(Finding(f"{word}-twice", Severity.VIOLATION, text))
+            else:
+                findings.append(Finding(f"{word}-twice", Severity.NOTE, f"{text} (a failure with --once {word})"))
+    return findings
 
 
-def _first_key(program: Program) -> None:
-    deadline = time.monotonic() + START_S
+def _await_first_keys(programs: FaultedPrograms, topic: str) -> None:
+    """Wait until a key is acknowledged and, with consumers, one is handled. Raises ProgramError, and _TopicRefusedError
+    unless the programs work with a topic whose settings the user has chosen."""
+    cluster, producer, consumers = programs.cluster, programs.producer, programs.consumers
+    plan, deadline, asked = cluster.plan, time.monotonic() + START_S, time.monotonic()
+    is_chosen = bool(plan.topic) or any(key.startswith("topic.") for key in plan.broker)
     while True:
-        ended = program.ended  # read before `acknowledged`: a short program may end between the two
-        if program.acknowledged:
-            return
-        if ended:
-            raise ProgramError("the program ended before anything was acknowledged")
-        if time.monotonic() >= deadline:
-            lines = many(len(program.output.splitlines()), "line")
-            raise ProgramError(
-                f"nothing was acknowledged within {START_S:g} s: --acknowledged finds nothing in {lines}"
-            )
+        # Ends are read before keys: a short program may end between the two.
+        ended, have_ended = producer.ended, all(consumer.ended for consumer in consumers)
+        is_ready, problem = False, ""
+        if not producer.acknowledged_ns:
+            if ended:
+                problem = "the program ended before anything was acknowledged"
+            elif time.monotonic() >= deadline:
+                lines = many(len(producer.output.splitlines()), "line")
+                problem = f"nothing was acknowledged within {START_S:g} s: --acknowledged finds nothing in {lines}"
+        elif not consumers or any(consumer.handled_ns for consumer in consumers):
+            is_ready = True
+        elif have_ended:
+            problem = "the consumers ended before anything was handled"
+        elif time.monotonic() >= deadline:
+            lines = many(sum(len(consumer.output.splitlines()) for consumer in consumers), "line")
+            problem = f"nothing was handled within {START_S:g} s: --handled finds nothing in {lines}"
+        if is_ready or problem or time.monotonic() >= asked + REFUSAL_POLL_S:
+            asked = time.monotonic()
+            if cluster.topics and not (is_ready and is_chosen) and (refusals := cluster.habits()["creates"]):
+                cluster.end_programs()
+                for program in (producer, *consumers):
+                    program.wait()  # its failure is expected
+                raise _TopicRefusedError(refusals[0])
+        if problem:
+            for program in (producer, *consumers):
+                program.stop()
+            raise ProgramError(problem)
+        if is_ready:
+            break
         time.sleep(POLL_S)
-
-
-def _ended(program: Program, when: float) -> bool:
-    """Wait until this moment, and return whether the program has ended by then, and not by a fault."""
-    if program.killed:
-        time.sleep(max(0.0, when - time.monotonic()))
-        return False
-    try:
-        program.wait(max(0.0, when - time.monotonic()))
-    except ProgramError:
-        return False
-    return True
+    if not cluster.topics and not cluster.follow(topic):
+        cluster.messages(topic).read()  # waits for it, or raises UnprovenError with the topics that exist

@@ -20,8 +20,9 @@ These addresses exist inside the lab only. A program reaches them from one of it
 Inject a fault: `lab hurt kill:master` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
 
 _USAGE: Final = """
-These addresses exist inside the lab only. A program reaches them from one of its hosts, through {variables}:
+These addresses exist inside the lab only. A program reaches them from one of its hosts:
   lab exec {client} YOUR-PROGRAM
+It gets the variables {variables}.
 Inject a fault: `lab hurt kill:leader` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
 
 
@@ -40,6 +41,6 @@ def bring_up(path: Path | None, options: RunOptions, out: Path) -> str:
         for warning in location["warnings"]:
             show.line(warning)
         usage = (_ROUTES_USAGE if location["has_routes"] else _USAGE).format(
-            client=topology.clients[0], variables=" and ".join(location["environment"])
+            client=topology.clients[0], variables=", ".join(location["environment"])
         )
         return f"{answer_text(ask(folder, {'do': 'status'}))}\n{usage}{before}"

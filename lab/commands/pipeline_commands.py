@@ -1,5 +1,6 @@
 """The commands `try`, `ci` and `shrink`: test a program of the user, run plans in CI, and minimize a failing plan."""
 
+import shlex
 import sys
 from pathlib import Path
 
@@ -28,6 +29,27 @@ times_option = click.option(
 )
 @click.option("--topic", required=True, help="The topic of its messages.")
 @click.option("--key", metavar="PATTERN", help="Matches the key in a message's body, if the message has no key.")
+@click.option(
+    "--consumer", "consumers", multiple=True, metavar="COMMAND", help="Run this consumer too; may be repeated."
+)
+@click.option(
+    "--handled",
+    metavar="PATTERN",
+    help="Matches the key of a handled message in the consumers' output, or without them in the program's.",
+)
+@click.option(
+    "--once",
+    type=click.Choice(["stored", "handled"]),
+    multiple=True,
+    help="Fail if a key is stored, or handled, more than once; may be repeated.",
+)
+@click.option("--no-create-topic", is_flag=True, help="Leave it to the programs to create the topic.")
+@click.option(
+    "--resume-within",
+    metavar="TIME",
+    help="How long a program may stand still after a healing. By default what the system's timers explain, and at "
+    "least 35s, for consumers 90s.",
+)
 @click.option("--plan", type=click.Path(path_type=Path), help="Take cluster and faults from this plan.")
 @click.option("--system", help=f"The brokers: {names_text()}.")
 @click.option("--version", help="The system's release.")
@@ -44,6 +66,11 @@ def try_(
     acknowledged: str,
     topic: str,
     key: str | None,
+    consumers: tuple[str, ...],
+    handled: str | None,
+    once: tuple[str, ...],
+    no_create_topic: bool,
+    resume_within: str | None,
     plan: Path | None,
     out: Path,
     system: str | None,
@@ -57,22 +84,51 @@ def try_(
     """Run your program while brokers fail, and check that every message that it reports as acknowledged still exists.
 
     lab try --topic orders --acknowledged 'placed (\\S+)' -- ./order-service
+
+    With --consumer ./billing --handled 'billed (\\S+)', each of them must also be handled. The faults kill:consumer,
+    pause:consumer and partition:isolate-consumer then hit the first consumer.
     """
     from lab.background.cluster_arguments import with_proxy
     from lab.background.startup import with_spare_hosts
-    from lab.background.trial import try_program, with_topic
+    from lab.background.trial import Application, try_program, with_topic
     from lab.commands.options import RunOptions
     from lab.commands.run_and_judge import tables_to_run
     from lab.plan_checks.checked_plan import check_tables
     from lab.show import show_for
 
+    if handled is None and (consumers or "handled" in once):
+        raise click.UsageError("--handled PATTERN is needed: it finds the keys that a consumer has handled")
+    resume_s = None if resume_within is None else _seconds_of(resume_within, "--resume-within")
+    commands = [_words_of(consumer) for consumer in consumers]
+    application = Application(command, acknowledged, topic, key, commands, handled, once, no_create_topic, resume_s)
     options = RunOptions(
         system=system, version=version, mode=mode, settings=settings, nemesis=nemesis, time_limit=time_limit, seed=seed
     )
     tables, source = tables_to_run(plan, options)
     checked = check_tables(with_proxy(tables), source, lambda plan: with_spare_hosts(with_topic(plan, topic)))
-    trial = try_program(checked, command, acknowledged, topic, key, out, show_for())
+    trial = try_program(checked, application, out, show_for())
     end(VERDICT_EXIT[trial.verdict], f"{trial.verdict}: {trial.explanation}")
+
+
+def _words_of(command: str) -> list[str]:
+    """Split the value of --consumer as a shell would; no shell runs it."""
+    try:
+        if words := shlex.split(command):
+            return words
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="--consumer") from None
+    raise click.BadParameter("the command is empty", param_hint="--consumer")
+
+
+def _seconds_of(text: str, option: str) -> float:
+    from lab.plans.duration import Duration
+
+    try:
+        if seconds := Duration.parse(text).s:
+            return seconds
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint=option) from None
+    raise click.BadParameter("write a time above 0", param_hint=option)
 
 
 @click.command()

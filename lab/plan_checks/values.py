@@ -16,7 +16,7 @@ from lab.workloads.flaws import ClientFlaw
 from nemesis.flaws import LeverFlaw
 from nodes.flaws import Flaw
 
-CLIENT_NAME = re.compile(r"[%|a-zA-Z0-9_-]{1,127}")  # RocketMQ class Validators
+GROUP_PUNCTUATION = "%|_-"  # RocketMQ class Validators
 COUNTS = ("rpo_count", "lost_weak", "never_handled", "redelivered")
 """Bounds that are a number of messages."""
 
@@ -150,9 +150,13 @@ def contradictory_clients(plan: Plan) -> Iterator[Mistake]:
 def refused_names(plan: Plan) -> Iterator[Mistake]:
     """Yield mistakes about names of topics and consumer groups that brokers and clients would refuse only after the
     cluster has started."""
+    punctuation = product_of(plan).topic_punctuation
     for key, name in (("topic", plan.load.topic), ("group", plan.load.group)):
-        if not CLIENT_NAME.fullmatch(name):
-            mistake = f"load.{key} = {name!r}: RocketMQ takes 1 to 127 letters, digits, % | _ and - only"
+        allowed = punctuation if key == "topic" else GROUP_PUNCTUATION
+        if not re.fullmatch(rf"[a-zA-Z0-9{re.escape(allowed)}]{{1,127}}", name):
+            taker = "RocketMQ" if allowed == GROUP_PUNCTUATION else "the lab"
+            characters = f"{' '.join(allowed[:-1])} and {allowed[-1]}"
+            mistake = f"load.{key} = {name!r}: {taker} takes 1 to 127 letters, digits, {characters} only"
             yield Mistake(mistake, ("load", key))
 
 

@@ -23,6 +23,7 @@ class Roles:
     def __init__(self, cluster: RunningCluster) -> None:
         self._cluster = cluster
         self.last: dict[str, Views] = {}  # the newest answer of each node by group, however old
+        self.topic = cluster.plan.load.topic  # the one whose leaders count
         self.progress = ReplicaProgress()
         self.left: list[str] = []  # nodes that were removed from their group and not added again
         self.client_state: Callable[[str], NodeState] = lambda host: NodeState.RUNNING
@@ -77,9 +78,9 @@ class Roles:
         return spare
 
     async def ask(self, node: str) -> Views | None:
-        """Return what a node says now about each group of the load's topic, and remember it in ``last``."""
+        """Return what a node says now about each group of ``topic``, and remember it in ``last``."""
         incarnation = self._cluster.supervisor.incarnation(node)
-        views = await self._cluster.system.observe(node, self._cluster.plan.load.topic)
+        views = await self._cluster.system.observe(node, self.topic)
         if views is not None:
             self.last[node] = views
             self.progress.note(node, incarnation, views, self._cluster.clock.monotonic())

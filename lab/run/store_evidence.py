@@ -210,7 +210,7 @@ async def _is_readable_after_restart(cluster: TestCluster, nodes: Sequence[str],
 
 async def _is_readable(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> bool:
     """Read until a message is found, until the cluster has started without any, or until its time is over."""
-    system, topic = cluster.system, cluster.plan.load.topic
+    system, topic = cluster.system, cluster.roles.topic
     assert system.abilities.read_topic is not None
     deadline = cluster.clock.monotonic() + system.declaration.start_s
     while cluster.supervisor.running_pids() and cluster.clock.monotonic() < deadline:

@@ -15,6 +15,7 @@ from typing import Any, Protocol
 from checkers.claims import Claims
 from lab.infrastructure import Clock, NodeProcesses, NodeSpec
 from lab.plans.topology import Group, Queue
+from lab.systems.programs import Habit, ProgramGuide
 from lab.systems.words import Words
 from lab.workloads.client_process import Sentinel
 from lab.workloads.clients import ClientsFactory
@@ -309,6 +310,13 @@ class Abilities:
     """Returns all messages of a topic, read from a client host. Raises TopicUnreadError."""
     list_topics: Callable[[], Awaitable[list[str]]] | None = None
     """Returns the topics of applications. Raises TopicUnreadError."""
+    describe_topics: Callable[[str], Awaitable[Mapping[str, str]]] | None = None
+    """Returns the topics of applications that one broker knows; none if it does not answer. Each has the reason if a
+    read would not return all messages that it has had, and else an empty string."""
+    guide: Callable[[], ProgramGuide] | None = None
+    """Returns what users' programs must know about the started cluster."""
+    habits: Callable[[bytes, bytes], Sequence[Habit]] | None = None
+    """Returns what a program did, given the first bytes that it has sent and received on one connection."""
     sending: Sending | None = None
     emptying: Emptying | None = None
     odd_settings: Callable[[str], Awaitable[list[str]]] | None = None

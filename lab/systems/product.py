@@ -63,6 +63,8 @@ class Product(Protocol):
     can_be_simulated: bool = False
     elects_quickly: bool = False
     """Whether two seconds of load after the last fault are enough for a shrunk plan to prove a recovery."""
+    topic_punctuation: str = "%|_-"
+    """What the name of a topic may have beside letters and digits."""
     overtime_ns: int = 0
     """How long the load may go on after the time limit, if no plan can know how long a node takes to start."""
 

@@ -34,7 +34,7 @@ from lab.systems.contract import (
 )
 from lab.systems.dump_files import write_messages
 from lab.systems.files.api import Node, NoSuchTopic, Status, Stored
-from lab.systems.files.application_topics import FileEmptying, FileSending
+from lab.systems.files.application_topics import FileEmptying, FilePrograms, FileSending
 from lab.systems.files.claims import claims_of, stall_s
 from lab.systems.files.clients import ANY_NODE, MEMBERS, FileClients
 from lab.systems.files.connection import CLOSE_S, CONNECT_S, Connection, Entry, checked_entries
@@ -82,6 +82,7 @@ class SystemOfFile:
         self._waited_s = 0.0  # for replicas that lacked their sentinel, all together
         self._is_leaderless = not file.has_leaders
         self.declaration = self._declaration()
+        programs = FilePrograms(file, plan, self._call, self.brokers)
         self.abilities = Abilities(
             replicas=self if file.has("replica") and not self.promise.why_no_replica else None,
             promotion=self if file.has("promote") else None,
@@ -89,6 +90,9 @@ class SystemOfFile:
             consumer_groups=self._group_progress(folder) if plan.load.consumes else None,
             consuming_removes=self.promise.consuming_removes,
             read_topic=self._read_topic,
+            describe_topics=programs.describe_topics if file.has("topics") else None,
+            guide=programs.guide,
+            habits=programs.habits if file.has("habits") else None,
             sending=FileSending(self.connection, self._group_name),
             # A power cut could undo a deletion that is not synced, and bring back the messages of an earlier test.
             emptying=FileEmptying(self._call) if file.has("delete_topics") and disk_of(plan) == "folder" else None,

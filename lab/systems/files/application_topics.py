@@ -1,16 +1,22 @@
-"""Sends a test's own messages and empties the cluster for the next test, through the methods of a system file."""
+"""Serves users' tests and programs through the methods of a system file: sends their messages, empties the cluster, and
+tells what the file knows about programs."""
 
-from collections.abc import Awaitable, Callable, Collection, Sequence
+import contextlib
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from lab.errors import PlanError
+from lab.plans.plan import Plan
 from lab.systems.contract import NotAcknowledgedError, StoredMessage
-from lab.systems.files.api import NotStored
+from lab.systems.files.api import Node, NotStored
 from lab.systems.files.connection import Connection
-from lab.systems.files.system_file import CallFailedError
+from lab.systems.files.system_file import CallFailedError, SystemFile
+from lab.systems.programs import Habit, ProgramGuide
 from nemesis.world import LeverError
 
 DELETE_S: Final = 60.0
+TOPICS_S: Final = 5.0
 
 
 class FileSending:
@@ -44,6 +50,47 @@ class FileSending:
             await connection.close()
         partition, position = place
         return StoredMessage(self._group_name(partition), -1 if position is None else position, body, tuple(keys))
+
+
+class FilePrograms:
+    """Implements the abilities ``describe_topics``, ``guide`` and ``habits``. ``call`` is as for `FileEmptying`, and
+    ``brokers`` returns the nodes."""
+
+    def __init__(
+        self,
+        file: SystemFile,
+        plan: Plan,
+        call: Callable[[str, str, float], Awaitable[Any]],
+        brokers: Callable[[], Sequence[Node]],
+    ) -> None:
+        self._file = file
+        self._system: Any = file.system
+        self._plan = plan
+        self._call = call
+        self._brokers = brokers
+
+    async def describe_topics(self, node: str) -> Mapping[str, str]:
+        """See `Abilities`."""
+        with contextlib.suppress(CallFailedError):
+            if isinstance(topics := await self._call(node, "topics", TOPICS_S), Mapping):
+                return {str(name): str(reason or "") for name, reason in topics.items()}
+        return {}
+
+    def guide(self) -> ProgramGuide:
+        """Return the file's guide. A setting that the user has chosen is no change of the lab's, and a compose file's
+        servers run as it says. Raises PlanError."""
+        file = self._file
+        guide = file.call_now("guide", lambda: self._system.guide(self._brokers())) if file.has("guide") else None
+        if not isinstance(guide, ProgramGuide):
+            return ProgramGuide()
+        given = guide.changed_settings if self._plan.cluster.names_compose_file else file.given_settings(self._plan)
+        return replace(guide, changed_settings={k: v for k, v in guide.changed_settings.items() if k not in given})
+
+    def habits(self, sent: bytes, received: bytes) -> Sequence[Habit]:
+        """See `Abilities`. Raises PlanError."""
+        settings = self._brokers()[0].settings
+        habits = self._file.call_now("habits", lambda: list(self._system.habits(settings, sent, received)))
+        return [habit for habit in habits if isinstance(habit, Habit)]
 
 
 class FileEmptying:

@@ -6,6 +6,7 @@ from functools import partial
 from inspect import isawaitable
 from typing import Any, Final
 
+from checkers.report.escaping import visible_line
 from lab.systems.files.api import POSITION_LIMIT, Client, NeverComplete, Node, NotStored, Stored
 from lab.systems.files.call_thread import CallThread
 from lab.systems.files.system_file import CLIENT_METHODS, OPTIONAL_CLIENT_METHODS, CallFailedError, SystemFile
@@ -156,6 +157,8 @@ class Connection:
             if isinstance(error, NotStored) and method in sends:
                 raise
             failure = self._file.failure(error, method)
+            if isinstance(error, NeverComplete) and error.args:  # its text is for the user, and shows no mistake
+                failure = CallFailedError(visible_line(self._file.masked(str(error))), is_mistake=False)
             failure.is_final = isinstance(error, NeverComplete)
             raise failure from None
 

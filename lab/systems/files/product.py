@@ -33,6 +33,7 @@ class FileProduct(Product):
     """A system in the form of a system file, which is executed to answer."""
 
     overtime_ns = 120 * NS_PER_S
+    topic_punctuation = "%|_-.:"
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         faults = {} if choices.faults else {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}

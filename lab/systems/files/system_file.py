@@ -47,6 +47,9 @@ OPTIONAL_METHODS: Final = {
     "version": ("node",),
     "read_settings": ("node", "topic"),
     "delete_topics": ("node",),
+    "topics": ("node",),
+    "guide": ("nodes",),
+    "habits": ("settings", "sent", "received"),
     "consumer": ("nodes", "topic", "group", "name"),
 }
 CLIENT_METHODS: Final = {
@@ -59,7 +62,10 @@ OPTIONAL_CLIENT_METHODS: Final = {"stored": ("topic",), "publish": ("topic", "bo
 CONSUMER_METHODS: Final = {"receive": ("timeout_s",), "acknowledge": ("delivery",), "close": ()}
 PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
 """The methods that take the number of a partition as their last argument, in a system that has several."""
-LATER_NAMES: Final = ("promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics")
+LATER_NAMES: Final = (
+    "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
+    "habits",
+)  # fmt: skip
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""
 SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}
 LATER_SWITCHES: Final = ("partitioned", "leaders", "other_settings")

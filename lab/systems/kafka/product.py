@@ -19,6 +19,14 @@ if TYPE_CHECKING:
 class Kafka(ShippedProduct):
     """Its load can also use the Java client of the servers' release."""
 
+    topic_punctuation = "_-."
+
+    def for_programs(self, plan: Plan) -> Plan:
+        """Programs get Kafka's defaults. Only a run of the lab must neither create a lost topic again, nor see a leader
+        move without a fault."""
+        defaults = {"auto.create.topics.enable": "true", "auto.leader.rebalance.enable": "true"}
+        return replace(plan, broker=defaults | dict(plan.broker))
+
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         if plan.load.client == "java":
             if plan.load.client_version:

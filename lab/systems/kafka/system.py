@@ -20,6 +20,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic  # type:
 from lab.systems.files.api import (
     Delivery,
     Limit,
+    NeverComplete,
     Node,
     NoSuchTopic,
     Program,
@@ -30,6 +31,7 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
+from lab.systems.kafka import programs
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.java.clients import JavaMember, JavaProducer
 from lab.systems.kafka.java.process import java_command
@@ -48,6 +50,7 @@ from lab.systems.kafka.protocol import (
     request,
 )
 from lab.systems.kafka.setting_names import consumer_table, documented_names, java, jvm, parsed, table
+from lab.systems.programs import Habit, ProgramGuide
 
 CLUSTER_ID = "YnJva2VybGFiLWthZmthMQ"
 SMALL_CLUSTER = {  # where the lab differs from Kafka's defaults, unless the plan says otherwise
@@ -219,6 +222,16 @@ class System:
                     raise TimeoutError(f"{name} still has a deleted topic")
                 time.sleep(0.05)
 
+    def topics(self, node: Node) -> dict[str, str]:
+        names = AdminClient(options([node])).list_topics(timeout=4).topics
+        return {name: "" for name in names if not name.startswith("__")}
+
+    def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
+        return programs.guide(options(nodes), SMALL_CLUSTER | programs.changed_by_size(nodes[0].settings))
+
+    def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
+        return programs.habits(sent, has_followers=settings.roles["broker"] > 1)
+
     def status(self, node: Node, topic: str) -> list[Status]:
         names, statuses = node.access.get("names") or list(node.peers), []  # by node id
         partitions = metadata(node, topic)
@@ -320,7 +333,8 @@ class Client:
         messages that were acknowledged."""
         self.options["isolation.level"] = "read_committed"  # an aborted transaction has stored nothing
         for partition, end in enumerate(log_ends(self.nodes, topic)):
-            position = 0
+            if position := self.ends(topic, partition)[0]:
+                raise NeverComplete(f"retention or a client has deleted the first {position} messages of a partition")
             with contextlib.closing(self.fetch(topic, partition, 0, STANDSTILL_S)) as messages:
                 while position < end and (message := next(messages, None)) is not None:
                     position = message.offset() + (not message.error())
@@ -487,7 +501,7 @@ def check_settings(settings: Settings) -> None:
         for key in table(settings, kind):
             if key in reserved.split():
                 raise ValueError(f"the lab must set {key} itself")
-            if kind == "client" or (kind == "broker" and key in System.settings):
+            if kind == "client" or (kind == "broker" and key in (*System.settings, *SMALL_CLUSTER)):
                 continue
             names = documented_names(settings.version, kind)
             if key not in names and not re.fullmatch(r"listener\.name\.[\w.-]+", key):

@@ -4,4 +4,11 @@ from typing import Final
 
 from lab.systems.files.product import ShippedProduct
 
-PRODUCT: Final = ShippedProduct("nats")
+
+class Nats(ShippedProduct):
+    """A dot would make several tokens of a stream's name."""
+
+    topic_punctuation = "%|_-:"
+
+
+PRODUCT: Final = Nats("nats")

@@ -26,6 +26,7 @@ from nats.aio.client import Client as Connection
 from lab.systems.files.api import (
     Delivery,
     Limit,
+    NeverComplete,
     Node,
     NoSuchTopic,
     NotStored,
@@ -36,6 +37,8 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
+from lab.systems.nats import programs
+from lab.systems.programs import Habit, ProgramGuide
 from lab.systems.servers import server_folder
 
 JETSTREAM_SETTINGS = ("sync_interval", "max_file_store", "max_memory_store", "max_outstanding_catchup")
@@ -46,6 +49,7 @@ RESERVED = (  # the settings that the lab must set itself
 )
 NANOSECONDS = {"ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
 BYTES = {"K": 10**3, "KB": 2**10, "M": 10**6, "MB": 2**20, "G": 10**9, "GB": 2**30}
+FILE_STORE = "2GB"
 BATCH = 256
 STEP_DOWNS = 12
 RECORD_HEAD = struct.Struct("<IQQH")  # of a stored message: length, sequence number, time, length of the subject
@@ -113,7 +117,7 @@ class System:
         if len(node.peers) > 1:
             routes = json.dumps([f"nats://{peer}:6222" for peer in node.peers.values()])
             own |= {"cluster.name": "lab", "cluster.listen": f"{node.address}:6222", "cluster.routes": routes}
-        settings = {"jetstream.max_file_store": "2GB"} | spelled(node.settings) | own
+        settings = {"jetstream.max_file_store": FILE_STORE} | spelled(node.settings) | own
         if settings["jetstream.sync_interval"] == "2m":  # the default; version 2.9 has no such key
             del settings["jetstream.sync_interval"]
         servers = {key: value for key, value in settings.items() if not key.startswith(("topic.", "client."))}
@@ -136,6 +140,19 @@ class System:
             while streams := await jetstream.streams_info():
                 for stream in streams:
                     await jetstream.delete_stream(str(stream.config.name))
+
+    async def topics(self, node: Node) -> dict[str, str]:
+        async with await connect(node) as connection:
+            names = [str(stream.config.name) for stream in await connection.jetstream(timeout=3).streams_info()]
+        return {name: "" for name in names if not name.startswith(("KV_", "OBJ_"))}  # those are buckets
+
+    def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
+        addresses = [f"{node.address}:{node.access.get('port', 4222)}" for node in nodes]
+        changed = {} if "max_file_store" in nodes[0].settings else {"jetstream.max_file_store": FILE_STORE}
+        return programs.guide(addresses, nodes[0].access.get("login", {}), changed)
+
+    def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
+        return programs.habits(sent, received, settings.topic)
 
     def status(self, node: Node, topic: str) -> Status:
         report = monitoring(node, "jsz?streams=true&raft=true&config=true")
@@ -309,9 +326,7 @@ class Client:
                 keys = [message.subject, *(message.headers or {}).values()]
                 stored.append(Stored(message.data or b"", keys, position=message.seq))
             if len(stored) < min(first + BATCH, end) - 1:
-                raise LookupError(f"messages were removed from {topic}: by its limits, by a client or by a repair")
-        if not stored and (others := [s.config.name for s in await self.jetstream.streams_info() if s.state.messages]):
-            raise LookupError(f"the stream {topic} is empty, and there are messages in {', '.join(map(str, others))}")
+                raise NeverComplete("a consumer, a limit, a client or a repair has removed messages from the stream")
         return stored
 
     async def messages(self, topic: str, numbers: range) -> list[Any]:

@@ -11,6 +11,7 @@ from lab.plans.plan import BROKER, CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, 
 from lab.plans.topology import BROKER_PORT, NAMESRV, PROXY, PROXY_PORT, Group, Topology, majority
 from lab.recording.rundir import RunDir
 from lab.systems.contract import Abilities, Declaration, NodeRole, Startup, View, Views
+from lab.systems.programs import ProgramGuide
 from lab.systems.rocketmq.calls import ReadsStores
 from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.consumer_group_state import ConsumerGroupState
@@ -85,6 +86,7 @@ class RocketMQ:
             election_logs=None if is_appointed else self,
             read_topic=topics.read,
             list_topics=topics.names,
+            guide=self._guide,
             emptying=topics,
             odd_settings=nodes.unlike,
             held_back=(lambda master: nodes.held_back(master.detail)) if plan.load.pops else None,
@@ -155,6 +157,15 @@ class RocketMQ:
     def events(self, node: str, start_ns: int, starts: Sequence[int]) -> Iterator[dict[str, Any]]:
         """See `ElectionLogs`."""
         return self.nodes.elections(node, start_ns, starts)
+
+    def _guide(self) -> ProgramGuide:
+        period = "registerNameServerPeriod"
+        is_changed = self._plan.cluster.system == ROCKETMQ and period not in settings_of(self._plan, master=True)
+        return ProgramGuide(
+            {"ROCKETMQ_NAME_SERVER": ";".join(self.nodes.name_servers)},
+            late_acknowledgement="report success to the library only after the handling",
+            changed_settings={period: "10000"} if is_changed else {},
+        )
 
     def _endpoints(self) -> str:
         return ";".join(f"{self._hosts.address(node)}:{PROXY_PORT}" for node in self._topology.proxies)

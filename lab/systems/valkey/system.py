@@ -33,7 +33,9 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
+from lab.systems.programs import Habit, ProgramGuide
 from lab.systems.servers import server_folder
+from lab.systems.valkey import programs
 
 PORT, SENTINEL_PORT, PING = 6379, 26379, b"PING\r\n"
 VOTES_S = 23.0  # for a failover, after the Sentinels have given up the master
@@ -57,6 +59,8 @@ VENDOR_ADVICE = {
         "a message even then.",
     ),
 }
+NOT_THE_VENDORS = ("appendonly", "save", "repl-diskless-sync-delay", "down-after-milliseconds", "failover-timeout")
+"""The settings for which `System.settings` has another value than the vendor."""
 UNITS = {"k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30, "b": 1}
 
 
@@ -169,6 +173,20 @@ class System:
                 raise TimeoutError("not all replicas have deleted their keys")
             if evicted_keys(server):
                 server.config_resetstat()  # the next test has lost nothing by those evictions
+
+    def topics(self, node: Node) -> dict[str, str]:
+        with server_of(node) as server:
+            return {name.decode(errors="replace"): "" for name in server.scan_iter(count=10_000, _type="stream")}
+
+    def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
+        changed = {name: System.settings[name] for name in NOT_THE_VENDORS} | {"protected-mode": "no"}
+        for key in nodes[0].settings.given:
+            changed.pop(name_of(key), None)
+        sentinels = [f"{address}:{SENTINEL_PORT}" for address in sentinels_of(nodes[0])]
+        return programs.guide(f"{nodes[0].address}:{PORT}", {}, sentinels, "lab", changed)
+
+    def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
+        return programs.habits(sent, has_replicas=settings.roles["broker"] > 1)
 
     def status(self, node: Node, topic: str) -> Status:
         with connect(node.address, PORT) as server:
@@ -309,6 +327,13 @@ class Client:
         """Yield the entries of a stream with any ids and fields. The keys are the id and the values; the body is the
         only field, the field "body", or else a line NAME=VALUE for each field."""
         start, count = b"-", 0
+        if (kind := self.server.type(topic)) != b"stream" and (databases := self.server.info("keyspace")):
+            other = f"{topic} is a {kind.decode()}" if kind != b"none" else f"db0 has no stream {topic}"
+            names = [name.decode(errors="replace") for name in self.server.scan_iter(count=10_000, _type="stream")]
+            streams = f"; db0 has the streams {', '.join(sorted(names)[:5])}" if names else ""
+            raise NeverComplete(
+                f"the lab reads only streams, {other}, and there are other keys in {', '.join(databases)}{streams}"
+            )
         while entries := self.server.xrange(topic, min=start, count=1000):
             for name, fields in entries:
                 lines = b"\n".join(b"=".join(field) for field in fields.items())
@@ -318,11 +343,9 @@ class Client:
             start = b"(" + entries[-1][0]
         stream = stream_info(self.server, topic)
         if removed := stream["entries-added"] - stream["length"]:
-            raise LookupError(f"a client has trimmed or deleted {removed} entries of {topic}")
+            raise NeverComplete(f"a client has trimmed or deleted {removed} entries of {topic}")
         if evicted := evicted_keys(self.server):
             raise NeverComplete(f"the server has evicted {evicted} key(s) by its maxmemory-policy, perhaps {topic}")
-        if not count and (databases := self.server.info("keyspace")):
-            raise LookupError(f"db0 has no stream {topic}, and there are other keys in {', '.join(databases)}")
 
     def close(self) -> None:
         self.server.close()
@@ -426,7 +449,12 @@ def connect(address: str, port: int, **arguments: Any) -> Any:
 
 
 def stream_info(server: Any, topic: str) -> Any:
-    info = server.xinfo_stream(topic) if server.exists(topic) else {"length": 0}
+    try:
+        info = server.xinfo_stream(topic) if server.exists(topic) else {"length": 0}
+    except redis.ResponseError as error:
+        if "WRONGTYPE" not in str(error):  # that one means that a program keeps something else under this name
+            raise
+        info = {"length": 0}
     return {"entries-added": info["length"]} | info  # before Redis 7.0 there is no such count
 
 

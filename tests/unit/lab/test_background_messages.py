@@ -216,3 +216,8 @@ def test_a_fault_is_told_with_the_longest_wait_for_an_acknowledgement():
     assert lines[1].endswith("gone; up to 3.0 s without an acknowledgement")
     assert lines[2].endswith("stopped; nothing was acknowledged any more")
     assert next(render_timeline(faults, 0)).endswith("killed")
+
+
+def test_second_copies_are_counted_in_the_place_of_the_keys():
+    """All orders belong to user 5, which is their second key. Order 7 is stored twice."""
+    assert topic([(f"{order} 5", b"") for order in (*ORDERS, "7")]).duplicates(ORDERS) == ["7"]

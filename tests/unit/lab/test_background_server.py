@@ -13,6 +13,7 @@ from lab.background.control_socket import ask, newest_cluster
 from lab.background.server import Server, _private_socket
 from lab.errors import PlanError, SetupError
 from lab.recording.rundir import RunDir
+from lab.systems.contract import Abilities
 from nemesis.world import ProofTimeouts
 from tests.unit.nemesis.fake_world import HOSTS, FakeWorld
 
@@ -25,7 +26,8 @@ class FakeCluster:
         self.fake.world = replace(self.fake.world, patience=ProofTimeouts())
         self.topology = SimpleNamespace(hosts=HOSTS, groups=(), sites=(), target_names=())
         self.system = SimpleNamespace(
-            declaration=SimpleNamespace(fault_refusal=lambda fault: "", takes_settings_literally=False)
+            declaration=SimpleNamespace(fault_refusal=lambda fault: "", takes_settings_literally=False),
+            abilities=Abilities(),
         )
         self.waits = asyncio.Event()
         self.busy = False

@@ -1,4 +1,4 @@
-"""`Cluster.unhandled`: which keys the members of a consumer group have handled together."""
+"""Which keys the members of a consumer group have handled together, and whether a producer has gone on."""
 
 from collections import Counter
 from types import SimpleNamespace
@@ -9,16 +9,19 @@ from lab.background.cluster import Cluster
 from lab.background.loss_explanation import FaultTimes
 from lab.background.program_output import Acknowledged
 from lab.errors import UnprovenError
+from lab.systems.programs import ProgramGuide
 
 
 def program(name, keys, *, ended=False):
-    return SimpleNamespace(name=name, acknowledged=list(keys), ended=ended, times=dict.fromkeys(keys, 2000000000))
+    times, handled = dict.fromkeys(keys, 2000000000), Acknowledged(Counter(keys))
+    return SimpleNamespace(name=name, handled=handled, ended=ended, times=times, handled_ns=list(times.values()))
 
 
 @pytest.fixture
 def cluster():
     cluster_object = object.__new__(Cluster)  # nothing runs
-    cluster_object._sent = {}
+    cluster_object._sent, cluster_object.habits = {}, lambda: {"receives": []}
+    cluster_object._recording = SimpleNamespace(findings=[], guide=ProgramGuide(late_acknowledgement="commit later"))
     cluster_object._programs, cluster_object.losses, cluster_object.began_ns = [program("shop-1", "1234")], [], 0
     cluster_object._faults = [FaultTimes("f1", "kill:leader", "killed", False, 1_000_000_000, 3_000_000_000)]
     return cluster_object
@@ -49,7 +52,21 @@ def test_keys_that_a_test_adds_to_those_of_a_program_are_checked_too(cluster):
 
 def test_the_loss_of_a_killed_consumer_comes_with_advice(cluster):
     cluster._faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
-    assert "enable.auto.offset.store=false" in cluster.unhandled(["1"], program("one", ""), timeout_s=0).explained
+    assert "commit later" in cluster.unhandled(["1"], program("one", ""), timeout_s=0).explained
+
+
+def test_a_batch_is_handled_if_all_of_its_keys_are(cluster):
+    assert cluster.unhandled(["1,2", "3, 4"], program("one", "123", ended=True)) == ["3, 4"]
+
+
+@pytest.mark.parametrize(
+    ("last_s", "is_unawaited", "ended", "stands"),
+    [(0.9, True, False, True), (0.9, False, False, False), (0.9, True, True, False), (2, True, False, False)],
+)
+def test_a_producer_that_a_fault_has_interrupted_must_go_on(cluster, last_s, is_unawaited, ended, stands):
+    (shop,), cluster.resume_s = cluster._programs, 0
+    shop.acknowledged_ns, shop.has_unawaited_keys, shop.ended = [last_s * 1e9], is_unawaited, ended
+    assert cluster._standstill("shop-1").startswith("shop-1 stood still after kill:leader (f1)") is stands
 
 
 def test_no_keys_or_no_programs_prove_nothing(cluster):

@@ -219,7 +219,8 @@ class Fetched:
         self.error, self.headers = lambda: key is None and value is None, lambda: None
 
 
-def stored(monkeypatch, end, *fetched):
+def stored(monkeypatch, end, *fetched, first=0):
+    monkeypatch.setattr(kafka.Client, "ends", lambda *arguments: (first, end))
     monkeypatch.setattr(kafka, "log_ends", lambda nodes, topic: [end])
     monkeypatch.setattr(kafka.Client, "fetch", lambda *arguments: (message for message in fetched))
     return [(one.position, one.body, one.keys) for one in kafka.Client([node(plan_with())]).stored("t")]
@@ -232,6 +233,8 @@ def test_a_read_is_complete_only_at_the_end_of_the_log(monkeypatch):
     both = [(0, b"a", []), (1, b"", ["k"])]
     assert stored(monkeypatch, 2, first, Fetched(1), tombstone) == both, "the high watermark has moved on"
     assert stored(monkeypatch, 3, first, tombstone, Fetched(3)) == both, "a transaction's marker is the last record"
+    with pytest.raises(kafka.NeverComplete, match="deleted the first 1 messages"):
+        stored(monkeypatch, 2, tombstone, first=1)
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ import pytest
 
 from lab.background import messages, stored_topics
 from lab.background.cluster_arguments import tables_of_arguments
+from lab.background.known_topics import KnownTopics
 from lab.background.messages import Lost, Messages
 from lab.background.stored_topics import other_topics, read_topic, store_doubts
 from lab.commands.background_cluster import answer_text
@@ -23,7 +24,8 @@ KEYS = ["order-1", "order-2", "order-3"]
 class Cluster:
     """Three brokers led by a, and a controller. ``changes`` has what happens at which second."""
 
-    routes = not_yet_visible = list_topics = None
+    routes = not_yet_visible = list_topics = describe_topics = None
+    consuming_removes = False
 
     def __init__(self, monkeypatch, visible=2, **changes):
         self.now, self.changes = 0.0, changes
@@ -36,7 +38,9 @@ class Cluster:
         self.supervisor = SimpleNamespace(running_pids=lambda: dict.fromkeys(sorted(self.running), 0))
         self.running_nodes = self.supervisor.running_pids
         self.supervisor.spec = lambda node: SimpleNamespace(container=None)
-        self.roles = SimpleNamespace(excluded=lambda: self.gone, left=[])
+        self.supervisor.state = lambda node: None
+        self.roles = SimpleNamespace(excluded=lambda: self.gone, left=[], topic="orders")
+        self.known, self.others, self.handled = KnownTopics(self), {}, set()
         self.topology = SimpleNamespace(
             roles={"broker": BROKERS, "controller": ("controller-1",)},
             brokers=BROKERS,
@@ -62,7 +66,16 @@ class Cluster:
     async def read_topic(self, topic):
         if self.failure:
             raise TopicUnreadError(self.failure)
-        return self.stored
+        return self.others.get(topic, self.stored)
+
+    def has_queues(self, consumed=(), **others):
+        """Make it a system of queues, with these keys in further ones."""
+
+        async def describe_topics(node):
+            return {name: "consumed" * (name in consumed and node == "b") for name in ("orders", *others)}
+
+        self.others = {name: [StoredMessage("p", 0, key.encode()) for key in keys] for name, keys in others.items()}
+        self.describe_topics, self.consuming_removes = describe_topics, True
 
     def stop_supervising(self):
         pass
@@ -71,9 +84,10 @@ class Cluster:
         def ask(command):
             if command["do"] == "other-topics":
                 return asyncio.run(other_topics(self, (), command["topic"]))
-            return asyncio.run(read_topic(self, (), command["topic"], self.faults, whole=command["whole"]))
+            return asyncio.run(self.known.read(command["topic"], self.faults, whole=command["whole"]))
 
-        return Messages(topic, None, None, ask, lambda topic, missing, checked: Lost(missing)).lost(keys)
+        handled = self.handled.copy
+        return Messages(topic, None, None, ask, lambda topic, missing, _: Lost(missing), handled=handled).lost(keys)
 
 
 def show_all(cluster):
@@ -141,6 +155,45 @@ def test_a_topic_that_all_brokers_deny_is_lost_only_if_the_lab_created_it(monkey
     with pytest.raises(UnprovenError, match="no node has a topic order; there are orders"):
         cluster.lost(topic="order")
     assert (cluster.now, cluster.lost()) == (0, KEYS)
+
+
+def test_what_consumers_have_removed_is_not_lost_after_the_nodes_have_forgotten_it(monkeypatch):
+    cluster = Cluster(monkeypatch)
+    cluster.has_queues(consumed=["orders"])
+    asyncio.run(cluster.known.look())  # as before each fault
+    cluster.has_queues()
+    with pytest.raises(UnprovenError, match=r"1 of 3 keys .* need not be lost: consumed\. .* unhandled\(\)"):
+        cluster.lost()
+    cluster.handled.add("order-3")
+    assert (cluster.lost(), cluster.now) == ([], 0)
+
+
+def test_a_handled_message_is_lost_from_a_log_all_the_same(monkeypatch):
+    cluster = Cluster(monkeypatch)
+    cluster.handled.add("order-3")
+    assert cluster.lost() == ["order-3"]
+
+
+@pytest.mark.parametrize(
+    ("visible", "queues", "words"),
+    [
+        (0, {"billing": KEYS}, "none of the 3 keys is in orders, but 3 are in billing"),
+        (0, {"billing": ['{"id": "order-1"}']}, "a message of billing contains order-1"),
+        (0, {"billing": [], "consumed": ["billing"]}, "may have gone to billing"),
+        (2, {"dead": KEYS[2:]}, "1 of 3 keys are not in orders, but 1 are in dead"),
+        (2, {"audit": KEYS}, ""),  # it gets a copy of each message
+        (0, {"billing": ["bill-1"]}, ""),
+    ],
+)
+def test_keys_that_went_to_another_topic_are_not_lost(monkeypatch, visible, queues, words):
+    cluster = Cluster(monkeypatch, visible=visible)
+    cluster.has_queues(**queues)
+    if words:
+        with pytest.raises(UnprovenError, match=words):
+            cluster.lost()
+    else:
+        assert cluster.lost() == KEYS[visible:]
+    assert cluster.now == stored_topics.STANDSTILL_S
 
 
 def test_the_keys_that_the_client_names_count_as_a_whole(monkeypatch):
@@ -211,5 +264,4 @@ def test_nobody_waits_for_the_recovery_of_a_topic_that_is_never_complete(tmp_pat
         return with_cluster(tmp_path / error, story, {"    def close(self):": stored})
 
     final, passing = answer_after("NeverComplete"), answer_after("OSError")
-    assert "NeverComplete: consumed" in final["why"][0]
-    assert final["patience_s"] == 0 < passing["patience_s"]
+    assert (final["final"], "final" in passing, passing["patience_s"] > 0) == ("consumed", False, True)

@@ -1,141 +1,262 @@
-"""`lab try`: when the end of a program proves that its messages are safe, and when it proves nothing. The clock is
-simulated."""
+"""`lab try`: when the end of its programs proves that their messages are safe, and when it proves nothing. The clock
+is simulated."""
 
 import io
-import time
+from collections import Counter
 from contextlib import nullcontext
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
 
-from lab.background import trial
-from lab.background.cluster import Fault
+from lab.background import handling, trial, trial_faults
 from lab.background.loss_explanation import FaultTimes
-from lab.background.messages import Lost
+from lab.background.program_output import Acknowledged
 from lab.commands.cli import main
-from lab.commands.options import RunOptions
-from lab.commands.run_and_judge import default_plan
-from lab.errors import PlanError, ProgramError, UnprovenError
+from lab.errors import PlanError, UnprovenError
 from lab.plan_checks.checked_plan import check_plan
+from lab.plans.planfile import build_plan
 from lab.show import Plain
 from nodes import proxy
 
+S = 1_000_000_000
+NEVER = 200
+RESTART = "kill:leader,signal=TERM"
+
+
+class Clock:
+    now = 0.0
+
+    def monotonic(self):
+        return self.now
+
+    def monotonic_ns(self):
+        return round(self.now * S)
+
+    def sleep(self, seconds):
+        self.now += max(seconds, 0.25)
+
 
 class Program:
-    """A program with one acknowledged key at each of these moments."""
+    """Prints the key N at second N, for each of the ``seconds``. It ends by itself at ``ends`` with ``code``."""
 
-    output = "sent 1\nsent 2"
-    host, killed = "client-1", False
+    output, killed = "sent 1\nsent 2", False
 
-    def __init__(self, moments, code):
-        self.times = {str(moment): moment for moment in moments}
-        self.acknowledged_ns = moments
-        self.code = code
-        self.looks = 0
+    def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=()):
+        self.printed = sorted([*((second, str(second)) for second in seconds), *late])
+        self.ends, self.code = ends, code
+
+    def so_far(self):
+        return [(at, key) for at, key in self.printed if at <= min(self.clock.now, self.ends)]
 
     @property
     def ended(self):
-        """The program prints all of its output, and ends, between two queries of its state."""
-        self.looks += 1
-        return self.code is not None and self.looks > 1
+        return self.clock.now >= self.ends
 
     @property
     def acknowledged(self):
-        return list(self.times) if self.looks > 1 else []
+        return Acknowledged(Counter(key for _, key in self.so_far()))
+
+    @property
+    def acknowledged_ns(self):
+        return [round(at * S) for at, _ in self.so_far()]
+
+    handled, handled_ns = acknowledged, acknowledged_ns
 
     def stop(self):
-        pass
+        self.ends = min(self.ends, self.clock.now)
 
-    def wait(self, timeout_s=60.0):
-        if self.code is None:
-            raise ProgramError("it goes on")
+    def wait(self):
         return self.code
 
 
 class Cluster:
-    """Faults take effect at time 100. All messages are stored except the lost ones."""
+    """Its topic has each key once, except the ``lost`` ones and the ``copies``."""
 
-    def __init__(self, program, lost, refused):
-        self.program, self.missing, self.refused = program, lost, refused
-        self.failed = False
-        self.began_ns = time.monotonic_ns() - 3600 * 10**9
+    clients, resume_s, began_ns, topic, is_never_complete = ("client-1", "client-2"), 35, 0, "orders", False
 
-    def spawn(self, *_, **__):
-        return self.program
+    def __init__(self, producer, *consumers, lost=(), copies=(), refused=None, creates=()):
+        self.programs, self.missing, self.copies = [*consumers, producer], list(lost), dict(copies)
+        self.refused, self.creates, self.failed, self.hit, self.opened = refused, creates, False, [], []
 
-    def nodes(self, own_words):
-        return {}
+    def open(self, plan, topics, out):
+        self.plan, self.topics, self.unstarted = getattr(plan, "plan", plan), topics, list(self.programs)
+        self.opened.append((self.plan.load.topic, topics))
+        return nullcontext(self)
+
+    def spawn(self, name, host="client-1", **patterns):
+        program = self.unstarted.pop(0)
+        program.name, program.host, program.clock = name, host, self.clock
+        return program
 
     def fault(self, spec, *programs):
         if self.refused:
             raise self.refused
-        if programs:
-            return Fault(None, FaultTimes("f1", f"{spec}:service", "done", False, 100, 200, ("service",)))
-        return Fault(None, FaultTimes("f1", spec, "done", True, 100))
+        names = tuple(program.name for program in programs)
+        self.hit.append((spec, *names))
+        times = FaultTimes(f"f{len(self.hit)}", spec, "done", False, self.clock.monotonic_ns(), programs=names)
+        return SimpleNamespace(times=times, heal=lambda: setattr(times, "healed_ns", self.clock.monotonic_ns()))
 
-    def heal(self):
-        pass
+    def last_copies(self, keys):
+        return {key: self.copies.get(key, 1) for key in keys if key not in self.missing}
 
-    def store_doubts(self):
-        return []
+    def duplicates(self, keys):
+        return list(self.copies)
+
+    def habits(self):
+        return {"sends": [], "creates": self.creates}
+
+    def new_differences(self):
+        return ["the property TTL: Apache's proxy refuses the send"]
 
     def messages(self, topic, key=None):
         return self
 
     def lost(self, keys):
-        return Lost(self.missing)
-
-    def new_differences(self):
-        return ["the property TTL: Apache's proxy refuses the send"]
+        return self.missing
 
     def story(self, *, brief=False):
-        return ""
+        return "the story"
+
+    def follow(self, topic):
+        self.opened.append(topic)
+        return True
+
+    def nodes(self, own_words):
+        return {}
+
+    heal = end_programs = note = store_doubts = handling_advice = lambda self, *arguments: []
+
+
+@pytest.fixture
+def tried(monkeypatch, tmp_path):
+    """Try the programs of a cluster. Its faults begin at 2.5 s and at ``second_at``, and last for two seconds."""
+
+    def run(cluster, faults=("pause:leader", RESTART), second_at=8.5, **demands):
+        cluster.clock = Clock()
+        for module in (trial, trial_faults, handling):
+            monkeypatch.setattr(module, "time", cluster.clock)
+        monkeypatch.setattr(trial, "Cluster", cluster.open)
+        steps = [{"kind": kind, "at": f"{at}s", "for": "2s"} for kind, at in zip(faults, (2.5, second_at), strict=True)]
+        tables = {"time_limit": f"{second_at + 6}s", "load": {"topic": "orders"}, "fault": steps}
+        consumers = [["env"]] * (len(cluster.programs) - 1)
+        application = trial.Application(["true"], "(.+)", "orders", None, consumers, "(.+)" if consumers else None,
+                                        **demands)  # fmt: skip
+        plan, output = check_plan(build_plan(tables, "the test's plan")), io.StringIO()
+        result = trial.try_program(plan, application, tmp_path, Plain(output))
+        assert "warning: the property TTL: Apache's proxy refuses the send\n" in output.getvalue()
+        return f"{result.verdict}: {result.explanation}"
+
+    return run
 
 
 @pytest.mark.parametrize(
-    ("moments", "code", "lost", "refused", "verdict", "words"),
+    ("producer", "others", "beginning"),
     [
-        ([50, 150], None, [], None, "valid", "all 2 acknowledged keys"),
-        ([50, 150], None, ["50"], None, "invalid", ""),
-        ([50, 60], None, [], None, "unknown", "nothing was acknowledged after kill:leader"),
-        ([], 0, [], None, "unknown", "ended before anything was acknowledged"),
-        ([], None, [], None, "unknown", "--acknowledged finds nothing in 2 lines"),
-        ([50, 150], 0, [], None, "unknown", "after its first acknowledged message, before kill:leader"),
-        ([50, 150], None, [], UnprovenError("it was not hit"), "unknown", "it was not hit"),
-        ([50, 150], None, [], PlanError("nobody leads"), "unknown", "nobody leads"),
+        (Program(), {}, "valid: all 16 acknowledged keys are in orders"),
+        (Program([*range(9), *range(40, 50)]), {}, "valid"),  # it is waited for beyond the time limit
+        (Program(ends=12), {}, "valid"),
+        (Program(), {"lost": ["5"]}, "invalid"),
+        (Program(range(3)), {"lost": ["1"]}, "invalid"),
+        (Program(range(3)), {}, "unknown: true stood still after pause:leader (f1): it still runs"),
+        (Program(range(9)), {}, f"unknown: true stood still after {RESTART} (f2): it still runs"),
+        (Program([*range(9), 11]), {}, f"unknown: true stood still after {RESTART} (f2)"),  # one late answer
+        (Program(ends=8.75), {}, f"unknown: true stood still after {RESTART} (f2): it ended"),
+        (Program(ends=12, code=3), {}, "unknown: true ended with 3"),
+        (Program([], ends=1), {}, "unknown: the program ended before anything was acknowledged"),
+        (Program([]), {}, "unknown: nothing was acknowledged within 60 s: --acknowledged finds nothing in 2 lines"),
+        (Program(ends=6), {}, "unknown: the program ended 6.0 s after its first acknowledged message, before kill"),
+        (Program(), {"refused": UnprovenError("it was not hit")}, "unknown: it was not hit"),
+        (Program(), {"refused": PlanError("nobody leads")}, "unknown: nobody leads"),
     ],
 )
-def test_only_a_program_that_went_on_under_faults_is_valid(
-    monkeypatch, tmp_path, moments, code, lost, refused, verdict, words
-):
-    cluster = Cluster(Program(moments, code), lost, refused)
-    monkeypatch.setattr(trial, "START_S", 60 if moments or code is not None else 0)
-    monkeypatch.setattr(trial, "Cluster", lambda *_: nullcontext(cluster))
-    plan = check_plan(default_plan(RunOptions(nemesis=("kill:leader",), seed=1)))
-    result = trial.try_program(plan, ["true"], "(.+)", "orders", None, tmp_path, Plain(output := io.StringIO()))
-    assert float(output.getvalue().split()[0]) >= 3600, "counted from when the cluster was up, as its story is"
-    assert output.getvalue().count("warning: the property TTL: Apache's proxy refuses the send\n") == 1
-    assert result.verdict == verdict
-    assert words in result.explanation
+def test_only_a_program_that_went_on_after_each_fault_is_valid(tried, producer, others, beginning):
+    assert tried(Cluster(producer, **others)).startswith(beginning)
 
 
-@pytest.mark.parametrize("fault", ["kill:producer", "pause:client-1", "partition:isolate-client"])
-@pytest.mark.parametrize(("moments", "verdict"), [([50, 250], "valid"), ([50, 150], "unknown")])
-def test_a_program_that_was_hit_itself_must_go_on_after_the_healing(monkeypatch, tmp_path, fault, moments, verdict):
-    """Its last lines may be read after the kill, so they do not show that it works again."""
-    monkeypatch.setattr(trial, "Cluster", lambda *_: nullcontext(Cluster(Program(moments, None), [], None)))
-    plan = check_plan(default_plan(RunOptions(nemesis=(fault,), seed=1)))
-    result = trial.try_program(plan, ["true"], "(.+)", "orders", None, tmp_path, Plain(io.StringIO()))
-    assert result.verdict == verdict
-    assert (f"after {fault.partition(':')[0]}:service was healed" in result.explanation) is (verdict == "unknown")
+@pytest.mark.parametrize(("resumes", "beginning"), [(30, "valid"), (64, "unknown: true stood still after pause")])
+def test_a_later_fault_that_wakes_a_program_up_excuses_no_standstill(tried, resumes, beginning):
+    assert tried(Cluster(Program([0, 1, 2, *range(resumes, NEVER)])), second_at=60).startswith(beginning)
+
+
+@pytest.mark.parametrize("target", ["producer", "consumer"])
+def test_a_program_that_hangs_is_not_killed_and_started_again(tried, target):
+    programs = [Program(range(3))] if target == "producer" else [Program(), Program(range(3))]
+    cluster = Cluster(*programs)
+    assert "stood still after pause:leader (f1)" in tried(cluster, ("pause:leader", f"kill:{target}"))
+    assert cluster.hit == [("pause:leader",)]
+
+
+@pytest.mark.parametrize(
+    ("fault", "consumers", "hit"),
+    [
+        ("kill:consumer", 0, ("kill", "true")),
+        ("kill:consumer", 2, ("kill", "env")),
+        ("pause:consumers", 2, ("pause", "env", "env")),
+        ("pause:client-1", 1, ("pause", "true")),
+        ("partition:isolate-consumer", 1, ("partition", "env")),
+        ("partition:isolate-client", 1, ("partition", "true")),
+    ],
+)
+def test_faults_of_clients_hit_the_programs(tried, fault, consumers, hit):
+    cluster = Cluster(*(Program() for _ in range(1 + consumers)))
+    assert tried(cluster, (fault, RESTART)).startswith("valid")
+    assert cluster.hit[0] == hit
+
+
+WITHOUT_5 = [second for second in range(NEVER) if second != 5]
+
+
+@pytest.mark.parametrize(
+    ("consumer", "others", "once", "beginning", "is_kept"),
+    [
+        (Program(), {}, (), "valid: all 16 acknowledged keys were handled\nthe story", False),
+        (Program(WITHOUT_5, late=[(80, "5")]), {}, (), "valid", False),
+        (Program(WITHOUT_5), {}, (), "invalid: 1 of 16 acknowledged keys were never handled", True),
+        (Program(WITHOUT_5), {"lost": ["5"]}, (), "invalid: the story\nto repeat it", True),
+        (Program(range(9)), {}, (), f"unknown: env stood still after {RESTART} (f2): 7 of 16", True),
+        (Program([]), {}, (), "unknown: nothing was handled within 60 s", True),
+        (Program(late=[(6, "5")]), {}, ("stored",), "valid: all 16 acknowledged keys were handled\n1 of 16", True),
+        (Program(late=[(6, "5")]), {}, ("handled",), "invalid: 1 of 16 acknowledged keys was handled more", True),
+        (Program(), {"copies": {"5": 2}}, (), "valid: all 16 acknowledged keys were handled\n1 of 16", True),
+        (Program(), {"copies": {"5": 2}}, ("stored",), "invalid: 1 of 16 acknowledged keys was stored more", True),
+    ],
+)
+def test_consumers_must_handle_every_key(tried, consumer, others, once, beginning, is_kept):
+    cluster = Cluster(Program(), consumer, **others)
+    assert tried(cluster, once=once).startswith(beginning)
+    assert cluster.failed is is_kept
+
+
+def test_a_program_that_could_not_create_its_topic_gets_a_cluster_without_it(tried):
+    cluster = Cluster(Program(), creates=["it exists"])
+    assert tried(cluster).startswith("valid")
+    assert cluster.opened == [("orders", ["orders"]), (trial.PROBE_TOPIC, []), "orders"]
+
+
+def command_line(monkeypatch, *options):
+    calls = []
+    monkeypatch.setattr(trial, "try_program", lambda *arguments: calls.append(arguments) or trial.Trial("valid", ""))
+    result = CliRunner().invoke(main, ["try", "--topic", "orders", "--acknowledged", "(.+)", *options, "--", "true"])
+    return result, calls
 
 
 @pytest.mark.parametrize(("installed", "proxies"), [(True, 1), (False, 0)])
 def test_a_grpc_program_finds_a_proxy_if_the_extra_is_installed(monkeypatch, installed, proxies):
-    plans = []
     monkeypatch.setattr(proxy, "is_installed", lambda: installed)
-    monkeypatch.setattr(
-        trial, "try_program", lambda checked, *_: plans.append(checked.plan) or trial.Trial("valid", "")
-    )
-    result = CliRunner().invoke(main, ["try", "--topic", "orders", "--acknowledged", "(.+)", "--", "true"])
-    assert [plan.cluster.proxies for plan in plans] == [proxies], result.output
+    result, calls = command_line(monkeypatch)
+    assert [checked.plan.cluster.proxies for checked, *_ in calls] == [proxies], result.output
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        (["--consumer", "true"], "--handled PATTERN is needed"),
+        (["--handled", "x", "--consumer", "echo 'a"], "No closing quotation"),
+        (["--handled", "x", "--consumer", " "], "the command is empty"),
+        (["--resume-within", "0s"], "above 0"),
+    ],
+)
+def test_options_that_cannot_work_are_refused(monkeypatch, options, words):
+    result, calls = command_line(monkeypatch, *options)
+    assert (result.exit_code, words in result.output, calls) == (2, True, [])

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.systems.files.api import Node, NoSuchTopic, Settings
+from lab.systems.files.api import NeverComplete, Node, NoSuchTopic, Settings
 from lab.systems.nats import system as nats
 from lab.systems.valkey import system as valkey
 
@@ -168,7 +168,7 @@ def test_a_value_in_other_units_is_the_same_setting(module, given, reported, is_
     assert module.means(given, reported) is is_same
 
 
-def valkey_client(entries, added=None, keyspace=()):
+def valkey_client(entries, added=None, keyspace=(), kind=b"none"):
     def xrange(topic, **bounds):
         names = [b"-", *(b"(" + name for name, _ in entries)]
         return entries[names.index(bounds["min"]) :][:2]
@@ -177,6 +177,8 @@ def valkey_client(entries, added=None, keyspace=()):
     client.server = SimpleNamespace(
         xrange=xrange,
         exists=lambda topic: bool(entries),
+        type=lambda topic: b"stream" if entries else kind,
+        scan_iter=lambda **options: [b"order"],
         xinfo_stream=lambda topic: {"length": len(entries), "entries-added": added or len(entries)},
         info=lambda section: dict.fromkeys(keyspace),
     )
@@ -193,10 +195,12 @@ def test_valkey_reads_entries_with_any_ids_and_fields():
 
 
 def test_valkey_takes_neither_a_trimmed_stream_nor_a_misnamed_one_for_complete():
-    with pytest.raises(LookupError, match="trimmed or deleted 4 entries"):
+    with pytest.raises(NeverComplete, match="trimmed or deleted 4 entries"):
         list(valkey_client([(b"17-0", {b"order": b"a"})], added=5).stored("orders"))
-    with pytest.raises(LookupError, match="other keys in db1"):
+    with pytest.raises(NeverComplete, match=r"reads only streams, .* other keys in db1; db0 has the streams order"):
         list(valkey_client([], keyspace=["db1"]).stored("orders"))
+    with pytest.raises(NeverComplete, match="orders is a list"):
+        list(valkey_client([], keyspace=["db0"], kind=b"list").stored("orders"))
     assert list(valkey_client([]).stored("orders")) == []
 
 
@@ -220,7 +224,7 @@ def nats_client(numbers, *ends):
 def test_nats_reads_a_stream_with_its_headers_unless_messages_were_removed():
     stored = asyncio.run(nats_client(range(1, 300), 300).stored("orders"))
     assert (len(stored), stored[-1].body, stored[-1].keys) == (299, b"299", ["orders.new", "id-299"])
-    with pytest.raises(LookupError, match="messages were removed"):
+    with pytest.raises(NeverComplete, match="has removed messages"):
         asyncio.run(nats_client([2, 3], 4).stored("orders"))
 
 

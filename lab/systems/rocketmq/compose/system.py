@@ -14,6 +14,7 @@ from lab.plans.topology import majority
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
 from lab.systems.files.api import Node, NoSuchTopic, Promise, Role, Status
+from lab.systems.programs import ProgramGuide
 from lab.systems.rocketmq.apache import controller_port, raft_port
 from lab.systems.rocketmq.cluster import DLEDGER_WORDS, WORDS
 from lab.systems.rocketmq.compose.calls import Calls, calls_with
@@ -107,6 +108,14 @@ class System:
     def version(self, node: Node) -> str:
         """Return the release that the survey found."""
         return self._version
+
+    def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
+        """Return the name servers and the access key, also as RocketMQ's starter for Spring Boot reads them."""
+        environment = dict.fromkeys(("NAMESRV_ADDR", "ROCKETMQ_NAME_SERVER"), ";".join(self._name_servers(nodes[0])))
+        if key := self._access_key:
+            for prefix in ("ROCKETMQ", "ROCKETMQ_PRODUCER", "ROCKETMQ_CONSUMER"):
+                environment |= {f"{prefix}_ACCESS_KEY": key.name, f"{prefix}_SECRET_KEY": key.secret}
+        return ProgramGuide(environment)
 
     async def client(self, nodes: Sequence[Node]) -> Client:
         """Return a client that finds the brokers through the name servers, as an application does."""

@@ -10,6 +10,8 @@ import redis
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
 from lab.systems.files.api import REPLICA, Node, Promise, Settings, Status
+from lab.systems.programs import ProgramGuide
+from lab.systems.valkey import programs
 from lab.systems.valkey import system as shipped
 from lab.systems.valkey.compose.passwords import login_arguments, logins
 
@@ -37,6 +39,7 @@ class ValkeyInContainers(shipped.System):
             if "sentinel_port" in facts:
                 login = login_arguments(known[int(facts["sentinel_login"])])
                 self._sentinels[name] = int(facts["sentinel_port"]), login, facts["master_name"]
+        self._master = ""  # the last server that has called itself so
         self._epochs: dict[str, int] = {}  # the last in which a Sentinel has named each server as the master
         self.election_s = shipped.failover_s(self.settings) if self._sentinels else None  # type: ignore[assignment]
 
@@ -69,6 +72,8 @@ class ValkeyInContainers(shipped.System):
         if replication["role"] != "master":
             followed = self._server_at(node, replication["master_host"], replication["master_port"])
             leader = followed if replication["master_link_status"] == "up" else None
+        else:
+            self._master = node.name
         if views := list(self._views(node)):
             newest = max(views, key=lambda view: int(view["config-epoch"]))
             named = self._server_at(node, newest["ip"], newest["port"])
@@ -79,6 +84,17 @@ class ValkeyInContainers(shipped.System):
         return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1, evictions=evictions)
 
     read_settings = None  # type: ignore[assignment]  # the servers' settings are surveyed, and never changed
+
+    def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
+        """Return the first master and the Sentinels, with their logins."""
+        master = next((node for node in nodes if node.name == self._master), nodes[0])
+        addresses = {**master.peers, **master.roles.get("sentinel", {})}
+        sentinels = [f"{addresses[name]}:{port}" for name, (port, _, _) in self._sentinels.items()]
+        _, login, name = next(iter(self._sentinels.values()), (0, dict[str, str](), ""))
+        guide = programs.guide(f"{master.address}:{master.access['port']}", master.access["login"], sentinels, name, {})
+        names = ("SENTINEL_PASSWORD", "SPRING_DATA_REDIS_SENTINEL_PASSWORD")
+        passwords = dict.fromkeys(names, login.get("password", ""))
+        return replace(guide, environment={**guide.environment, **passwords})
 
     def client(self, nodes: Sequence[Node]) -> shipped.Client:
         """Connect to the master that the first Sentinel names which answers; without Sentinels, to the only master."""

@@ -1,0 +1,27 @@
+"""C26, programs-go-on: did a user's own programs go on after the faults, and handle each message as often as demanded?
+
+`lab try` and the pytest fixture watch the programs while they run, and record what they find.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from checkers.facts.facts import Facts
+from checkers.history.meta import PROGRAM_FINDING
+from checkers.verdict import Anomaly, Findings, Record, Severity
+
+NAME: Final = "C26"
+TITLE: Final = "programs go on, and handle every message"
+KINDS: Final = ("never-handled", "stored-twice", "handled-twice", "standstill")
+
+
+def check_programs(facts: Facts) -> Record:
+    """Run C26. A severity that is not known makes the finding undecided."""
+    findings, severities = Findings(NAME, TITLE), {severity.value: severity for severity in Severity}
+    for event in facts.history.lab(PROGRAM_FINDING):
+        value, place = event.value if isinstance(event.value, dict) else {}, (event.index,)
+        severity = severities.get(str(value.get("severity")), Severity.UNDECIDED)
+        kind = str(value["kind"]) if value.get("kind") in KINDS else "unproven"
+        findings.found(Anomaly(kind, severity, str(value.get("text")), ops=place, core=place))
+    return findings.record()

@@ -1,0 +1,54 @@
+"""Waits until users' consumers have handled the acknowledged keys, and says what they have left undone."""
+
+import time
+from collections import Counter
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from checkers.verdict import Severity
+from lab.background.application_history import Finding
+from lab.background.loss_explanation import FaultTimes, keys_text
+from lab.background.message_keys import is_among
+from lab.background.program import Program
+from lab.background.standstill import last_fault_before_silence, standstill_text
+
+POLL_S: Final = 0.05
+
+
+def handled_counts(programs: Sequence[Program]) -> Counter[str]:
+    """Return how often the programs together have handled each key."""
+    return sum((Counter(program.handled.counts) for program in programs), Counter())
+
+
+def await_handling(
+    keys: Collection[str], programs: Sequence[Program], timeout_s: float, *, renews: bool = False
+) -> list[str]:
+    """Return the keys that are not handled after the timeout, or when all programs have ended. With ``renews`` the
+    timeout begins again whenever one of the keys is handled."""
+    missing, deadline = list(keys), time.monotonic() + timeout_s
+    while True:
+        ended, handled = all(program.ended for program in programs), handled_counts(programs)
+        count, missing = len(missing), [key for key in missing if not is_among(key, handled)]
+        if renews and len(missing) < count:
+            deadline = time.monotonic() + timeout_s
+        if not missing or ended or time.monotonic() >= deadline:
+            return missing
+        time.sleep(POLL_S)
+
+
+def unhandled_finding(
+    missing: Sequence[str], keys: Sequence[str], programs: Sequence[Program], faults: Sequence[FaultTimes]
+) -> Finding:
+    """Return what it means that some of the keys, which are in the order of their acknowledgement, were not handled.
+
+    Consumers that have handled the newest key have skipped the others. Otherwise they may only stand still.
+    """
+    names, counted = ", ".join(program.name for program in programs), f"{len(missing)} of {len(keys)} acknowledged keys"
+    if missing[-1] != keys[-1]:
+        text = f"{counted} were never handled, although {names} went on with later ones: {keys_text(missing)}"
+        return Finding("never-handled", Severity.VIOLATION, text)
+    silence = f"{counted} are not handled: {keys_text(missing)}"
+    last_ns = max((t_ns for program in programs for t_ns in program.handled_ns), default=0)
+    if faults:
+        silence = standstill_text(names, last_fault_before_silence(faults, last_ns), silence)
+    return Finding("standstill", Severity.UNDECIDED, silence)

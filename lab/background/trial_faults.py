@@ -1,0 +1,149 @@
+"""Injects the faults of a plan while the programs of `lab try` run, and waits for the programs to go on after them."""
+
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from checkers.verdict import Severity
+from lab.background.application_history import Finding
+from lab.background.cluster import Cluster, Fault
+from lab.background.handling import await_handling, unhandled_finding
+from lab.background.loss_explanation import FaultTimes
+from lab.background.program import Program
+from lab.background.program_targets import program_fault
+from lab.background.standstill import end_of, fault_at_end, last_fault_before_silence, late_resumption, standstill_text
+from lab.errors import PlanError, UnprovenError
+from lab.generator.faults import fault_schedule
+from lab.plans.plan import Plan
+from lab.show import Show
+
+POLL_S: Final = 0.02
+TOLD_AFTER_S: Final = 3.0
+"""A wait for a program is announced when it has lasted so long."""
+LONGER: Final = "if it needs longer, set --resume-within"
+
+
+def doubt(text: str, kind: str = "unproven") -> Finding:
+    """Return a reason for which the absence of a loss proves nothing."""
+    return Finding(kind, Severity.UNDECIDED, text)
+
+
+@dataclass(slots=True)
+class FaultedPrograms:
+    """A producer, and its consumers if it has any; it may be one of them itself. After the healing of a fault the
+    producer has ``resume_s`` to go on, and the consumers have ``handle_s``."""
+
+    cluster: Cluster
+    producer: Program
+    consumers: Sequence[Program]
+    resume_s: float
+    handle_s: float
+    show: Show
+    faults: list[FaultTimes] = field(default_factory=list)
+
+    def play(self, plan: Plan) -> list[Finding]:
+        """Inject and heal the faults at their times, until the producer ends or the time limit is reached. Returns the
+        reasons for which the absence of a loss would prove nothing."""
+        began, schedule = time.monotonic(), fault_schedule(plan, plan.seed or 0)
+        steps = [(fault.at_ns, fault.id, fault.spec) for fault in schedule]
+        steps += [(fault.heal_ns, fault.id, "") for fault in schedule if fault.heal_ns is not None]
+        steps.sort()
+        broken: dict[str, Fault] = {}
+        doubts = []
+        for number, (at_ns, name, spec) in enumerate(steps):
+            if self._wait(began + at_ns / 1e9):
+                if missed := [(at_ns, spec) for at_ns, _, spec in steps[number:] if spec]:
+                    doubts.append(doubt(_too_short(time.monotonic() - began, missed)))
+                break
+            try:
+                if spec:
+                    action, programs = program_fault(spec, self.producer, self.consumers)
+                    waited_from = time.monotonic()
+                    if action.startswith("kill") and (standstill := self._before_kill(programs)):
+                        return [*doubts, standstill]
+                    began += time.monotonic() - waited_from
+                    broken[name] = self.cluster.fault(action, *programs)
+                    self.faults.append(broken[name].times)
+                    self.show.line(f"{broken[name].times.spec}: {broken[name].times.done}")
+                elif name in broken:
+                    broken[name].heal()
+                    self.show.line(f"{broken[name].times.spec} is healed")
+            except (UnprovenError, PlanError) as error:  # for example, a group without a leader at that moment
+                doubts.append(doubt(str(error)))
+        self._wait(began + plan.time_limit.s)
+        self.cluster.heal()  # a fault that is not proven may have taken effect in part
+        if not self.faults:
+            return doubts or [doubt("no fault was injected")]
+        standstill = self._producer_standstill()
+        return [*doubts, standstill] if standstill else doubts
+
+    def late_consumers(self) -> Finding | None:
+        """Return the standstill of consumers that had work, and went on only later than they may."""
+        handled_ns = sorted(t_ns for consumer in self.consumers for t_ns in consumer.handled_ns)
+        if fault := late_resumption(self.faults, handled_ns, self.handle_s):
+            early_ns = range(end_of(fault), end_of(fault) + round(self.handle_s * 1e9 / 2))
+            if any(t_ns in early_ns for t_ns in self.producer.acknowledged_ns):
+                silence = f"nothing was handled for {self.handle_s:g} s after the healing; {LONGER}"
+                return doubt(standstill_text(self.consumers[0].name, fault, silence), "standstill")
+        return None
+
+    def _before_kill(self, programs: Sequence[Program]) -> Finding | None:
+        """Wait until programs have gone on after the earlier faults, since a new process would hide their hang."""
+        if not self.faults or any(fault.healed_ns is None and not fault.lasts for fault in self.faults):
+            return None
+        if self.producer in programs:
+            return self._producer_standstill()
+        if programs:
+            since_ns, newest = time.monotonic_ns(), self.producer.acknowledged[-1:]
+            deadline = time.monotonic() + self.handle_s
+            while await_handling(newest, self.consumers, POLL_S):
+                if any(t_ns > since_ns for consumer in self.consumers for t_ns in consumer.handled_ns[-1:]):
+                    break
+                if time.monotonic() >= deadline or all(consumer.ended for consumer in self.consumers):
+                    keys = list(self.producer.acknowledged)
+                    missing = await_handling(keys, self.consumers, 0)
+                    return unhandled_finding(missing, keys, self.consumers, self.faults) if missing else None
+        return None
+
+    def _producer_standstill(self) -> Finding | None:
+        """Wait for a further key of a producer that still runs. Keys that it printed right after a healing may have
+        been answers to earlier sends, so they do not show that it goes on."""
+        producer, now_ns = self.producer, time.monotonic_ns()
+        silent_from_ns = max(producer.acknowledged_ns[-1], *map(end_of, self.faults))
+        deadline = silent_from_ns / 1e9 + self.resume_s
+
+        def has_gone_on() -> bool:
+            return producer.acknowledged_ns[-1] > now_ns
+
+        if not self._wait(min(deadline, now_ns / 1e9 + TOLD_AFTER_S), has_gone_on) and deadline > time.monotonic():
+            self.show.line(f"waiting up to {deadline - time.monotonic():.0f} s for a key from {producer.name}")
+            self._wait(deadline, has_gone_on)
+        last_ns = producer.acknowledged_ns[-1]
+        if producer.ended:
+            fault, silence = fault_at_end(self.faults, last_ns), "it ended without a further acknowledgement"
+        elif not has_gone_on():
+            fault = last_fault_before_silence(self.faults, last_ns)
+            silence = f"it still runs, and nothing was acknowledged in the last {self.resume_s:g} s; {LONGER}"
+            silence += ", and if it has done its work, let it exit"
+        else:
+            fault = late_resumption(self.faults, producer.acknowledged_ns, self.resume_s)
+            silence = f"nothing was acknowledged for {self.resume_s:g} s after the healing; {LONGER}"
+        return None if fault is None else doubt(standstill_text(producer.name, fault, silence), "standstill")
+
+    def _wait(self, until: float, is_done: Callable[[], bool] = lambda: False) -> bool:
+        """Wait until this moment. Returns True as soon as the producer has ended, and not by a fault, or is done."""
+        while not (is_done() or (self.producer.ended and not self.producer.killed)):
+            if time.monotonic() >= until:
+                return False
+            time.sleep(POLL_S)
+        return True
+
+
+def _too_short(lived_s: float, missed: Sequence[tuple[int, str]]) -> str:
+    """Say that the program ended before these faults were due."""
+    faults = " and ".join(f"{spec} ({at_ns / 1e9:.1f} s)" for at_ns, spec in missed)
+    return (
+        f"the program ended {lived_s:.1f} s after its first acknowledged message, before {faults}: "
+        "give it more to do, or let the faults begin sooner with a shorter --time-limit"
+    )

@@ -1,0 +1,93 @@
+"""Users' programs on Kafka: their variables, and what their requests show of them. Pure."""
+
+import contextlib
+import io
+import json
+import struct
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from lab.systems.files.api import Settings
+from lab.systems.programs import Habit, ProgramGuide
+
+REQUEST_HEAD: Final = struct.Struct(">ihhih")  # size, API, version, correlation id, length of the client's id
+PRODUCE, CREATE_TOPICS = 0, 19
+FLEXIBLE_FROM: Final = {PRODUCE: 9, CREATE_TOPICS: 5}
+"""From these versions on, a header ends with tagged fields, and the length of a string is a varint of one more."""
+TOPIC_IDS_FROM: Final = 13  # of Produce, which has no names then
+LATE: Final = (
+    "commit each offset after the handling (with librdkafka, set enable.auto.offset.store=false and store it then); "
+    "and a group that has committed nothing skips what was sent before it joined, unless auto.offset.reset=earliest"
+)
+WEAK_ACKS: Final = {0: "no broker answers", 1: "the leader answers before any follower has the message"}
+
+
+def guide(options: Mapping[str, Any], changed_settings: dict[str, str]) -> ProgramGuide:
+    """Return the guide to a cluster that librdkafka reaches with these options."""
+    names = ("KAFKA_BOOTSTRAP_SERVERS", "KAFKA_BROKERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS")
+    environment = dict.fromkeys(names, options["bootstrap.servers"])
+    if mechanism := options.get("sasl.mechanism"):
+        for key in ("security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"):
+            environment[f"KAFKA_{key.upper().replace('.', '_')}"] = options[key]
+        module = "plain.PlainLoginModule" if mechanism == "PLAIN" else "scram.ScramLoginModule"
+        user, password = (json.dumps(options[f"sasl.{key}"], ensure_ascii=False) for key in ("username", "password"))
+        environment |= {
+            "SPRING_KAFKA_SECURITY_PROTOCOL": options["security.protocol"],
+            "SPRING_KAFKA_PROPERTIES_SASL_MECHANISM": mechanism,
+            "SPRING_KAFKA_PROPERTIES_SASL_JAAS_CONFIG": f"org.apache.kafka.common.security.{module} required "
+            f"username={user} password={password};",
+        }
+    return ProgramGuide(environment, "each delivery report, with acks=all", LATE, ("acks",), changed_settings)
+
+
+def changed_by_size(settings: Settings) -> dict[str, str]:
+    """Return the further settings in which a cluster of this size differs from Kafka's defaults."""
+    brokers = settings.roles["broker"]
+    changed = {"unclean.leader.election.interval.ms": settings.get("unclean.leader.election.interval.ms", "")}
+    if brokers > 1:
+        changed["default.replication.factor"] = str(min(brokers, 3))
+    if brokers < 3:
+        changed |= {f"{topic}.replication.factor": str(brokers) for topic in ("offsets.topic", "transaction.state.log")}
+    return changed | ({"transaction.state.log.min.isr": "1"} if brokers == 1 else {})
+
+
+def habits(sent: bytes, *, has_followers: bool) -> Iterator[Habit]:
+    """Yield what the beginning of a connection shows. Of a request, only the first topic is looked at."""
+    for api, version, body in _requests(sent):
+        fields, is_flexible = io.BytesIO(body), version >= FLEXIBLE_FROM[api]
+        with contextlib.suppress(IndexError, struct.error):  # the request is cut short
+            if api == CREATE_TOPICS:
+                yield Habit("creates", "Kafka creates no topic twice", _first_topic(fields, is_flexible))
+                continue
+            if version >= 3:
+                _string(fields, is_flexible)  # the transactional id
+            acks, _ = struct.unpack(">hi", fields.read(6))
+            if acks == 0 or (acks == 1 and has_followers):
+                text = f"A program sent with acks={acks}, so {WEAK_ACKS[acks]}: set acks=all."
+                yield Habit("sends", text, _first_topic(fields, is_flexible) if version < TOPIC_IDS_FROM else "")
+
+
+def _first_topic(fields: io.BytesIO, is_flexible: bool) -> str:
+    fields.read(1 if is_flexible else 4)  # how many there are
+    return _string(fields, is_flexible)
+
+
+def _string(fields: io.BytesIO, is_flexible: bool) -> str:
+    if not is_flexible:
+        (length,) = struct.unpack(">h", fields.read(2))
+    elif (length := fields.read(1)[0] - 1) >= 0x7F:  # the varint has a second byte
+        length += (fields.read(1)[0] - 1) << 7
+    return fields.read(max(0, length)).decode(errors="replace")
+
+
+def _requests(sent: bytes) -> Iterator[tuple[int, int, bytes]]:
+    """Yield the API, the version and the body of each request to produce or to create topics."""
+    at = 0
+    while at + REQUEST_HEAD.size <= len(sent):
+        size, api, version, _, id_length = REQUEST_HEAD.unpack_from(sent, at)
+        if size < REQUEST_HEAD.size - 4:
+            return
+        if api in FLEXIBLE_FROM:
+            is_flexible = version >= FLEXIBLE_FROM[api]
+            yield api, version, sent[at + REQUEST_HEAD.size + max(0, id_length) + is_flexible : at + 4 + size]
+        at += 4 + size

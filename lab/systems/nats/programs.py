@@ -1,0 +1,61 @@
+"""Users' programs on NATS: their variables, and what the client protocol shows of them. Pure."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+from urllib.parse import quote
+
+from lab.systems.programs import Habit, ProgramGuide
+
+CREATE_STREAM: Final = re.compile(r"\$JS\.API\.STREAM\.(?:CREATE|UPDATE)\.(.+)")
+CREATE_CONSUMER: Final = re.compile(r"\$JS\.API\.CONSUMER\.(?:DURABLE\.)?CREATE\.([^.]+)")
+NAME_IN_USE: Final = re.compile(rb'"err_code": ?10058\b')
+SUBJECTS_OVERLAP: Final = re.compile(rb'"err_code": ?10065\b')
+NO_ACKS: Final = re.compile(rb'"ack_policy": ?"none"')
+LATE: Final = "use a durable JetStream consumer, and call ack() after the handling"
+
+
+def guide(addresses: Sequence[str], login: Mapping[str, str], changed_settings: dict[str, str]) -> ProgramGuide:
+    """Return the guide to servers at these addresses. ``login`` has the arguments of nats.connect."""
+    secret = ":".join(quote(login[name], safe="") for name in ("user", "password", "token") if name in login)
+    environment = {"NATS_URL": ",".join(f"nats://{secret}{'@' if secret else ''}{one}" for one in addresses)}
+    environment |= {f"NATS_{name.upper()}": value for name, value in login.items()}
+    waits_for = "the answer to a JetStream publish, in a stream like the lab's"
+    return ProgramGuide(environment, waits_for, LATE, changed_settings=changed_settings)
+
+
+def habits(sent: bytes, received: bytes, topic: str) -> Iterator[Habit]:
+    """Yield what the beginning of a connection shows. ``topic`` is the stream that the lab has created."""
+    if not sent.startswith(b"CONNECT "):
+        return
+    for verb, words, payload in _operations(sent):
+        subject = words[0]
+        if verb == "SUB":
+            if subject == topic:
+                text = f"A program subscribed to {subject} with core NATS, which delivers only while it is connected."
+                yield Habit("receives", text, topic)
+        elif stream := CREATE_STREAM.fullmatch(subject):
+            if NAME_IN_USE.search(received):
+                yield Habit("creates", "NATS refused its stream, since the name is in use", stream[1])
+            if SUBJECTS_OVERLAP.search(received):
+                yield Habit("creates", f"NATS refused its stream {stream[1]}, since the subjects overlap", topic)
+            if re.search(rb'"storage": ?"memory"', payload):
+                yield Habit("sends", f"A program created the stream {stream[1]} in memory.", stream[1])
+        elif (stream := CREATE_CONSUMER.match(subject)) and NO_ACKS.search(payload):
+            yield Habit("receives", f"A program consumed {stream[1]} with the ack policy none.", stream[1])
+        elif len(words) == (2 if verb == "PUB" else 3) and not subject.startswith(("$", "_INBOX.")):
+            text = "A program published with core NATS, which no server acknowledges: use a JetStream publish."
+            yield Habit("sends", text, message=subject.encode() + b" " + payload)
+
+
+def _operations(sent: bytes) -> Iterator[tuple[str, list[str], bytes]]:
+    """Yield each PUB, HPUB and SUB with its arguments and its payload."""
+    at = 0
+    while (end := sent.find(b"\r\n", at)) >= 0:
+        verb, *words = sent[at:end].decode(errors="replace").split() or [""]
+        verb, at = verb.upper(), end + 2
+        if verb == "SUB" and words:
+            yield verb, words, b""
+        elif verb in ("PUB", "HPUB") and len(words) > 1 and re.fullmatch(r"[0-9]{1,10}", words[-1]):
+            yield verb, words, sent[at : at + int(words[-1])]
+            at += int(words[-1]) + 2

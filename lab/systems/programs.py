@@ -1,0 +1,35 @@
+"""What a system tells about users' own programs: how they connect, and what their connections show."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Literal
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramGuide:
+    """What a user's program and the reader of its result must know about a cluster."""
+
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """Addresses and logins, under the names that client libraries and frameworks read."""
+    waits_for: str = ""
+    """What a program must wait for to get the promise of the lab's client, such as "publisher confirms"."""
+    late_acknowledgement: str = ""
+    """How a consumer acknowledges only what it has handled, such as "set auto_ack=False"."""
+    client_settings: Sequence[str] = ()
+    """The settings of the lab's client whose names do not begin with "client.". They have no effect on a program."""
+    changed_settings: Mapping[str, str] = field(default_factory=dict)
+    """The servers' settings in which the lab differs from the vendor's defaults, with the lab's values."""
+
+
+@dataclass(frozen=True, slots=True)
+class Habit:
+    """Something that a program did on one connection.
+
+    It explains lost messages ("sends") or messages that nobody handled ("receives"). With "creates", the program tried
+    to create `topic`, and the server refused that because of a topic that exists.
+    """
+
+    kind: Literal["sends", "receives", "creates"]
+    text: str  # a sentence that says what the program did, and what to do instead
+    topic: str = ""  # it counts only in a test of this topic
+    message: bytes = b""  # it counts only if these bytes have a key that a program has acknowledged

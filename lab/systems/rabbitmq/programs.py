@@ -1,0 +1,103 @@
+"""Users' programs on RabbitMQ: their variables, and what the frames of AMQP 0-9-1 show of them. Pure."""
+
+import contextlib
+import io
+import re
+import struct
+from collections.abc import Iterator, Sequence
+from typing import Final
+from urllib.parse import unquote, urlsplit
+
+from lab.systems.programs import Habit, ProgramGuide
+
+GREETING: Final = b"AMQP\x00\x00\x09\x01"
+FRAME_HEAD: Final = struct.Struct(">BHI")  # type, channel, size
+METHOD, PROPERTIES, BODY = 1, 2, 3
+DECLARE, CONSUME, PUBLISH, GET, CONFIRM, TRANSACTION = (50, 10), (60, 20), (60, 40), (60, 70), (85, 10), (90, 10)
+PASSIVE, DURABLE = 1, 2
+PERSISTENT: Final = 2
+REFUSAL: Final = re.compile(rb"PRECONDITION_FAILED - (inequivalent arg '[^']*') for queue '(.*?)' in vhost")
+LATE: Final = "acknowledge each message after its handling (in Celery, set task_acks_late=True)"
+
+
+def guide(urls: Sequence[str], changed_settings: dict[str, str]) -> ProgramGuide:
+    """Return the guide to a cluster whose nodes have these URLs."""
+    first, addresses = urlsplit(urls[0]), [urlsplit(url) for url in urls]
+    environment = {
+        "AMQP_URL": urls[0],
+        "RABBITMQ_URL": urls[0],
+        "CELERY_BROKER_URL": ";".join(urls),
+        "SPRING_RABBITMQ_ADDRESSES": ",".join(f"{one.hostname}:{one.port or 5672}" for one in addresses),
+        "SPRING_RABBITMQ_USERNAME": unquote(first.username or ""),
+        "SPRING_RABBITMQ_PASSWORD": unquote(first.password or ""),
+        "SPRING_RABBITMQ_VIRTUAL_HOST": unquote(first.path[1:]) or "/",
+    }
+    waits_for = "publisher confirms of persistent messages, in a queue like the lab's"
+    return ProgramGuide(environment, waits_for, LATE, changed_settings=changed_settings)
+
+
+def habits(sent: bytes, received: bytes, *, is_classic: bool) -> Iterator[Habit]:
+    """Yield what the beginning of a connection shows. ``is_classic`` says whether the lab's own queue is a classic
+    one."""
+    if not sent.startswith(GREETING):
+        return
+    for argument, name in REFUSAL.findall(received):
+        yield Habit("creates", f"RabbitMQ refused its declaration: {_text(argument)}", _text(name))
+    confirming: set[int] = set()
+    publishing: dict[int, tuple[str, bytes]] = {}  # by channel: where its next message goes, and its properties
+    with contextlib.suppress(IndexError, struct.error):  # a frame that is not well formed
+        for kind, channel, payload in _frames(sent):
+            method = struct.unpack_from(">HH", payload) if kind == METHOD else None
+            fields = io.BytesIO(payload[6:])  # after the method and a reserved field
+            if method in (CONFIRM, TRANSACTION):
+                confirming.add(channel)
+            elif method == PUBLISH:
+                exchange, routing_key = _short_text(fields), _short_text(fields)
+                publishing[channel] = exchange or routing_key, b""
+            elif method in (CONSUME, GET):
+                queue, _ = _short_text(fields), method == CONSUME and _short_text(fields)
+                if fields.read(1)[0] & (2 if method == CONSUME else 1):
+                    yield Habit("receives", f"A program consumed {queue} with automatic acknowledgement.", queue)
+            elif method == DECLARE:
+                queue, flags, arguments = _short_text(fields), fields.read(1)[0], fields.read()
+                if not flags & PASSIVE and b"x-queue-typeS\0\0\0\6quorum" not in arguments:
+                    is_classic = True
+                    if not flags & DURABLE:
+                        yield Habit("sends", f"A program declared {queue} as not durable: a restart deletes it.", queue)
+            elif kind == PROPERTIES and channel in publishing:
+                publishing[channel] = publishing[channel][0], payload
+            elif kind == BODY and channel in publishing:
+                place, properties = publishing.pop(channel)
+                did, message = f"A program published to {place}", properties + b" " + payload
+                if channel not in confirming:
+                    yield Habit("sends", f"{did} without publisher confirms: switch them on.", message=message)
+                if is_classic and _delivery_mode(properties) != PERSISTENT:
+                    text = f"{did} without delivery_mode=2, so a classic queue forgets the messages at a restart."
+                    yield Habit("sends", text, message=message)
+
+
+def _frames(sent: bytes) -> Iterator[tuple[int, int, bytes]]:
+    at = len(GREETING)
+    while at + FRAME_HEAD.size <= len(sent):
+        kind, channel, size = FRAME_HEAD.unpack_from(sent, at)
+        begin = at + FRAME_HEAD.size
+        at = begin + size + 1
+        if at <= len(sent) or kind == BODY:  # the beginning of a long body is enough
+            yield kind, channel, sent[begin : at - 1]
+
+
+def _delivery_mode(properties: bytes) -> int:
+    """Skip content type, content encoding and headers, which are there if their flags are set."""
+    flags, fields = int.from_bytes(properties[12:14]), io.BytesIO(properties[14:])
+    for flag, length_bytes in ((0x8000, 1), (0x4000, 1), (0x2000, 4)):
+        if flags & flag:
+            fields.read(int.from_bytes(fields.read(length_bytes)))
+    return fields.read(1)[0] if flags & 0x1000 else 1
+
+
+def _short_text(fields: io.BytesIO) -> str:
+    return _text(fields.read(fields.read(1)[0]))
+
+
+def _text(data: bytes) -> str:
+    return data.decode(errors="replace")

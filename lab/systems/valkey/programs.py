@@ -1,0 +1,60 @@
+"""Users' programs on Valkey: their variables, and what their commands show of them. Pure."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+from urllib.parse import quote
+
+from lab.systems.programs import Habit, ProgramGuide
+
+LENGTH: Final = re.compile(rb"[*$]([0-9]{1,10})\r\n")
+WRITES: Final = (b"XADD", b"LPUSH", b"RPUSH", b"ZADD", b"EVAL", b"EVALSHA", b"FCALL")
+POPS: Final = (b"LPOP", b"RPOP", b"BLPOP", b"BRPOP")
+LATE: Final = "read with XREADGROUP, call XACK after the handling, and claim pending entries with XAUTOCLAIM"
+
+
+def guide(
+    master: str, login: Mapping[str, str], sentinels: Sequence[str], master_name: str, changed_settings: dict[str, str]
+) -> ProgramGuide:
+    """Return the guide to a cluster whose first master has this address. ``login`` has the arguments of redis.Redis."""
+    user, password = login.get("username", ""), login.get("password", "")
+    secret = f"{quote(user, safe='')}:{quote(password, safe='')}@" if password else ""
+    host, _, port = master.rpartition(":")
+    environment = {"REDIS_URL": f"redis://{secret}{master}"}
+    for name, value in {"HOST": host, "PORT": port, "USERNAME": user, "PASSWORD": password}.items():
+        environment |= {f"REDIS_{name}": value, f"SPRING_DATA_REDIS_{name}": value}
+    if sentinels:
+        environment |= dict.fromkeys(("SENTINELS", "SPRING_DATA_REDIS_SENTINEL_NODES"), ",".join(sentinels))
+        environment |= dict.fromkeys(("SENTINEL_MASTER", "SPRING_DATA_REDIS_SENTINEL_MASTER"), master_name)
+    waits_for = "the answer to each write, and calls WAIT for the replicas as that client does"
+    return ProgramGuide(environment, waits_for, LATE, ("wait", "noack", "maxlen"), changed_settings)
+
+
+def habits(sent: bytes, *, has_replicas: bool) -> Iterator[Habit]:
+    """Yield what the beginning of a connection shows."""
+    commands = [(words[0].upper(), words[1:]) for words in _commands(sent)]
+    writes = [b" ".join(words) for name, words in commands if name in WRITES]
+    if has_replicas and len(writes) > 1 and not any(name in (b"WAIT", b"WAITAOF") for name, _ in commands):
+        text = "A program wrote without WAIT, so the master answered before any replica had the messages."
+        yield Habit("sends", text, message=b" ".join(writes))
+    for name, words in commands:
+        if name == b"PUBLISH":
+            yield Habit("sends", "A program sent with PUBLISH, which stores nothing.", message=b" ".join(words))
+        elif name in POPS:
+            yield Habit("receives", f"A program took messages with {name.decode()}, which removes them at once.")
+        elif name == b"XREADGROUP" and b"NOACK" in map(bytes.upper, words):
+            yield Habit("receives", "A program read with NOACK, so no message is delivered a second time.")
+
+
+def _commands(sent: bytes) -> Iterator[list[bytes]]:
+    """Yield the words of each complete command."""
+    at = 0
+    while count := LENGTH.match(sent, at):
+        words, at = list[bytes](), count.end()
+        while len(words) < int(count[1]):
+            if not (length := LENGTH.match(sent, at)):
+                return
+            at = length.end() + int(length[1]) + 2
+            words.append(sent[length.end() : at - 2])
+        if words:
+            yield words

@@ -1,0 +1,73 @@
+"""The page about users' programs has what `lab try` has found, and quotes no promise of the lab's own client."""
+
+import msgspec
+import pytest
+
+from checkers import judgement
+from checkers.history.builder import build_history
+from checkers.history.event import Event
+from checkers.verdict import Severity
+from lab.background.application_history import (
+    Acknowledgement,
+    Finding,
+    Reading,
+    application_events,
+    application_meta,
+    with_other_client,
+)
+from lab.background.application_report import ApplicationRecording
+from lab.recording.event import NEMESIS
+from lab.systems.programs import ProgramGuide
+
+S = 1_000_000_000
+CLUSTER = {
+    "format": 1,
+    "groups": {"p": {"nodes": ["a", "b", "c"], "copies": 1, "elects": "in-sync"}},
+    "not_applicable": {},
+    "promise": "the file claims 2 copies",
+    "settings": {"acks": "1", "min.insync.replicas": "1"},
+    "claims": {"by": "system.py", "to_copy": {"settings": {"acks": "all", "min.insync.replicas": "2"}}},
+}
+GUIDE = ProgramGuide(waits_for="acks=all", client_settings=["acks"])
+WEAK = "A program sent with acks=1."
+
+
+def judged(*, is_lost=False, kind="kill", habits=(), findings=()):
+    reading = Reading("orders", 9 * S, 10 * S, {"1": {"1": [] if is_lost else [("orders/p/0", 0)]}})
+    events = list(application_events([Acknowledgement("1", "a", S)], [reading], ["a"], "orders", 0, 11 * S, findings))
+    value = {"id": "f1", "action": "inject", "kind": kind, "asked": "leader"}
+    for step, one in enumerate((value, {**value, "targets": ["a"], "t_done": 3 * S, "done": "", "verified": True})):
+        events += [
+            {"time": 2 * S + step, "process": f"{NEMESIS}/f1", "type": "info", "f": kind, "value": one}
+        ] * is_lost
+    meta = application_meta(with_other_client(CLUSTER, GUIDE, habits), "t", {"command": "pytest"}, ["a"])
+    numbered = [{**one, "index": at} for at, one in enumerate([meta, *sorted(events, key=lambda one: one["time"])])]
+    return judgement.judge(build_history(msgspec.convert(numbered, list[Event])))
+
+
+@pytest.mark.parametrize(("severity", "word"), list(zip(Severity, ("invalid", "unknown", "valid"), strict=True)))
+def test_the_page_has_the_verdict_of_the_findings(severity, word):
+    verdict = judged(findings=[Finding("stored-twice", severity, "1 was stored twice")])
+    assert verdict.valid.word == word
+    assert "the cluster broke" not in " ".join(verdict.summary.why)
+
+
+@pytest.mark.parametrize("kind", ["kill", "destroy"])
+def test_a_loss_is_explained_by_what_the_program_did(kind):
+    verdict = judged(is_lost=True, kind=kind, habits=[WEAK])
+    text = " ".join([*verdict.summary.why, verdict.promise, *verdict.summary.advice])
+    assert WEAK in text
+    assert not any(words in text for words in ("copies", "no known cause", "--brokerlab-set"))
+
+
+def test_only_settings_of_the_servers_are_advised_for_a_program():
+    summary = judged(is_lost=True, kind="destroy").summary
+    assert list(summary.advice) == ["pytest --brokerlab-set min.insync.replicas=2"]
+    assert "only for a program that waits for acks=all" in " ".join(summary.why)
+
+
+def test_every_result_names_the_settings_that_the_lab_has_changed():
+    answer = {"start_ns": 0, "meta": CLUSTER, "guide": {"changed_settings": {"appendonly": "yes", "save": ""}}}
+    assert ApplicationRecording(answer).caveats == [
+        "The servers differ from their vendor's defaults: appendonly=yes, save=''."
+    ]
