@@ -101,8 +101,18 @@ def explain_loss(facts: Facts, loss: Loss) -> LossExplanation:
         return unexplained(facts, loss)
     if group is not None and explanation.faults:
         before = min(loss.gone_by, max(fault.inject_begin for fault in explanation.faults) - 1)
-        explanation = taken_over(facts, replace(loss, gone_by=before), group) or explanation
+        takeover = taken_over(facts, replace(loss, gone_by=before), group)
+        if takeover is not None and _came_after_separation(loss, takeover):
+            explanation = takeover
     return _with_missing_topic(facts, loss, explanation)
+
+
+def _came_after_separation(loss: Loss, takeover: LossExplanation) -> bool:
+    """Tell whether the next leader cannot have had the messages. That it may have lagged proves nothing if a later
+    fault has taken all that it held."""
+    separations = (fault for fault in takeover.faults if fault.loses_packets or loss.holder not in fault.targets)
+    is_deposed = loss.next_leader is not None and loss.next_leader.first <= loss.first_ack
+    return not loss.is_anonymous or is_deposed or any(fault.inject_begin <= loss.first_ack for fault in separations)
 
 
 def unexplained(facts: Facts, loss: Loss) -> LossExplanation:
@@ -283,16 +293,16 @@ def _cut_of_holder(facts: Facts, loss: Loss) -> list[Window]:
 
 
 def _cuts_of_all_copies(facts: Facts, loss: Loss, group: GroupMeta, to_copy: Weakness | None) -> list[Window]:
-    """Return the first power cut of each node, until so many replicas were hit that the next leader need not have kept
-    a copy; nothing if that never happened, or if something else explains it."""
+    """Return the power cuts until so many replicas were hit that the next leader need not have kept a copy, without
+    those whose nodes a later one hit again; nothing if that never happened, or if something else explains it."""
     is_deposed = loss.next_leader is not None and may_precede(loss.next_leader, loss.gone_by, loss.is_displaced)
     cuts: list[Window] = []
     nodes: set[str] = set()
     for cut in faults_in_reach(facts, loss, LOSES_DATA, group.nodes):
         if destroys_disk(cut):
             return []
-        if hit := set(cut.targets) & set(group.nodes) - nodes:
-            cuts, nodes = [*cuts, cut], nodes | hit
+        hit = set(cut.targets) & set(group.nodes)
+        cuts, nodes = [*(one for one in cuts if set(one.targets) & nodes - hit), cut], nodes | hit
         # A change of the leader alone loses messages that have too few copies, and a leader that goes on loses none.
         is_enough = to_copy is None and group.copies - len(nodes) <= (len(group.nodes) - 1) // 2
         if len(nodes) == len(group.nodes) or (is_enough and (is_deposed or not loss.holder or loss.holder in nodes)):

@@ -16,6 +16,9 @@ from checkers.history.meta import APPLICATION
 IN_FLIGHT_NS: Final = 1_000_000_000
 """An acknowledgement that was on its way when a fault struck reaches its client at most this much later."""
 
+OVERTAKING_NS: Final = 100_000_000
+"""By so much one member of a group may get a message ahead of an older one that is on its way to another member."""
+
 
 @dataclass(frozen=True, slots=True, eq=False)
 class LossTimes:
@@ -57,7 +60,7 @@ def loss_times(facts: Facts, rows: Int) -> LossTimes:
     skipping = skipping_reads(history, queue, rows)
     skipped = never.copy()
     skipped[skipping >= 0] = time[history.reads.returned[skipping[skipping >= 0]]]
-    passed = np.minimum(passed_by_consumers(history, queue, rows) + IN_FLIGHT_NS, NEVER)
+    passed = np.minimum(passed_by_consumers(history, queue, rows) + OVERTAKING_NS, NEVER)
     missing_by = np.where(facts.logs.seen[sends.value[rows]], NEVER, np.minimum(skipped, passed))
     followed = first_of_later(history, queue, rows, survivors, time[sends.returned[survivors]])
     reassigned = _reassigned(facts, rows)

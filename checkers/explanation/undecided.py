@@ -8,6 +8,7 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import name_of
+from checkers.checks.soundness.faults_proven import NO_FAULT_PROVEN
 from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.loss_consequences import kind_of
 from checkers.explanation.unmet_gates import unmet_gate_reasons
@@ -100,10 +101,16 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
             doubts.setdefault((_NO_END, window.title), []).append(at(window.inject_begin))
     for ((before, after), title), times in doubts.items():
         yield f"{before}{title} ({joined(times)}){after}"
+    if facts.history.meta.skip_missed and not doubts and _lacks_faults(records) and not facts.span.interrupted:
+        yield "No fault came, or each was skipped. A run in which one has an effect decides."
     for kind, expected in sorted(facts.history.meta.expected_faults.items()):
         count = sum(1 for window in facts.windows if kind in (window.kind, window.family))
         if count < expected and not facts.span.interrupted:
             yield f"The plan has {expected} × {kind}, of which {count or 'none'} came. A run that lasts longer decides."
+
+
+def _lacks_faults(records: Sequence[Record]) -> bool:
+    return any(anomaly.text.startswith(NO_FAULT_PROVEN) for record in records for anomaly in record.anomalies)
 
 
 def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[str]:

@@ -19,9 +19,9 @@ MIN_CALM_S: Final = 3
 SILENT_SHARE: Final = 0.02
 """So many sends that wait for their timeout can hold the clients back."""
 
-MOST: Final = 0.9
 QUICK: Final = 0.1
-"""Answers are quick if MOST of them take less than this share of the timeout."""
+FEW_ANSWERS: Final = 10
+"""Answers are slow if there are at least FEW_ANSWERS, and their median is above the share QUICK of the timeout."""
 
 SECOND: Final = 1_000_000_000
 
@@ -56,5 +56,5 @@ def _waited_for_silence(facts: Facts, until: int) -> bool:
     begun, answered = history.events.time[sends.invoked], history.events.time[sends.returned]
     early = (begun < until) & (sends.returned >= 0)
     took = (answered - begun)[early & (sends.type == OK) & (answered < until)]
-    is_quick = not len(took) or np.quantile(took, MOST) < QUICK * history.meta.operation_timeout_ns
+    is_quick = len(took) < FEW_ANSWERS or np.median(took) < QUICK * history.meta.operation_timeout_ns
     return bool(is_quick and np.count_nonzero(early & (sends.type == INFO)) > SILENT_SHARE * np.count_nonzero(early))

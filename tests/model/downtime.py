@@ -17,6 +17,8 @@ WAIT_S = 0.5
 """By the manual, a shorter wait is no outage."""
 STANDSTILL_S = 1.0
 """A wait that is younger at an injection, apart from one handling, cannot be told from one that began with it."""
+BUSY = 0.6
+"""A busy member handles new messages for this share of the time; the rest is for requests and redeliveries."""
 TOLERANCE_S = 2 * STEP_S
 
 
@@ -95,9 +97,17 @@ def wrong_standstills(truth, answer):
         recovered_s = end_s + ELECTION_S + TIMEOUT_S + behaviour.redelivery_s
         possible = [period for period in standstills if begin_s - usual_s <= period.begin_s <= recovered_s]
         certain = [p for p in possible if begin_s <= p.begin_s <= row["to"][0] - WAIT_S and p.length_s > WAIT_S]
+        certain = [period for period in certain if not _is_backlog(truth, period)]
         at_most_s = max([_longest(record, possible), *(min(p.end_s, recovered_s) - begin_s for p in standstills
                                                        if p.begin_s < begin_s < p.end_s)])  # fmt: skip
         yield from _wrong_interval("standstill", row, row["consumer rto"]["rto"], _longest(record, certain), at_most_s)
+
+
+def _is_backlog(truth, period):
+    """Tell whether the members were busy with other messages during a wait, which is no standstill then."""
+    handling_s, ends = truth.scenario.handling_s, (message.handled_s for message in truth.record.messages.values())
+    busy_s = sum(max(0, min(end, period.end_s) - max(end - handling_s, period.begin_s)) for end in ends if end)
+    return busy_s > BUSY * period.length_s * truth.scenario.shape.consumers
 
 
 def _standstills(record, partition):

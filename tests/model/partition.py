@@ -12,6 +12,8 @@ from tests.model.scenario import DROP, ELECTION_S
 
 CATCH_UP_S = 0.15
 """A follower has the leader's log at most so long after the end of a fault, apart from its usual lag."""
+OVERTAKING_S = 0.2
+"""A message that the group has passed so shortly before a fault may still have been on its way to another member."""
 
 
 @dataclass(eq=False)
@@ -172,10 +174,17 @@ class Partition:
         last_kept = max((entry.stored_s for entry in new.log if not entry.is_dropped), default=-inf)
         for entry in self.entries:
             message = entry.message
+            if entry.stored_s > last_kept and (entry.is_dropped or self._went_unnoticed(entry)):
+                message.alibi = message.alibi or self._alibi(entry, before, node)
             if not entry.is_dropped:
                 message.taken = None if entry in kept else message.taken or self._fate(entry, before, node)
-            elif entry.stored_s > last_kept and message.overtaken_s == inf:
-                message.alibi = message.alibi or self._alibi(entry, before, node)
+
+    def _went_unnoticed(self, entry):
+        """Tell whether an earlier leader lacked an entry by its lag alone, and no position has shown that."""
+        taken, later = entry.message.taken, self.entries[self.entries.index(entry) + 1 :]
+        if taken is None or any(hit.at_s <= entry.stored_s for hit in taken.hits):
+            return False
+        return not self._scenario.shape.has_positions or all(other.position > entry.position for other in later)
 
     def _fate(self, entry, before, leader):
         """Return why a new leader lacks an entry."""
@@ -187,11 +196,13 @@ class Partition:
         return Fate(frozenset(causes), self.broker.now, frozenset(hits))
 
     def _alibi(self, entry, before, leader):
-        """Return what could have taken a dropped entry. No history shows whether it had been synced by chance."""
+        """Return what could have taken an entry that was gone already, before a client missed it; None if nothing. No
+        history shows whether it would have been synced by chance."""
         fate = self._fate(entry, before, leader)
         erasing = {"power": POWER} | ({} if self._scenario.behaviour.is_written else {"kill": KILL})
         hits = {hit for hit in self._hits(entry, self.broker.nodes) if hit.kind in erasing and not self._is_synced}
-        return Fate(fate.causes | {erasing[hit.kind] for hit in hits}, fate.at_s, fate.hits | hits)
+        in_time = frozenset(hit for hit in fate.hits | hits if hit.at_s <= entry.message.overtaken_s + OVERTAKING_S)
+        return Fate(fate.causes | {erasing[hit.kind] for hit in hits}, fate.at_s, in_time) if in_time else None
 
     def _hits(self, entry, nodes):
         return frozenset(self.broker.hits_on(nodes, entry.stored_s - CATCH_UP_S))

@@ -57,8 +57,8 @@ class Message:
     expired_s: float | None = None
     overtaken_s: float = inf  # when a client first got a later message of its partition without this one
     alibi: Fate | None = None
-    """Of a dropped message: a fault that would have taken it, too, before any client could miss it. No history can tell
-    the two causes apart."""
+    """Of a message that was dropped, or that a lagging leader lacked: a later fault that would have taken it, too,
+    before any client could miss it. No history can tell the two causes apart."""
 
     def __str__(self):
         times = {"sent": self.sent_s, "acknowledged": self.acknowledged_s, "received": self.received_s}

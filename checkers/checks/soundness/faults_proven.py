@@ -23,6 +23,7 @@ from checkers.history.meta import Meta
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = "C19"
+NO_FAULT_PROVEN: Final = "no fault was proven"
 TITLE: Final = "faults are proven"
 
 
@@ -121,7 +122,7 @@ def _skipped(facts: Facts, findings: Findings) -> None:
         findings.found(Anomaly("skipped-fault", Severity.NOTE, text, ops=(event.index,), core=(event.index,)))
     if not any(map(_has_tested, facts.windows)):
         count = len(skipped) + sum(bool(window.no_effect) for window in facts.windows)
-        text = f"no fault was proven, and {count} {'was' if count == 1 else 'were'} skipped"
+        text = f"{NO_FAULT_PROVEN}, and {count} {'was' if count == 1 else 'were'} skipped"
         findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
 
 

@@ -50,7 +50,7 @@ def loaded(managed: int, *, fault: float | None = None, **meta: Any) -> Story:
 @pytest.mark.parametrize(("answer_ms", "text"), [(2, ""), (900, "asked for 100 sends/s, managed 2")])
 def test_sends_without_an_answer_are_no_overload_if_the_others_are_quick(answer_ms: int, text: str) -> None:
     story = Story(rate=100.0)
-    for second in range(10):
+    for second in range(20):
         story.at(second).tell(f"{2 * second}>s(a{second}) {2 * second + 1}>s(b{second})")
         story.at(second + answer_ms / 1000).tell(f"{2 * second}<s(a{second})@{second} {2 * second + 1}?s(b{second})")
     assert shortfall_text(gather(story.history())) == text

@@ -201,3 +201,24 @@ def test_a_reader_that_passes_a_message_in_flight_is_named_with_its_setting(is_l
     why, _ = explained(story)
     assert "int-poll-skip" in why
     assert ("Nothing is lost, but the lab's reader" in why, "load.readers = 0" in why) == (is_late, is_late)
+
+
+def test_an_earlier_power_cut_of_a_node_is_not_blamed_beside_one_of_all_nodes():
+    story = unsynced(3).load(1, 2).at(3).fault("first", "power", targets=BROKERS[2:])
+    story.at(4).fault("first", "power", "heal", targets=BROKERS[2:])
+    story.strike("power", BROKERS, 8).heal("power", 9).forget(0, range(2)).load(10)
+    assert causes(story) == [("power-lost", 2, ("power",))]
+
+
+def test_a_takeover_that_left_no_trace_is_not_blamed_for_what_a_later_power_cut_took():
+    story = unsynced(3).load(1, 2).strike("kill", BROKERS[:1], 3).forget(0, range(0), BROKERS[1]).heal("kill", 4)
+    story.load(5).strike("power", BROKERS, 8).heal("power", 9).forget(0, range(3)).load(10)
+    assert {cause[::2] for cause in causes(story)} == {("power-lost", ("power",))}
+
+
+def test_a_power_cut_is_not_blamed_for_what_the_group_had_passed_before():
+    story = unsynced(consumer_groups=["g"]).load(1, 2)
+    for kind in ("invoke", "ok"):
+        story.add(7, kind, "handle", {"t/partition-0/0": [[1, value("m2")]]}, group="g")
+    story.strike("power", BROKERS[:1], 2.5).heal("power", 4).forget(0, range(2)).load(5)
+    assert sorted(causes(story))[:2] == [("power-lost", 1, ("power",)), ("unknown", 1, ())]
