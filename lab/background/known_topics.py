@@ -3,7 +3,7 @@
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from lab.background.stored_topics import described_topics, is_unknown, read_topic
+from lab.background.stored_topics import described_topics, is_known, read_topic
 from lab.run.testcluster import TestCluster
 
 
@@ -37,7 +37,7 @@ class KnownTopics:
         cluster, abilities = self._cluster, self._cluster.system.abilities
         if self._awaited and abilities.routes is not None:  # all topics of a broker group have one leader
             self._awaited = ""
-        if self._awaited and not await is_unknown(cluster, self._awaited):
+        if self._awaited and await is_known(cluster, self._awaited):
             cluster.roles.topic, self._awaited = self._awaited, ""
             self._seen.add(cluster.roles.topic)
             views = await cluster.roles.ask_all()

@@ -66,6 +66,11 @@ class MessagesByKey:
         places = {key: self._places[key] for key in keys}
         return {key: counts[max(counts, key=lambda at: (usual[at], -counts[at]))] for key, counts in places.items()}
 
+    def mentioned(self, keys: Iterable[str]) -> list[str]:
+        """Return the keys that are a word in the body of any message."""
+        words = {word for message in self.messages for word in words_in(_text(message))}
+        return [key for key in keys if key in words]
+
     def unconfirmed(self, acknowledged: Counter[str]) -> list[str]:
         """Return the acknowledged keys for which a further message could change the result."""
         doubtful = (*self.acknowledged_more_often(acknowledged), *self.matched_elsewhere(acknowledged))
@@ -184,7 +189,7 @@ class MessagesByKey:
         elif self.messages and len(missing) == checked:
             part = next((word for word in words_in(missing[0]) if word in self._by_key), None)
             remedy = (
-                f"set its place in the body with messages({self.topic!r}, key=PATTERN)"
+                f"set its place in the body with messages({self.topic!r}, key=PATTERN), or --key"
                 if part is None
                 else rf"{part!r} is one: let the first group of acknowledged= match only that, as in r'placed (\S+)'"
             )

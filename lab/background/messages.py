@@ -185,6 +185,11 @@ class Messages:
         """Return how many messages the last call of `lost` has seen with each of these keys, if any."""
         return self._last.copies(keys)
 
+    def last_seen(self, keys: Collection[str]) -> set[str]:
+        """Return those of the keys that the last call of `lost` has seen in a message, if only as a word of its
+        body."""
+        return {*self._last.copies(keys), *self._last.mentioned(keys)}
+
     def _removed(self, stored: MessagesByKey, acknowledged: Counter[str]) -> set[str]:
         """Return the keys that are not found, and that a consumer has handled."""
         handled = self._handled()

@@ -86,6 +86,12 @@ async def is_unknown(cluster: TestCluster, topic: str) -> bool:
         return False
 
 
+async def is_known(cluster: TestCluster, topic: str) -> bool:
+    """Return whether a running broker answers that it has a topic."""
+    answers = await asyncio.gather(*(cluster.system.observe(node, topic) for node in _running_brokers(cluster)))
+    return any(not view.lacks_topic for views in answers for view in (views or {}).values())
+
+
 async def send_message(cluster: TestCluster, command: Mapping[str, Any]) -> dict[str, Any]:
     """Make one attempt to send a test's message, and return its ``outcome``: ok with ``group`` and ``position``, or
     fail or info with the reason ``why``. Raises PlanError."""

@@ -177,9 +177,9 @@ def _unhandled(programs: FaultedPrograms, messages: Messages, missing: Sequence[
     """Return the finding about keys that are not handled and not known to be lost, with where they are."""
     finding = unhandled_finding(missing, keys, programs.consumers, programs.faults)
     lines = [finding.text]
-    if stored := len(messages.last_copies(missing)):
+    if stored := len(messages.last_seen(missing)):
         lines.append(f"{stored} of them {'is' if stored == 1 else 'are'} still in {messages.topic}.")
-    if gone := len(missing) - stored:
+    if (gone := len(missing) - stored) > 0:
         lines.append(
             f"The lab does not find {gone} of them in {messages.topic}, and cannot tell whether the cluster has lost "
             "them or a consumer has taken them."

@@ -73,7 +73,7 @@ class FilePrograms:
         """See `Abilities`."""
         with contextlib.suppress(CallFailedError):
             if isinstance(topics := await self._call(node, "topics", TOPICS_S), Mapping):
-                return {str(name): str(reason or "") for name, reason in topics.items()}
+                return {str(name): reason for name, reason in topics.items() if isinstance(reason, str)}
         return {}
 
     def guide(self) -> ProgramGuide:

@@ -3,6 +3,7 @@ simulated."""
 
 import asyncio
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -166,6 +167,16 @@ def test_what_consumers_have_removed_is_not_lost_after_the_nodes_have_forgotten_
         cluster.lost()
     cluster.handled.add("order-3")
     assert (cluster.lost(), cluster.now) == ([], 0)
+
+
+def test_faults_go_by_a_programs_topic_once_a_broker_has_it_and_its_end_is_a_loss(monkeypatch):
+    cluster = Cluster(monkeypatch)
+    cluster.lacks_topic, cluster.topology.groups, cluster.roles.ask_all = True, (), mock.AsyncMock()
+    assert (asyncio.run(cluster.known.follow("tasks")), cluster.roles.topic) == (False, "orders")
+    cluster.lacks_topic = False
+    asyncio.run(cluster.known.look())
+    cluster.lacks_topic = True
+    assert (cluster.roles.topic, cluster.lost(topic="tasks")) == ("tasks", KEYS)
 
 
 def test_a_handled_message_is_lost_from_a_log_all_the_same(monkeypatch):

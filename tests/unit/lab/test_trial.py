@@ -100,6 +100,8 @@ class Cluster:
     def last_copies(self, keys):
         return {key: self.copies.get(key, 1) for key in keys if key not in self.missing}
 
+    last_seen = last_copies
+
     def duplicates(self, keys):
         return list(self.copies)
 
