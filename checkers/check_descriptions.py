@@ -318,10 +318,15 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
     ),
     "transactions-hold": Description(
         "Is every committed transaction delivered, and no other one?",
-        "with the workload `transactions`",
+        "with the workloads `transactions` and `pipeline`",
         {
             "committed-lost": "A transaction was committed, and its message is not in the topic.",
             "rolled-back-visible": "A transaction was rolled back, and its message is in the topic.",
+            "torn": "Only a part of a transaction is in the topic; a note if its outcome is unknown, and the system "
+            "does not promise atomic transactions.",
+            "processed-twice": "The topic has several outputs for one input of a pipeline.",
+            "never-processed": "A pipeline has committed its progress past an input that has no output in the topic.",
+            "begin-failed": "Note: a transactor could not be made, or could not read its inputs.",
             "end-failed": "Note: a call of `commit()` or `rollback()` failed.",
         },
     ),

@@ -123,9 +123,7 @@ CHECKERS: Final[tuple[Checker, ...]] = (
     Checker("C20", "processes stay healthy", check_process_health),
     Checker("C21", "the monitoring notices", check_monitoring, is_watched),
     Checker("C22", "nodes without faults stay steady", check_nodes_steady, has(SAMPLES)),
-    Checker(
-        "C23", "transactions hold", check_transactions, lambda facts: facts.history.meta.workload == "transactions"
-    ),
+    Checker("C23", "transactions hold", check_transactions, lambda facts: facts.history.meta.has_transactions),
     Checker("C24", "messages come until they are acknowledged", check_received, has("receive")),
     Checker("C26", "programs go on, and handle every message", check_programs, has(PROGRAM_FINDING)),
     Checker("delivery", "consumers get every promised message", check_delivery),

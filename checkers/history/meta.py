@@ -249,7 +249,13 @@ class Meta(msgspec.Struct, frozen=True):
     def allows_copies(self) -> bool:
         """Whether a message may be stored any number of times: the client library resends by itself, or brokers store
         it at least once, when its transaction is committed or its time has come."""
-        return self.claims.resends or self.workload in ("transactions", "timers")
+        is_checked_back = self.workload == "transactions" and self.claims.transactions == "checked-back"
+        return self.claims.resends or is_checked_back or self.workload == "timers"
+
+    @property
+    def has_transactions(self) -> bool:
+        """Whether the load sends its messages in transactions."""
+        return self.workload in ("transactions", "pipeline")
 
     def entry_nodes(self) -> list[str]:
         """Return the nodes from which clients learn who leads: the name servers, or all nodes of a system without."""

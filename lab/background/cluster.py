@@ -84,15 +84,16 @@ class Fault:
         self._folder = folder
 
     def heal(self) -> None:
-        """Heal the fault. Raises UnprovenError if the cluster's state does not prove that it is healed. A second call
-        does nothing."""
+        """Heal the fault. Raises UnprovenError if the cluster's state does not prove that it is healed, and for a hold
+        in which no client gave up a request. A second call does nothing."""
         if self.times.lasts or self.times.healed_ns is not None:
             return
         answer = ask(self._folder, {"do": "heal", "id": self.times.id})
         self.times.healed_ns = time.monotonic_ns()
         self._after_healing()
         if not answer["proven"]:
-            raise UnprovenError(f"{self.times.spec} is not proven to be healed: {answer['said']}")
+            unproven = f"{self.times.spec} is not proven to be healed: {answer['said']}"
+            raise UnprovenError(answer.get("no_effect", unproven))
 
     def __enter__(self) -> Self:
         return self
@@ -248,7 +249,7 @@ class Cluster:
             fault.healed_ns = fault.healed_ns or time.monotonic_ns()
         self._note_healing()
         if not answer["proven"]:
-            raise UnprovenError(f"not all faults are proven to be healed: {answer['said']}")
+            raise UnprovenError(answer.get("no_effect", f"not all faults are proven to be healed: {answer['said']}"))
 
     def messages(self, topic: str, *, key: str | None = None) -> Messages:
         """Return the messages of a topic. ``key`` is a regular expression that finds the key in a message's body."""

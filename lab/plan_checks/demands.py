@@ -33,7 +33,8 @@ NO_MONITORING: Final = "no monitoring watches the run; set monitor.command, or -
 def waived_by_load(plan: Plan) -> dict[str, str]:
     """Return the checks that cannot judge the plan's kind of load, each with the reason."""
     through_proxies = THROUGH_PROXIES if plan.load.client == GRPC else {}
-    return through_proxies | (STORED_LATER if plan.load.workload in (TRANSACTIONS, TIMERS) else {})
+    is_stored_later = plan.load.workload in (TRANSACTIONS, TIMERS) and plan.load.pops
+    return through_proxies | (STORED_LATER if is_stored_later else {})
 
 
 def unmeasured_demands(plan: Plan) -> Iterator[Mistake]:

@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 
 from lab.generator.faults import wanted_and_possible
+from lab.plan_checks.transactions import transaction_mistakes
 from lab.plans.mistakes import MODE, SYSTEM, Mistake
 from lab.plans.plan import NOISE, PLAN_NAME, Plan
 from lab.plans.plan_keys import plan_keys
@@ -126,6 +127,7 @@ def contradictory_clients(plan: Plan) -> Iterator[Mistake]:
     for flaw in (ClientFlaw.COMMIT_BEFORE_HANDLING, ClientFlaw.COMMIT_AT_END):
         if flaw in plan.client_flaws and not pulls:
             yield Mistake(f"client flaw {flaw} affects RocketMQ's pull consumers only", ("client_flaws",))
+    yield from transaction_mistakes(plan)
     client, handling = ("load", "client"), ("load", "handling")
     if load.handling is not None and load.workload == "log":
         yield Mistake("load.handling is for consumers, and workload log has none", handling, (("load", "workload"),))

@@ -6,6 +6,8 @@ from typing import Final
 
 OVERLOOKED_OFFSET: Final = 10
 """The offset in each queue of the message that an overlooking consumer never handles."""
+FLAWED_EVERY: Final = 4
+"""The flaws of transactors act on one in so many transactions."""
 TIMER_EXCESS_S: Final = 5
 """How much later than planned a producer with the flaw `late-timer` sets its timers."""
 
@@ -25,3 +27,13 @@ class ClientFlaw(StrEnum):
     """A pull consumer commits nothing until the load has ended."""
     LATE_TIMER = "late-timer"
     """A producer sets each timer five seconds later than it records."""
+    ABORT_FOR_COMMIT = "abort-for-commit"
+    """A transactor aborts a transaction that it records as committed."""
+    COMMIT_FOR_ABORT = "commit-for-abort"
+    """A transactor commits the transactions that it records as aborted."""
+    COMMIT_HALF = "commit-half"
+    """A transactor commits the first message of a transaction alone, and records an unknown outcome."""
+    FORGET_PROGRESS = "forget-progress"
+    """A stage of a pipeline commits its outputs without its progress, and starts anew."""
+    SKIP_INPUT = "skip-input"
+    """A stage of a pipeline goes past an input without processing it."""

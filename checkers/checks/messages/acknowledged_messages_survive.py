@@ -17,6 +17,7 @@ from checkers.facts.queue_logs import first_seen
 from checkers.facts.text import names_text, send_text, value_text
 from checkers.history.columns import FAIL, INFO, OK, Int
 from checkers.history.event import DAMAGED
+from checkers.history.rare_operations import operations_of
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 NAME: Final = "C1"
@@ -147,13 +148,15 @@ def _report_never_sent(facts: Facts, findings: Findings) -> None:
     unexpected = np.flatnonzero(logs.seen & ~logs.attempted)
     unexpected = unexpected[np.argsort(when[unexpected], kind="stable")]
     is_damaged = np.array([history.values[value].endswith(DAMAGED) for value in unexpected.tolist()], dtype=bool)
+    rolled_back = {operation.argument for operation in operations_of(history, "rollback")} if len(unexpected) else set()
     for kind, values in (("damaged", unexpected[is_damaged]), ("unexpected", unexpected[~is_damaged])):
         for value in values[:KEPT_PER_TYPE].tolist():
             place = int(np.flatnonzero(entries.value == value)[0])
             read, offset, name = int(entries.read[place]), int(entries.offset[place]), value_text(history, value)
             queue, ops = facts.queue_name(int(reads.queue[read])), (int(reads.returned[read]),)
             text = f"{queue} delivered {name.removesuffix(DAMAGED)} at {history.meta.words.position} {offset}"
-            text += " with another body than was sent" if kind == "damaged" else ", which nobody ever sent"
+            origin = ", which was rolled back" if name in rolled_back else ", which nobody ever sent"
+            text += " with another body than was sent" if kind == "damaged" else origin
             findings.found(Anomaly(kind, Severity.VIOLATION, text, queue, (name,), (offset,), ops, ops))
         findings.more(kind, Severity.VIOLATION, len(values) - KEPT_PER_TYPE)
     _unreadable(facts, findings)

@@ -16,7 +16,7 @@ from lab.cluster.port_probe import probe_port
 from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
 from lab.infrastructure import Hosts, NodeSpec
-from lab.plans.plan import SHIPPED_SYSTEMS, Plan
+from lab.plans.plan import PIPELINE, SHIPPED_SYSTEMS, TRANSACTIONAL, Plan
 from lab.plans.topology import Group, Queue, Topology, disk_of, partition_name
 from lab.recording.rundir import RunDir
 from lab.systems.contract import (
@@ -33,7 +33,7 @@ from lab.systems.contract import (
     Views,
 )
 from lab.systems.dump_files import write_messages
-from lab.systems.files.api import Node, NoSuchTopic, Status, Stored
+from lab.systems.files.api import Node, NoSuchTopic, NotStored, Status, Stored
 from lab.systems.files.application_topics import FileEmptying, FilePrograms, FileSending
 from lab.systems.files.claims import claims_of, stall_s
 from lab.systems.files.clients import ANY_NODE, MEMBERS, FileClients
@@ -45,8 +45,11 @@ from lab.systems.files.node_calls import NodeCalls
 from lab.systems.files.plan_checks import fault_refusal
 from lab.systems.files.programs import node_spec, program_of, refused_faults
 from lab.systems.files.system_file import CallFailedError, system_file_of
+from lab.systems.files.transactional_clients import OPEN_S, TransactionalClients
+from lab.systems.files.transactors import write_inputs
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.outcomes import Guarantee
+from lab.workloads.transactions import input_topic
 from lab.workloads.values import value_in
 from nemesis.world import LeverError, PortState, ProofTimeouts
 
@@ -138,6 +141,8 @@ class SystemOfFile:
         if self.file.election_s is None and not self.file.has("promote"):
             await self._find_whether_a_node_leads(startup)
         await startup.until_ready()
+        if load.workload == PIPELINE:
+            await self._write_inputs(startup)
         if self.file.has("version"):
             with contextlib.suppress(CallFailedError):  # the plan's version stays
                 self._version = str(await self._call(first, "version", ADMIN_S))
@@ -187,6 +192,10 @@ class SystemOfFile:
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:
         """See `System`."""
         make = partial(FileClients, file=self.file, nodes=self.brokers(), partitions=self._partitions)
+        if self._plan.load.workload in TRANSACTIONAL:
+            threads = threads_of(self._plan, self._topology)
+            transactional = partial(TransactionalClients, all_threads=threads, **make.keywords)
+            return ClientsFactory(transactional, CONNECT_S + CLOSE_S + OPEN_S)
         return ClientsFactory(make, CONNECT_S + CLOSE_S)
 
     def environment(self) -> dict[str, str]:
@@ -350,6 +359,17 @@ class SystemOfFile:
             fault_refusal=partial(fault_refusal, refused=refused, topology=self._topology),
             refused_faults=refused,
         )
+
+    async def _write_inputs(self, startup: Startup) -> None:
+        """Create and fill the topic that the stages of a pipeline read."""
+        topic = input_topic(self._plan)
+        while refusal := await self.create_topic(self._topology.brokers[0], topic, 1):
+            await startup.wait(f"the topic {topic} was not accepted: {refusal}")
+        while True:
+            try:
+                return await write_inputs(self.connection(), self._plan)
+            except (CallFailedError, NotStored) as failure:
+                await startup.wait(f"the topic {topic} was not filled: {failure}")
 
     async def _find_whether_a_node_leads(self, startup: Startup) -> None:
         """Decide that the system has no leader if all brokers keep answering without naming one."""

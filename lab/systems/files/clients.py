@@ -8,6 +8,7 @@ from typing import Final
 
 from lab.errors import SetupError
 from lab.generator.threads import Kind, Thread
+from lab.plans.plan import TRANSACTIONAL
 from lab.plans.topology import Queue
 from lab.recording.event import fault_text
 from lab.systems.files.api import Node, NotStored
@@ -44,6 +45,12 @@ def numbered(values: Iterable[str], sentinel: str, numbers: Numbers) -> list[tup
     for key in sorted(keys, key=lambda key: key[0] == sentinel):
         numbers.setdefault(key, len(numbers))
     return sorted((number, value) for (value, _), number in numbers.items() if value in copies)
+
+
+def acknowledgement(context: WorkerContext) -> dict[str, object]:
+    """Return the fields of an acknowledged send that say what it promises."""
+    guarantee = context.guarantees[ANY_NODE]
+    return {"ack": guarantee.level, "flushed": guarantee.flushed}
 
 
 class FileClients(Clients):
@@ -124,9 +131,7 @@ class FileProcess(ClientProcess):
             reason = str(failure)
             self._note_mistake(failure)
         else:
-            guarantee = self.context.guarantees[ANY_NODE]
-            extras = {"ack": guarantee.level, "flushed": guarantee.flushed, "offset": position, "attempts": 1}
-            return Completion("ok", extras)
+            return Completion("ok", {**acknowledgement(self.context), "offset": position, "attempts": 1})
         self.drop_client()
         error = (
             fault_text("NOT_SENT", "before-append", reason)
@@ -163,7 +168,8 @@ class FileProcess(ClientProcess):
         try:
             async with asyncio.timeout(max(1.0, (deadline_ns - self.context.journal.monotonic()) / 1e9)):
                 partition, size = self._partitions[sentinel.queue.group], self.context.plan.load.message_bytes
-                entries = await connection.read_all(sentinel.queue.topic, partition, size)
+                last = sentinel.offset if self.context.plan.load.workload in TRANSACTIONAL else None
+                entries = await connection.read_all(sentinel.queue.topic, partition, size, last)
         except (CallFailedError, TimeoutError) as failure:
             extras["error"] = fault_text(type(failure).__name__, "client", str(failure))
             if isinstance(failure, CallFailedError) and failure.is_mistake:

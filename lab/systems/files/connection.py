@@ -124,14 +124,19 @@ class Connection:
             raise self._file.wrong_result(client.stored, messages, "a list of Stored, with bytes as bodies")
         return messages
 
-    async def read_all(self, topic: str, partition: int = 0, message_bytes: int = 1) -> list[Entry]:
+    async def read_all(
+        self, topic: str, partition: int = 0, message_bytes: int = 1, last: int | None = None
+    ) -> list[Entry]:
         """Return all messages between the ends that a partition has now. A read that returns nothing before the end is
-        a failure, because what it left out must not be taken for lost."""
+        a failure, because what it left out must not be taken for lost. Behind the position ``last`` it is none: the
+        markers of transactions may stand there."""
         client = await self.open()
         position, end = await self.ends(topic, partition)
         entries: list[Entry] = []
         while position < end:
             batch = await self.read(topic, position, partition, message_bytes)
+            if not batch and last is not None and position > last:
+                break
             if not batch:
                 text = f"read() returned nothing at position {position}, though ends() says that {end} is the end"
                 raise CallFailedError(f"{self._file.place(client.read)}: {text}", is_mistake=False)

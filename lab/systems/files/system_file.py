@@ -51,6 +51,7 @@ OPTIONAL_METHODS: Final = {
     "guide": ("nodes",),
     "habits": ("settings", "sent", "received"),
     "consumer": ("nodes", "topic", "group", "name"),
+    "transactor": ("nodes", "name", "timeout_s"),
 }
 CLIENT_METHODS: Final = {
     "send": ("topic", "body", "timeout_s"),
@@ -60,16 +61,19 @@ CLIENT_METHODS: Final = {
 }
 OPTIONAL_CLIENT_METHODS: Final = {"stored": ("topic",), "publish": ("topic", "body", "keys", "timeout_s")}
 CONSUMER_METHODS: Final = {"receive": ("timeout_s",), "acknowledge": ("delivery",), "close": ()}
+TRANSACTOR_METHODS: Final = {"begin": (), "send": ("topic", "body"), "commit": (), "abort": (), "close": ()}
+PIPELINE_METHODS: Final = {"consumed": ("topic", "position"), "progress": ("topic",)}
 PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
 """The methods that take the number of a partition as their last argument, in a system that has several."""
 LATER_NAMES: Final = (
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
-    "habits",
+    "habits", "transactor",
 )  # fmt: skip
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""
 SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}
 LATER_SWITCHES: Final = ("partitioned", "leaders", "other_settings")
 """A file for an earlier release may have a table, a list or a method under these names."""
+TABLES: Final = ("untried_faults", "to_be_atomic")  # members of a promise
 DURATION_MAX_S: Final = 86_400
 NODES_MAX: Final = 64
 ROLE_NAME: Final = re.compile(r"[a-z][a-z0-9]{0,19}")
@@ -232,7 +236,7 @@ class SystemFile:
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
         settings.partitions, settings.given = plan.load.queues, frozenset(given)
         settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""
-        settings.library = plan.load.client
+        settings.library, settings.workload = plan.load.client, plan.load.workload
         return settings
 
     def promise(self, plan: Plan) -> Promise:
@@ -248,9 +252,16 @@ class SystemFile:
             type(promise.replicas) is not int or not promise.copies <= promise.replicas <= nodes
         ):
             raise PlanError(f"{place} says replicas={short(promise.replicas)}; {promise.copies} to {nodes} is expected")
-        if not isinstance(promise.untried_faults, Mapping):
-            raise PlanError(f"{place} says untried_faults={short(promise.untried_faults)}; a table is expected")
-        for name in ("synced", "reads_committed", "consuming_removes", "all_in_sync", "restarted_need_leader"):
+        if name := next((name for name in TABLES if not isinstance(getattr(promise, name), Mapping)), ""):
+            raise PlanError(f"{place} says {name}={short(getattr(promise, name))}; a table is expected")
+        for name in (
+            "synced",
+            "reads_committed",
+            "consuming_removes",
+            "all_in_sync",
+            "restarted_need_leader",
+            "atomic",
+        ):
             if type(getattr(promise, name)) is not bool:
                 raise PlanError(f"{place} says {name}={short(getattr(promise, name))}; True or False is expected")
         if not isinstance(promise.limits, list | tuple) or not all(map(_is_limit, promise.limits)):

@@ -5,7 +5,7 @@ import contextlib
 import gzip
 import socket
 import struct
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from io import BytesIO
 from typing import NamedTuple
 
@@ -19,7 +19,10 @@ FIRST_IDS = {"broker": 0, "controller": 100}
 FETCH_BYTES = 1 << 20
 ANY_REPLICA = -2  # as the replica id of ListOffsets, it lets a follower answer from its own log
 EARLIEST, LATEST = -2, -1  # in place of a time, these ask for the offsets at a log's ends
-BATCH_HEAD = struct.Struct(">qi9xhi30xi")  # first offset, length, attributes, last offset's distance, record count
+BATCH_HEAD = struct.Struct(">qi9xhi16xq6xi")
+"""The first offset, the length, the attributes, the last offset's distance, the producer and the number of records."""
+TRANSACTIONAL, MARKER = 0x10, 0x20  # attributes of a batch
+COMMIT = bytes((0, 0, 0, 1))  # the key of a marker: its version and its type
 
 
 def node_id(node: Node) -> int:
@@ -117,27 +120,49 @@ def fetch_own(node: Node, topic: str, partition: int, position: int) -> tuple[in
     return high_watermark, answer.read(max(0, answer.numbers("i")[0]))
 
 
-def messages_in(batches: bytes) -> tuple[list[tuple[int, bytes]], int]:
-    """Return offset and body of the messages in record batches, and the offset after the last batch that is whole."""
-    messages, at, end = [], 0, 0
-    while at + BATCH_HEAD.size <= len(batches):
-        first, length, attributes, last_distance, count = BATCH_HEAD.unpack_from(batches, at)
-        payload, at = batches[at + BATCH_HEAD.size : at + 12 + length], at + 12 + max(0, length)
-        if at > len(batches):
-            break
-        end = first + last_distance + 1
-        if attributes & 0x20:  # the marker of a transaction
-            continue
-        if codec := attributes & 7:
-            payload = {1: gzip.decompress, 4: zstandard.ZstdDecompressor().decompressobj().decompress}[codec](payload)
-        records = Answer(payload)
-        for _ in range(count):
-            record = Answer(records.read(records.varint()))
-            record.read(1), record.varint()  # attributes and time
-            offset = first + record.varint()
-            record.read(max(0, record.varint()))  # the key
-            messages.append((offset, record.read(max(0, record.varint()))))
-    return messages, end
+class CommittedMessages:
+    """Collects the messages of a log from the offset ``first`` on, without those of aborted and open transactions."""
+
+    def __init__(self, first: int) -> None:
+        self._next = first
+        self._committed: list[tuple[int, bytes]] = []
+        self._open: dict[int, list[tuple[int, bytes]]] = {}  # by producer
+
+    def messages(self) -> list[tuple[int, bytes]]:
+        """Return offset and body of each."""
+        return sorted(self._committed)
+
+    def add(self, batches: bytes) -> int:
+        """Read the next record batches; return the offset after the last batch so far that is whole."""
+        at = 0
+        while at + BATCH_HEAD.size <= len(batches):
+            first, length, attributes, last_distance, producer, count = BATCH_HEAD.unpack_from(batches, at)
+            payload, at = batches[at + BATCH_HEAD.size : at + 12 + length], at + 12 + max(0, length)
+            if at > len(batches):
+                break
+            for distance, key, body in _records(payload, attributes & 7, count):
+                if first + distance < self._next:
+                    continue
+                if attributes & MARKER:
+                    ended = self._open.pop(producer, [])
+                    self._committed += ended if key == COMMIT else []
+                elif attributes & TRANSACTIONAL:
+                    self._open.setdefault(producer, []).append((first + distance, body))
+                else:
+                    self._committed.append((first + distance, body))
+            self._next = max(self._next, first + last_distance + 1)
+        return self._next
+
+
+def _records(payload: bytes, codec: int, count: int) -> Iterator[tuple[int, bytes, bytes]]:
+    """Yield the distance from the batch's first offset, the key and the value of each record."""
+    if codec:
+        payload = {1: gzip.decompress, 4: zstandard.ZstdDecompressor().decompressobj().decompress}[codec](payload)
+    records = Answer(payload)
+    for _ in range(count):
+        record = Answer(records.read(records.varint()))
+        record.read(1), record.varint()  # attributes and time
+        yield record.varint(), record.read(max(0, record.varint())), record.read(max(0, record.varint()))
 
 
 def active_controller(node: Node) -> int | None:

@@ -33,23 +33,24 @@ from lab.systems.files.api import (
 )
 from lab.systems.kafka import programs
 from lab.systems.kafka.java import settings as java_settings
-from lab.systems.kafka.java.clients import JavaMember, JavaProducer
+from lab.systems.kafka.java.clients import JavaMember, JavaProducer, JavaTransactor
 from lab.systems.kafka.java.process import java_command
 from lab.systems.kafka.protocol import (
     EARLIEST,
     FIRST_IDS,
     LATEST,
     PORTS,
+    CommittedMessages,
     active_controller,
     fetch_own,
     log_ends,
-    messages_in,
     metadata,
     node_id,
     own_offsets,
     request,
 )
 from lab.systems.kafka.setting_names import consumer_table, documented_names, java, jvm, parsed, table
+from lab.systems.kafka.transactions import Transactor, is_transactional, to_be_atomic
 from lab.systems.programs import Habit, ProgramGuide
 
 CLUSTER_ID = "YnJva2VybGFiLWthZmthMQ"
@@ -114,6 +115,8 @@ class System:
         acks, min_in_sync, unclean, flush = (in_force(settings, names) for names in (ACKS, MIN_IN_SYNC, UNCLEAN, FLUSH))
         if settings[acks] not in ("1", "all", "-1"):
             raise ValueError(f"{acks}={settings[acks]}: write 1, all or -1; with 0 nothing is acknowledged")
+        if settings[acks] == "1" and is_transactional(settings):
+            raise ValueError(f"{acks}=1: transactions need all")
         replicas, in_sync = replica_count(settings), number(settings, min_in_sync)
         if in_sync > replicas:
             raise ValueError(f"{min_in_sync}={in_sync}: a partition has only {replicas} replica(s)")
@@ -156,7 +159,8 @@ class System:
             # stored the message. So only idempotence rules out a second copy.
             resends=java_settings.resends(client, settings[acks])
             if is_java
-            else not is_on(settings, "enable.idempotence", False),
+            else not is_on(settings, "enable.idempotence", is_transactional(settings)),
+            to_be_atomic=to_be_atomic(settings),
             why_no_replica=why_unreadable(settings),
             limits=limits_of(settings),
         )
@@ -244,15 +248,13 @@ class System:
     def replica(self, node: Node, topic: str, partition: int) -> list[tuple[int, bytes]]:
         """Fetch from this broker's own log, up to the high watermark that it knows."""
         (position,) = own_offsets(node, topic, [partition], EARLIEST)
-        messages: list[tuple[int, bytes]] = []
+        log = CommittedMessages(position)
         while True:
             high_watermark, batches = fetch_own(node, topic, partition, position)
             if position >= high_watermark:
-                return messages
-            found, end = messages_in(batches)
-            if end <= position:
+                return log.messages()
+            if (end := log.add(batches)) <= position:
                 raise LookupError(f"{node.name} returns nothing at {position}, below its high watermark")
-            messages += [message for message in found if message[0] >= position]
             position = end
 
     def leads(self, node: Node) -> bool:
@@ -281,6 +283,11 @@ class System:
         if nodes[0].settings.library == JAVA:
             return JavaMember(*java_client(nodes), topic, group, name)
         return Member(nodes, topic, group, name)
+
+    def transactor(self, nodes: Sequence[Node], name: str, timeout_s: float) -> Transactor | JavaTransactor:
+        if nodes[0].settings.library == JAVA:
+            return JavaTransactor(*java_client(nodes), name, timeout_s)
+        return Transactor(options(nodes) | client_settings(nodes[0].settings), name, timeout_s)
 
 
 class Client:
@@ -451,7 +458,8 @@ def client_settings(settings: Settings) -> dict[str, Any]:
     if settings.library == JAVA:  # librdkafka only reads then
         return {}
     given = table(settings, "client")
-    once = {} if is_on(settings, "enable.idempotence", False) else {"retries": 0}
+    is_idempotent = is_on(settings, "enable.idempotence", is_transactional(settings))
+    once = {"enable.idempotence": True} if is_idempotent else {"retries": 0}
     others = {key: value for key, value in given.items() if key not in ACKS}
     return {"linger.ms": 0, **once, **others, "acks": settings[in_force(settings, ACKS)]}
 

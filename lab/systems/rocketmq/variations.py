@@ -60,6 +60,9 @@ SYNC_FLUSH_FAULTS: Final = (
     "disk:one,how=full",
 )
 """Further ones where SEND_OK promises that the message is on disk."""
+WITH_HOLDS: Final = ("hold:clients", "hold:client", "hold:leader", "hold:all", "kill:leader", "pause:leader")
+"""The faults of one seed in `HOLDS_EVERY`. They last for twice the clients' timeout at least."""
+HOLDS_EVERY: Final = 12
 
 Choices = Mapping[str, Sequence[Any]]
 LOAD: Final[Choices] = {
@@ -143,6 +146,10 @@ def variant(tables: Mapping[str, Any], plan: Plan, seed: int, attempt: int = 0) 
         takes_turn = seed % SINGLE_FAULTS_EVERY != 1 and plan.nemesis == Nemesis()
         if takes_turn and (steps := _combined_faults(plan, random_stream(seed, "variant", attempt, "combinations"))):
             drawn["fault"] = steps
+        elif seed % HOLDS_EVERY == HOLDS_EVERY - 2 and plan.nemesis == Nemesis():
+            timeout_ms = plan.load.operation_timeout.ns // 1_000_000
+            drawn["nemesis"]["faults"] = list(WITH_HOLDS)
+            draw("nemesis", {"lasting": [f"{times * timeout_ms}ms" for times in (2, 3, 4)]})
         else:
             # Invisible times and timers follow the wall clock, so a step of it delays messages beyond the drain.
             left_out = [Effect.SHIFTS_CLOCK] if drawn["load"]["consume"] == POP else []

@@ -10,6 +10,7 @@ from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
+from lab.systems.files.api import Settings
 from lab.systems.files.programs import node_of, program_of
 from lab.systems.files.system_file import system_file_of
 from lab.systems.kafka import protocol
@@ -189,12 +190,15 @@ def test_the_end_of_a_log_is_taken_only_from_its_certain_leader(monkeypatch):
         log_ends(monkeypatch, {0: (0, 0), 2: (1, 1)}, reach_controller=True)
 
 
-def batch(first, bodies, attributes=0):
+def batch(first, bodies, attributes=0, producer=-1, key=b"k"):
     """Return a record batch whose records have a key, and are shorter than 64 bytes."""
-    records = [bytes([0, 0, 2 * n, 2]) + b"k" + bytes([2 * len(body)]) + body + b"\0" for n, body in enumerate(bodies)]
+    keyed = bytes([2 * len(key)]) + key
+    records = [bytes([0, 0, 2 * n]) + keyed + bytes([2 * len(body)]) + body + b"\0" for n, body in enumerate(bodies)]
     payload = b"".join(bytes([2 * len(record)]) + record for record in records)
     payload = gzip.compress(payload) if attributes == 1 else payload
-    return protocol.BATCH_HEAD.pack(first, 49 + len(payload), attributes, len(bodies) - 1, len(bodies)) + payload
+    return (
+        protocol.BATCH_HEAD.pack(first, 49 + len(payload), attributes, len(bodies) - 1, producer, len(bodies)) + payload
+    )
 
 
 def test_a_replica_is_read_up_to_its_own_high_watermark(monkeypatch):
@@ -209,6 +213,29 @@ def test_a_replica_is_read_up_to_its_own_high_watermark(monkeypatch):
     with pytest.raises(LookupError, match="nothing at 4"):
         kafka.System().replica(node(plan_with()), "t", 0)
     assert (promise().why_no_replica, "lz4" in promise({"compression.type": "lz4"}).why_no_replica) == ("", True)
+
+
+def test_a_replica_shows_only_committed_transactions():
+    def sent(offset, producer):
+        return batch(offset, [b"%d" % offset], protocol.TRANSACTIONAL, producer)
+
+    def ended(offset, producer, key):
+        return batch(offset, [b""], protocol.TRANSACTIONAL | protocol.MARKER, producer, key)
+
+    log = protocol.CommittedMessages(0)
+    assert log.add(sent(0, 7) + sent(1, 8) + batch(2, [b"plain"]) + ended(3, 8, bytes(4))) == 4
+    assert log.add(sent(4, 8) + ended(5, 7, protocol.COMMIT) + ended(6, 8, protocol.COMMIT) + sent(7, 7)) == 8
+    assert log.messages() == [(0, b"0"), (2, b"plain"), (4, b"4")]
+
+
+@pytest.mark.parametrize(
+    ("version", "client", "advice"),
+    [("4.1.0", "python", {"--client": "java"}), ("4.1.0", "java", {}), ("3.9.1", "python", {})],
+)
+def test_only_servers_and_a_java_client_from_4_on_are_advised_against_late_commits(version, client, advice):
+    settings = Settings()
+    settings.version, settings.library = version, client
+    assert kafka.to_be_atomic(settings) == advice
 
 
 class Fetched:

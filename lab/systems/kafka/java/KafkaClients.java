@@ -39,6 +39,7 @@ public final class KafkaClients {
     /** One thread, like an application's: send() may block, and messages keep their order. */
     private final ExecutorService sender = Executors.newSingleThreadExecutor();
     private final Map<String, Member> members = new ConcurrentHashMap<>();
+    private final Map<String, Transactor> transactors = new ConcurrentHashMap<>();
     private KafkaProducer<byte[], byte[]> producer;
 
     public static void main(String[] arguments) throws Exception {
@@ -92,6 +93,14 @@ public final class KafkaClients {
                 Member joining = new Member();
                 members.put(text(fields.get(0)), joining);
                 run(joining.thread, id, () -> joining.join(text(fields.get(1)), fields.subList(2, fields.size())));
+                return;
+            case "transactor":
+                String handle = text(fields.get(0)), call = text(fields.get(1));
+                Transactor transactor = transactors.computeIfAbsent(handle, absent -> new Transactor());
+                run(transactor.thread, id, () -> transactor.call(call, fields.subList(2, fields.size())));
+                if (call.equals("close")) {
+                    transactors.remove(handle).thread.shutdown();
+                }
                 return;
             default:
                 dispatchToMember(id, verb, fields);
@@ -231,6 +240,73 @@ public final class KafkaClients {
                 consumer.close();
             }
             return List.of();
+        }
+    }
+
+    /** A transactional producer. It repeats a call that has timed out, as the client's manual asks. */
+    private static final class Transactor {
+        final ExecutorService thread = Executors.newSingleThreadExecutor();
+        private KafkaProducer<byte[], byte[]> producer;
+        private KafkaConsumer<byte[], byte[]> consumer;
+
+        List<Object> call(String verb, List<byte[]> fields) throws Exception {
+            switch (verb) {
+                case "open":
+                    producer = new KafkaProducer<>(producerSettings(fields));
+                    try {
+                        return repeated(producer::initTransactions);
+                    } catch (RuntimeException error) {
+                        producer.close(Duration.ZERO);
+                        throw error;
+                    }
+                case "begin":
+                    return repeated(producer::beginTransaction);
+                case "send":
+                    int number = (int) number(fields.get(1));
+                    return List.of(
+                        producer.send(new ProducerRecord<>(text(fields.get(0)), number, null, fields.get(2))).get().offset());
+                case "consumed":
+                    Map<TopicPartition, OffsetAndMetadata> offsets =
+                        Map.of(new TopicPartition(text(fields.get(0)), 0), new OffsetAndMetadata(number(fields.get(1))));
+                    KafkaConsumer<byte[], byte[]> group = group(fields.subList(2, fields.size()));
+                    return repeated(() -> producer.sendOffsetsToTransaction(offsets, group.groupMetadata()));
+                case "progress":
+                    TopicPartition inputs = new TopicPartition(text(fields.get(0)), 0);
+                    OffsetAndMetadata committed = group(fields.subList(1, fields.size())).committed(Set.of(inputs)).get(inputs);
+                    return List.of(committed == null ? 0 : committed.offset());
+                case "commit":
+                    return repeated(producer::commitTransaction);
+                case "abort":
+                    return repeated(producer::abortTransaction);
+                case "close":
+                    producer.close(Duration.ZERO);
+                    if (consumer != null) {
+                        consumer.close();
+                    }
+                    return List.of();
+                default:
+                    throw new IllegalArgumentException("no call " + verb);
+            }
+        }
+
+        private KafkaConsumer<byte[], byte[]> group(List<byte[]> fields) {
+            if (consumer == null) {
+                Map<String, Object> settings = consumerSettings(fields);
+                settings.put("enable.auto.commit", "false");
+                consumer = new KafkaConsumer<>(settings);
+            }
+            return consumer;
+        }
+
+        private static List<Object> repeated(Runnable call) {
+            while (true) {
+                try {
+                    call.run();
+                    return List.of();
+                } catch (org.apache.kafka.common.errors.TimeoutException again) {
+                    continue;
+                }
+            }
         }
     }
 

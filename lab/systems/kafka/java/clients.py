@@ -1,5 +1,6 @@
-"""The producer and the members of the consumer group, as a system file's `Client` and `Consumer` need them."""
+"""The producer, the members of the consumer group and the transactors, as a system file's contract needs them."""
 
+import itertools
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -8,6 +9,7 @@ from lab.systems.kafka.java.process import shared_process
 from lab.systems.kafka.java.settings import settings_of
 
 START_S: Final = 60.0
+_HANDLES: Final = itertools.count()  # a transactor may be closed after its successor was made
 
 
 def _fields(settings: Mapping[str, str], servers: Sequence[str]) -> list[str]:
@@ -58,3 +60,46 @@ class JavaMember:
     def close(self) -> None:
         """See `lab.systems.files.api.Consumer`."""
         self._java.ask("leave", self._name, timeout_s=START_S)
+
+
+class JavaTransactor:
+    """One transactional KafkaProducer, and for a pipeline a KafkaConsumer of the group with its name."""
+
+    def __init__(
+        self, command: Sequence[str], servers: Sequence[str], client: Mapping[str, str], name: str, timeout_s: float
+    ) -> None:
+        self._java, self._handle = shared_process(command, servers), f"{name}/{next(_HANDLES)}"
+        timeout = {"request.timeout.ms": str(round(timeout_s * 1000))}
+        self._consumer_fields = _fields({**timeout, **settings_of(client, "consumer"), "group.id": name}, servers)
+        self._ask("open", *_fields({**timeout, **settings_of(client, "producer"), "transactional.id": name}, servers))
+
+    def begin(self) -> None:
+        """See `lab.systems.files.api.Transactor`."""
+        self._ask("begin")
+
+    def send(self, topic: str, body: bytes, partition: int) -> int:
+        """See `lab.systems.files.api.Transactor`."""
+        return int(self._ask("send", topic, partition, body)[0])
+
+    def consumed(self, topic: str, position: int) -> None:
+        """See `lab.systems.files.api.Transactor`."""
+        self._ask("consumed", topic, position, *self._consumer_fields)
+
+    def progress(self, topic: str) -> int:
+        """See `lab.systems.files.api.Transactor`."""
+        return int(self._ask("progress", topic, *self._consumer_fields)[0])
+
+    def commit(self) -> None:
+        """See `lab.systems.files.api.Transactor`."""
+        self._ask("commit")
+
+    def abort(self) -> None:
+        """See `lab.systems.files.api.Transactor`."""
+        self._ask("abort")
+
+    def close(self) -> None:
+        """See `lab.systems.files.api.Transactor`."""
+        self._ask("close")
+
+    def _ask(self, verb: str, *fields: object) -> list[bytes]:
+        return self._java.ask("transactor", self._handle, verb, *fields)

@@ -9,7 +9,19 @@ from msgspec.structs import replace
 from lab.errors import SetupError
 from lab.plans.duration import Duration
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import GRPC, GRPC_WORKLOADS, INVISIBLE_S, ORDERED, POP, TIMERS, TRANSACTIONS, Cluster, Load, Plan
+from lab.plans.plan import (
+    GRPC,
+    GRPC_WORKLOADS,
+    INVISIBLE_S,
+    ORDERED,
+    PIPELINE,
+    POP,
+    TIMERS,
+    TRANSACTIONS,
+    Cluster,
+    Load,
+    Plan,
+)
 from lab.systems.rocketmq.send_ok import settings_of
 from lab.workloads.flaws import ClientFlaw
 from nodes.proxy import INSTALL_ADVICE
@@ -42,9 +54,8 @@ def grpc_load_mistakes(plan: Plan) -> Iterator[Mistake]:
     for flaw, workload in ((ClientFlaw.CONTRARY_CHECK_BACK, TRANSACTIONS), (ClientFlaw.LATE_TIMER, TIMERS)):
         if flaw in plan.client_flaws and load.workload != workload:
             yield Mistake(f"client flaw {flaw} affects workload {workload} only", ("client_flaws",), (WORKLOAD,))
-    if load.transaction_time.ns and load.workload != TRANSACTIONS:
-        mistake = f"load.transaction_time affects workload {TRANSACTIONS} only"
-        yield Mistake(mistake, ("load", "transaction_time"), (WORKLOAD,))
+    if load.workload == PIPELINE:
+        yield Mistake(f"workload {PIPELINE} needs a system file with transactions, such as Kafka's", WORKLOAD)
     is_grpc = load.client == GRPC
     if not is_grpc and (load.workload == ORDERED or (load.workload in (TRANSACTIONS, TIMERS) and not load.pops)):
         other = "" if load.workload == ORDERED else f', or load.consume = "{POP}"'

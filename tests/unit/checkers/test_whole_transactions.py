@@ -1,0 +1,73 @@
+"""Transactions of several messages, and pipelines: each finding, and its nearest correct history."""
+
+import pytest
+
+from checkers.verdict import Validity
+from tests.unit.checkers.story import Story, value
+from tests.unit.checkers.test_grpc_promises import judged
+
+VALID, INVALID, UNKNOWN = Validity.VALID, Validity.INVALID, Validity.UNKNOWN
+
+
+class Transactions(Story):
+    """A story that begins with the committed transaction of a and b, whose inputs are 0 and 1."""
+
+    def __init__(self, workload="transactions", meaning="atomic"):
+        super().__init__(workload=workload, claims={"transactions": meaning})
+        self.processes = iter(range(100))
+        self.of("ab", inputs=[0, 1])
+
+    def of(self, names, kind="ok", f="send", inputs=None):
+        self.add("lab", "info", "transaction", {"name": "t", "values": list(map(value, names)), "inputs": inputs})
+        for name in names:
+            process, promise = next(self.processes), {"ack": "local"} if kind == "ok" else {}
+            self.add(process, "invoke", f, value(name), queue=self.queue)
+            self.add(process, kind, f, value(name), queue=self.queue, **promise)
+        return self
+
+    def ends_with(self, stored, progress=None, **drain):
+        if progress is not None:
+            self.add("lab", "info", "pipeline-progress", {"name": "t", "inputs": list(range(progress))})
+        return self.drain(f"[{','.join(stored)}]", **drain)
+
+
+def pipeline():
+    return Transactions("pipeline")
+
+
+INCOMPLETE = {"rules": {"D4": False, "D7": False}}
+STORIES = {
+    "committed": (Transactions().of("cd").ends_with("abcd"), VALID, set()),
+    "committed and lost": (Transactions().of("cd").ends_with("ab"), INVALID, {"committed-lost"}),
+    "committed and torn": (Transactions().of("cd").ends_with("abd"), INVALID, {"committed-lost", "torn"}),
+    "aborted": (Transactions().of("cd", f="rollback").ends_with("ab"), VALID, set()),
+    "aborted and read": (Transactions().of("cd", f="rollback").ends_with("abc"), INVALID, {"rolled-back-visible"}),
+    "failed and read": (Transactions().of("cd", "fail").ends_with("abc"), INVALID, {"rolled-back-visible"}),
+    "unknown and whole": (Transactions().of("cd", "info").ends_with("abcd"), VALID, set()),
+    "unknown and absent": (Transactions().of("cd", "info").ends_with("ab"), VALID, set()),
+    "unknown and torn": (Transactions().of("cd", "info").ends_with("abc"), INVALID, {"torn"}),
+    "torn without a promise": (Transactions(meaning="not-atomic").of("cd", "info").ends_with("abc"), VALID, set()),
+    "perhaps torn": (Transactions().of("cd", "info").ends_with("abc", **INCOMPLETE), UNKNOWN, set()),
+    "each input once": (pipeline().of("cd", inputs=[2, 3]).ends_with("abcd", 4), VALID, set()),
+    "a repeated attempt": (
+        pipeline().of("cd", "info", inputs=[2, 3]).of("ef", inputs=[2, 3]).ends_with("abef", 4), VALID, set(),
+    ),
+    "two attempts": (
+        pipeline().of("cd", "info", inputs=[2, 3]).of("ef", inputs=[2, 3]).ends_with("abcdef", 4),
+        INVALID, {"processed-twice"},
+    ),
+    "a skipped input": (pipeline().of("cd", inputs=[3, 4]).ends_with("abcd", 5), INVALID, {"never-processed"}),
+    "progress alone": (pipeline().of("cd", "info", inputs=[2, 3]).ends_with("ab", 4), INVALID, {"never-processed"}),
+    "neither outputs nor progress": (pipeline().of("cd", "info", inputs=[2, 3]).ends_with("ab", 2), VALID, set()),
+    "outputs alone": (pipeline().of("cd", "info", inputs=[2, 3]).ends_with("abcd", 2), INVALID, {"torn"}),
+    "progress that was not read": (pipeline().ends_with("ab"), UNKNOWN, set()),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(("story", "verdict", "violations"), STORIES.values(), ids=STORIES)
+def test_transactions(story, verdict, violations):
+    assert judged(story, "transactions-hold") == (verdict, violations)
+
+
+def test_a_second_copy_in_an_atomic_transaction_is_a_violation():
+    assert judged(Transactions().ends_with("abb"), "acknowledged-survive") == (INVALID, {"duplicated"})
