@@ -61,7 +61,7 @@ def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
         yield from (f"{level} What to change", _table(("change", "now", "where", "the vendor's view"), changes))
     if candidate.advised_rows:
         yield from (f"{level} With all the advice", *_rows(candidate.advised_rows, links))
-    for title, rows in (("Worse with the advice", phrases.worse_rows), ("Without a remedy", phrases.unhelped_rows)):
+    for title, rows in phrases.CAUTIONS.items():
         if texts := [f"{event}: {text}" for event, text in rows(candidate)]:
             yield from (f"{level} {title}", _items(texts))
     if (cost := candidate.latency_cost) is not None:

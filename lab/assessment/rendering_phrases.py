@@ -133,7 +133,8 @@ def advice_text(row: Row) -> str:
     if not changes:
         return sentence(advice.text or ("no known setting avoids this loss" if advice.is_unavoidable else "no advice"))
     tried = f"With {changes} this event lost nothing." if advice.is_confirmed else f"No run has confirmed {changes}."
-    return f"{tried} {sentence(advice.text)}".strip()
+    edits = () if advice.is_confirmed else (change.edit for change in advice.changes)
+    return " ".join(filter(None, (tried, sentence(advice.text), *edits)))
 
 
 def places(change: Change) -> list[str]:
@@ -163,6 +164,10 @@ def worse_rows(candidate: Candidate) -> list[tuple[str, str]]:
 def unhelped_rows(candidate: Candidate) -> list[tuple[str, str]]:
     """Return the title of each row that loses messages and has no confirmed advice, and a sentence about it."""
     return [(row.title, advice_text(row)) for row in candidate.rows if row.advice and not row.advice.is_confirmed]
+
+
+CAUTIONS: Final = {"Worse with the advice": worse_rows, "Without a confirmed remedy": unhelped_rows}
+"""The lists that limit the advice, by their headings."""
 
 
 def differences_from_files(candidate: Candidate) -> dict[str, Sequence[str]]:

@@ -88,9 +88,9 @@ def _advice(candidate: Candidate, width: int) -> Iterator[list[str]]:
         yield ["What to change:", *lines]
     if candidate.advised_rows:
         yield ["With all the advice:", *_table(candidate.advised_rows, width)]
-    for title, rows in (("Worse with the advice:", phrases.worse_rows), ("Without a remedy:", phrases.unhelped_rows)):
+    for title, rows in phrases.CAUTIONS.items():
         if texts := [f"{event}: {text}" for event, text in rows(candidate)]:
-            yield [title, *_items(texts, width)]
+            yield [f"{title}:", *_items(texts, width)]
     if (cost := candidate.latency_cost) is not None:
         figures = [(each.label, str(each.first), str(each.second), each.finding_text) for each in cost.differences]
         head = ("time to acknowledge", "your settings", "with the advice", "difference")

@@ -125,8 +125,9 @@ def _what_to_do(candidate: Candidate, is_interrupted: bool) -> str:
         return f"No known setting avoids {'this loss' if len(losing) == 1 else 'these losses'}."
     if losing and is_interrupted:
         return "The assessment was interrupted before it had advice for all losses."
-    if losing and (edits := [change for row in losing if row.advice for change in row.advice.changes if change.edit]):
-        what = listed(dict.fromkeys(f"`{change}`" for change in edits))
+    untried = [change for row in losing if row.advice for change in row.advice.changes]
+    if any(change.edit for change in untried):
+        what = listed(dict.fromkeys(f"`{change}`" for change in untried))
         return f"The lab advises {what}, but cannot edit your files to try it."
     if losing:
         has_searched = any(row.advice for row in losing)

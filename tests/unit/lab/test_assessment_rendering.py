@@ -126,6 +126,14 @@ def test_a_standstill_that_ended_with_the_fault_is_not_told_as_a_recovery():
 
 
 @every_form
+def test_advice_that_only_an_edit_can_try_is_printed_with_that_edit(render):
+    change = Change("appendonly", "yes", edit="Add it to the command of store.")
+    text = " ".join(render(assessment(candidate(replace(LOSING, advice=Advice((change,)))))).split())
+    assert change.edit in text
+    assert "but cannot edit your files to try it" in text
+
+
+@every_form
 def test_an_interrupted_search_for_advice_is_not_told_as_a_failed_one(render):
     result = assessment(candidate(LOSING, replace(UNSYNCED, advice=None)), is_interrupted=True)
     assert "interrupted before it had advice" in render(result)
