@@ -6,6 +6,8 @@ BIN := .venv/bin
 PYTEST := PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m pytest
 CLUSTERS := tests/live tests/interop
 OTHERS := $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
+# collecting all tests would take longer than these do
+PARTITION_TESTS = $(filter-out %/test_partition_matrix.py,$(shell grep -rl --include='*.py' mark.partition tests))
 # clusters are judged by their times, so what only computes makes way for them
 LOW_PRIORITY := nice -n 19
 # the three parts of `make test` run at the same time; each prints its output when it ends
@@ -23,7 +25,7 @@ HEADLINES += 'tests/live/test_grpc_runs.py::test_promises_hold_while_the_leader_
 # Apache RocketMQ 5.3.3
 HEADLINES += tests/interop/test_lab_run.py::test_5_3_names_the_promise_of_a_stock_sync_master
 # the partition matrix
-HEADLINES += $(foreach role,SYNC_MASTER ASYNC_MASTER,'tests/live/test_partition_matrix.py::test_the_matrix_holds[real-$(role)]')
+HEADLINES += 'tests/live/test_partition_matrix.py::test_only_an_asynchronous_master_loses_in_a_failover[real]'
 # a search finds a loss by itself
 HEADLINES += 'tests/live/test_other_systems.py::test_a_search_finds_that_a_broker_does_not_sync_as_its_file_promises[False]'
 # synced data survives a power cut
@@ -80,8 +82,8 @@ test-all: install ## all tests, with more examples, seeds and runs for each beha
 	@BROKERLAB_THOROUGH=1 $(MAKE) $(ALL_PARTS)
 	@BROKERLAB_THOROUGH=1 $(MAKE) --no-print-directory test-compiled
 
-test-partition: install ## tests of partitions, then a run for each shape and configuration, and their matrix; SHAPES=ring picks rows
-	BROKERLAB_THOROUGH=1 $(PYTEST) -m partition --ignore=tests/live/test_partition_matrix.py; tests=$$?; \
+test-partition: tools ## tests of partitions, then a run for each shape and configuration, with failovers, and their matrix; SHAPES=ring picks rows
+	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m partition $(PARTITION_TESTS); tests=$$?; \
 	$(BIN)/python -m tests.partition_matrix_run $(addprefix --shape=,$(SHAPES)) && exit $$tests
 
 test-interop: install ## Apache RocketMQ's own clients on our cluster, and our client on Apache's brokers (needs Java, Maven)

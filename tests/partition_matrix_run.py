@@ -3,8 +3,11 @@
 python -m tests.partition_matrix_run --shape ring --shape halves --simulated
 """
 
+import re
 import sys
 from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -14,30 +17,43 @@ from msgspec.structs import replace
 from checkers.report.text_tables import render_columns
 from lab.batch.executors import cores
 from lab.batch.suite import FILE, Execution, Suite, TableRuns
-from lab.batch.suite_cells import Cell, CellRun, State
-from lab.batch.suite_table import Labels, Table, build_table, write_page
+from lab.batch.suite_cells import Cell, CellRun, State, worst_run
+from lab.batch.suite_table import Labels, Table, build_table, render_outcome, write_page
 from lab.batch.termination import sigterm_as_interrupt
+from lab.commands.run_and_judge import carry_out
 from lab.errors import LabError
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.show import show_for
+from lab.stored.outcome import Outcome
+from tests.partition_cuts import LEGEND, SUCCESSOR, Cut, cut_of, render_cut, render_effects, with_cut
 from tests.partition_matrix import Case, read_matrix
 
 MATRIX: Final = Path(__file__).resolve().parents[1] / "plans" / "partition-matrix.toml"
-LABELS: Final = Labels("Partition matrix", "shape of partition", "make test-partition", "matrix.html")
+LABELS: Final = Labels("Partition matrix", "shape of partition", "make test-partition", "matrix.html", LEGEND)
+JOBS: Final = max(min(cores(), 2), cores() // 2)
+"""A cluster of the matrix needs less than a core."""
 
 
-def run_matrix(
-    cases: Sequence[Case], out: Path, *, jobs: int, simulated: bool, scheduler: str | None = None, fresh: bool = False
-) -> Table:
-    """Run the cases, and return their table. The runs stay in `out`. Raises LabError."""
-    plans = {(case.shape, case.role): case.plan for case in cases}
-    cells = [Cell(case.shape, "", case.role, case.expect, case.plan.seed or 0, case.plan.load.rate) for case in cases]
+@dataclass(frozen=True, slots=True)
+class Matrix:
+    """The table of the cells, and by a cell's key the cut of the run that it shows."""
+
+    table: Table
+    cuts: dict[tuple[str, str], Cut]
+
+
+def run_matrix(cases: Sequence[Case], out: Path, execution: Execution) -> Matrix:
+    """Run the cases, and return their matrix. The runs stay in `out`. Raises LabError."""
+    simulated = execution.simulate is not None
+    plans = {(case.shape, case.role): replace(case.plan, name=_plan_name(case), simulated=simulated) for case in cases}
+    cells = [
+        Cell(case.shape, case.text, case.role, case.expect, case.plan.seed or 0, case.plan.load.rate) for case in cases
+    ]
 
     def plan_of_cell(cell: Cell, seed: int, rate: int) -> Plan:
-        plan = plans[cell.key]
-        name = f"{cell.scenario.replace(':', '-')}-{cell.configuration}".lower()
-        return replace(plan, name=name, seed=seed, load=replace(plan.load, rate=rate), simulated=simulated)
+        plan = plans[cell.key]  # a further run keeps its seed, since another one would cut other links
+        return replace(plan, load=replace(plan.load, rate=rate))
 
     def command(cell: Cell, run: CellRun | None) -> Sequence[str]:
         if run is not None and run.outcome.folder:
@@ -45,28 +61,42 @@ def run_matrix(
         return ("make", "test-partition", f"SHAPES={cell.scenario}")
 
     show = show_for()
-    execution = Execution(jobs, scheduler, fresh=fresh)
-    batch = Suite(cells=tuple(plans), options=tuple(write_plan(plan_of_cell(cell, 0, cell.rate)) for cell in cells))
-    with sigterm_as_interrupt(), TableRuns(out / FILE, batch, out, execution, show) as runs:
-        runs.carry_out(cells, plan_of_cell, repeat=1)
+    examine = partial(with_cut, effects_by_plan={_plan_name(case): case.effects for case in cases})
+    batch = Suite(cells=tuple(plans), options=tuple(write_plan(plan) for plan in plans.values()))
+    with sigterm_as_interrupt(), TableRuns(out / FILE, batch, out, execution, show, examine) as runs:
+        runs.carry_out(cells, plan_of_cell, repeat=1, describe=_described)
         runs.finish()
     if runs.interrupted:
         show.line("interrupted; the matrix has the runs that ended, and the same command continues from here")
-    return build_table(cells, runs.of, command, simulated=simulated)
+    cuts = {cell.key: cut for cell in cells if runs.of(cell) and (cut := cut_of(worst_run(runs.of(cell)).outcome))}
+    return Matrix(build_table(cells, runs.of, command, simulated=simulated), cuts)
 
 
-def render_matrix(table: Table, page: Path) -> str:
+def _plan_name(case: Case) -> str:
+    return re.sub(r"[:+]", "-", f"{case.shape}-{case.role}").lower()
+
+
+def _described(cell: Cell, outcome: Outcome) -> str:
+    cut = cut_of(outcome)
+    effects = f" ({render_effects(cut)})" if cut else ""
+    return f"{cell.scenario} {cell.configuration}: {render_outcome(outcome)}{effects}"
+
+
+def render_matrix(matrix: Matrix, page: Path) -> str:
     """Render the matrix for a terminal, with the command that repeats each cell which is not as expected."""
-    rows = [
-        (shape, *(cells[role].marked if role in cells else "" for role in table.configurations))
-        for shape, _, cells in table.rows
-    ]
+    table = matrix.table
+    failovers = {key for key, cut in matrix.cuts.items() if cut.successor}
+    texts = {
+        cell.cell.key: cell.marked + (f" {SUCCESSOR}" if cell.cell.key in failovers else "") for cell in table.cells
+    }
+    rows = [(shape, *(texts.get((shape, role), "") for role in table.configurations)) for shape, _, _ in table.rows]
     unexpected = [cell for cell in table.cells if cell.state is not State.EXPECTED]
     summary = f"{len(table.cells) - len(unexpected)} of {len(table.cells)} cells are as expected"
     return "\n".join(
         [
             *(line.rstrip() for line in render_columns([(LABELS.rows, *table.configurations), *rows])),
             "",
+            *([f"{SUCCESSOR} another broker became master or leader during the cut"] if failovers else []),
             f"{summary} (simulated)" if table.simulated else summary,
             *(f"  {cell.state.value}: {cell.command}" for cell in unexpected),
             f"page: {page}",
@@ -79,7 +109,7 @@ def render_matrix(table: Table, page: Path) -> str:
 )
 @click.option("--shape", "shapes", multiple=True, help="Only this row of the matrix; may be repeated.")
 @click.option("--simulated", is_flag=True, help="Run in virtual time.")
-@click.option("--jobs", type=click.IntRange(1), default=max(1, cores() // 2), help="Runs at a time.")
+@click.option("--jobs", type=click.IntRange(1), default=JOBS, help="Runs at a time.")
 @click.option("--scheduler", metavar="ADDRESS", help="Run on the machines of a Dask cluster.")
 @click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted call.")
 @click.option("--matrix", type=Path, default=MATRIX, help="The file with the plan and the cells.")
@@ -94,19 +124,13 @@ def main(
         known = dict.fromkeys(case.shape for case in cases)
         if unknown := [shape for shape in shapes if shape not in known]:
             raise click.UsageError(f"the matrix has no shape {unknown[0]!r}, only {', '.join(known)}")
-        table = run_matrix(
-            [case for case in cases if case.shape in (shapes or known)],
-            out,
-            jobs=jobs,
-            simulated=simulated,
-            scheduler=scheduler,
-            fresh=fresh,
-        )
-        page = write_page(table, out, LABELS)
+        chosen = [case for case in cases if case.shape in (shapes or known)]
+        result = run_matrix(chosen, out, Execution(jobs, scheduler, fresh, carry_out if simulated else None))
+        page = write_page(result.table, out, LABELS, {key: render_cut(cut) for key, cut in result.cuts.items()})
     except (LabError, OSError) as error:
         raise click.ClickException(str(error)) from None
-    click.echo(f"\n{render_matrix(table, page)}")
-    sys.exit(any(cell.state is not State.EXPECTED for cell in table.cells))
+    click.echo(f"\n{render_matrix(result, page)}")
+    sys.exit(any(cell.state is not State.EXPECTED for cell in result.table.cells))
 
 
 if __name__ == "__main__":

@@ -33,14 +33,15 @@ class Executor(Protocol):
         ...
 
 
-def _unchanged(outcome: Outcome) -> Outcome:
+def unchanged(outcome: Outcome) -> Outcome:
+    """Return the outcome: the `Examine` that adds nothing."""
     return outcome
 
 
 class LocalExecutor:
     """Carries out runs on this machine. At the end of a ``with``, runs that still go on are ended."""
 
-    def __init__(self, jobs: int, out: Path, examine: Examine = _unchanged) -> None:
+    def __init__(self, jobs: int, out: Path, examine: Examine = unchanged) -> None:
         self.slots = jobs
         self._examine = examine
         self._out = out
@@ -77,7 +78,7 @@ class LocalExecutor:
         self._threads.shutdown(cancel_futures=True)
 
 
-def run_on_worker(plan: Plan, out: str, examine: Examine = _unchanged) -> tuple[Outcome, bytes]:
+def run_on_worker(plan: Plan, out: str, examine: Examine = unchanged) -> tuple[Outcome, bytes]:
     """Carry out a plan on the machine of a Dask worker. Returns the outcome and the content of the report."""
     os.makedirs(out, exist_ok=True)
     with RunProcess(plan, out) as process:

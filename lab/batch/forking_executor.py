@@ -12,6 +12,7 @@ from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Final, Self
 
+from lab.batch.executors import Examine, unchanged
 from lab.batch.process import ERROR_CHARS, outcome_of
 from lab.batch.simulated_runs import prepare_forks
 from lab.errors import ExitCode, LabBugError, LabError
@@ -29,10 +30,13 @@ class ForkingExecutor:
     A process that forks must have no threads, so futures get their results only in `collect`.
     """
 
-    def __init__(self, jobs: int, out: Path, carry_out: Callable[[Plan, Path], RunResult]) -> None:
+    def __init__(
+        self, jobs: int, out: Path, carry_out: Callable[[Plan, Path], RunResult], examine: Examine = unchanged
+    ) -> None:
         self.slots = jobs
         self._out = out
         self._carry_out = carry_out
+        self._examine = examine
         self._running: dict[Connection, tuple[BaseProcess, Future[Outcome]]] = {}
         for module in REPORTING:
             import_module(module)
@@ -73,7 +77,7 @@ class ForkingExecutor:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         result: Outcome | Exception
         try:
-            result = outcome_of(self._carry_out(plan, self._out).folder)
+            result = self._examine(outcome_of(self._carry_out(plan, self._out).folder))
         except LabError as error:
             result = Outcome(why=(str(error),)) if error.exit_code is ExitCode.SETUP_FAILED else error
         except Exception:

@@ -19,7 +19,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from lab.batch.executors import DaskExecutor, Examine, Executor, LocalExecutor, cores, run_on_worker
+from lab.batch.executors import DaskExecutor, Examine, Executor, LocalExecutor, cores, run_on_worker, unchanged
 from lab.batch.forking_executor import ForkingExecutor
 from lab.batch.result_file import ResultFile
 from lab.batch.suite_cells import INVALID, Cell, CellRun, next_run
@@ -66,10 +66,6 @@ class Execution:
             )
 
 
-def _unchanged(outcome: Outcome) -> Outcome:
-    return outcome
-
-
 def _described(cell: Cell, outcome: Outcome) -> str:
     return f"{cell.scenario} {cell.configuration}: {render_outcome(outcome)}"
 
@@ -83,7 +79,7 @@ class TableRuns:
     """
 
     def __init__(
-        self, path: Path, batch: Any, out: Path, execution: Execution, show: Show, examine: Examine = _unchanged
+        self, path: Path, batch: Any, out: Path, execution: Execution, show: Show, examine: Examine = unchanged
     ) -> None:
         self.interrupted = False
         self._out = out
@@ -130,8 +126,8 @@ class TableRuns:
         execution, out, enter = self._execution, self._out.absolute(), self._resources.enter_context
         if execution.scheduler:
             return enter(DaskExecutor(execution.scheduler, self._out, partial(run_on_worker, examine=self._examine)))
-        if execution.simulate is not None and self._examine is _unchanged:
-            return enter(ForkingExecutor(execution.jobs, out, execution.simulate))
+        if execution.simulate is not None:
+            return enter(ForkingExecutor(execution.jobs, out, execution.simulate, self._examine))
         return enter(LocalExecutor(execution.jobs, out, self._examine))
 
     def __enter__(self) -> Self:

@@ -25,12 +25,14 @@ NOT_YET: Final = "not run yet"
 
 @dataclass(frozen=True, slots=True)
 class Labels:
-    """The title of a table's page, the heading of its rows, the command that made it, and the name of its file."""
+    """The title of a table's page, the heading of its rows, the command that made it, the name of its file, and the
+    sentences that explain its pictures."""
 
     title: str = "Results of all scenarios"
     rows: str = "scenario"
     command: str = "lab suite"
     file: str = PAGE
+    legend: str = ""
 
 
 SUITE_LABELS: Final = Labels()

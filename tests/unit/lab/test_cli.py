@@ -359,8 +359,8 @@ def test_scenarios_and_the_matrix_name_their_expected_verdicts() -> None:
     five = scenarios.plan(scenarios.scenario("S14"), "dledger5")
     assert (five.cluster.mode, five.cluster.replicas, five.fault[0].kind) == ("dledger", 5, "kill:leader-minority")
     cases = read_matrix(PLANS / "partition-matrix.toml")
-    assert len(cases) == len({case.name for case in cases}) == 22
-    assert {case.role for case in cases} == {"ASYNC_MASTER", "SYNC_MASTER"}
+    assert len(cases) == len({case.name for case in cases}) == 37
+    assert {case.role for case in cases} == {"ASYNC_MASTER", "SYNC_MASTER", "DLedger"}
 
 
 def test_no_cluster_no_hands(tmp_path: Path) -> None:
