@@ -92,11 +92,22 @@ class Prefix:
 
 
 @dataclass(frozen=True, slots=True)
+class Loss:
+    """The acknowledged values of a queue that never came out, although it was emptied or later ones came out. Dequeues
+    of unknown outcome may have taken some of them, so only `certain` many are proven to be lost."""
+
+    values: tuple[Any, ...]
+    certain: int
+    acknowledged: int
+
+
+@dataclass(frozen=True, slots=True)
 class Explanation:
     """The evidence for an invalid verdict. Finding it takes extra time, so it is made when it is first asked for."""
 
     witnesses: tuple[Witness, ...] = ()
     prefix: Prefix | None = None
+    loss: Loss | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,6 +194,11 @@ class Decision:
     def prefix(self) -> Prefix | None:
         """Return the shortest illegal prefix with the last configurations; None unless a search decided "invalid"."""
         return self._explained().prefix
+
+    @property
+    def loss(self) -> Loss | None:
+        """Return the lost values of a queue; None for another model, and if no value is proven to be lost."""
+        return self._explained().loss
 
     def linearization(self) -> tuple[int, ...] | None:
         """Return the rows in a legal order, without pending operations that need not have happened.

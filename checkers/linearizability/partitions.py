@@ -12,8 +12,9 @@ from typing import Final
 
 import numpy as np
 
-from checkers.linearizability.decision import Decision, Explanation, Witness
-from checkers.linearizability.operations import NEVER, LazyOperations, Operation, Operations, columns
+from checkers.linearizability.decision import Decision, Explanation, Loss, Witness
+from checkers.linearizability.operations import NEVER, Code, LazyOperations, Operation, Operations, columns
+from checkers.linearizability.sentences import value_text
 from checkers.verdict import Validity, worst
 
 KEPT: Final = 32
@@ -146,7 +147,20 @@ class _CombinedDecision:
                         for configuration in partition_prefix.configurations
                     ),
                 )
-        return Explanation(tuple(witnesses[: KEPT * 8]), prefix)
+        return Explanation(tuple(witnesses[: KEPT * 8]), prefix, self._loss())
+
+    def _loss(self) -> Loss | None:
+        """Return the lost values of all queues, each with the name of its queue in front."""
+        parts = zip(self.names, self.decisions, strict=False)
+        losses = [(name, one.loss) for name, one in parts if one.validity is Validity.INVALID and one.loss is not None]
+        if not losses:
+            return None
+        values = tuple(
+            f"{name}{value_text(value)}" if name else value for name, loss in losses for value in loss.values
+        )
+        rows = (decision.operations for decision in self.decisions)
+        acknowledged = sum(int(((ops.f == Code.ENQUEUE) & (ops.ret != NEVER)).sum()) for ops in rows)
+        return Loss(values, sum(loss.certain for _, loss in losses), acknowledged)
 
     def order(self) -> tuple[int, ...]:
         """Merge the legal orders: each linearization point is the latest call up to it in its partition's order."""

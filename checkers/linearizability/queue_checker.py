@@ -17,6 +17,7 @@ from checkers.linearizability.decision import (
     Delivery,
     Engine,
     Explanation,
+    Loss,
     Options,
     Witness,
     linear_time_decision,
@@ -64,7 +65,8 @@ class QueueChecker:
             return _decide_by_key(self.name, ops, counts, metrics, options.engine)
 
         def explain() -> Explanation:
-            return Explanation(queues.witnesses(_analyse(ops, delivery, ordered=self.ordered)))
+            queue = _analyse(ops, delivery, ordered=self.ordered)
+            return Explanation(queues.witnesses(queue), loss=_loss(queue))
 
         def order() -> tuple[int, ...]:
             return linearizations.queue_order(queues.sweep(ops, ordered=self.ordered))
@@ -128,6 +130,25 @@ def _analyse(ops: Operations, delivery: Delivery, *, ordered: bool) -> queues.Qu
     return queue
 
 
+def _loss(queue: queues.Queue) -> Loss | None:
+    """Return the values that were in before the last drain began, or in a FIFO queue before one that came out was put
+    in, and that nobody saw again; None unless there are more than unanswered calls can have taken."""
+    ops = queue.ops
+    assert ops.a is not None
+    empties = np.flatnonzero((ops.f == Code.EMPTY) & (ops.ret != NEVER))
+    later = np.concatenate([empties, queue.enqueue])
+    last_look = int(ops.call[later].max()) if queue.ordered and len(later) else _last_drain(ops, empties)
+    if last_look is None or ((ops.f == Code.DRAIN) & (ops.ret == NEVER)).any():
+        return None
+    gone = np.sort(queue.lost[ops.ret[queue.lost] < last_look])
+    if len(gone) <= len(queue.takers):
+        return None
+    acknowledged = int(np.count_nonzero((ops.f == Code.ENQUEUE) & (ops.ret != NEVER)))
+    return Loss(
+        tuple(ops.value(number) for number in ops.a[gone].tolist()), len(gone) - len(queue.takers), acknowledged
+    )
+
+
 def _unknown_if_explainable(decision: Decision, metrics: dict[str, int]) -> Decision:
     """Return an unknown decision if there are anomalies that a pending dequeue may explain, and no certain one."""
     if decision.validity is not Validity.VALID or not metrics.get(DOUBTFUL):
@@ -181,14 +202,15 @@ def _decide_by_key(
         return _analyse(delivery_contracts.rows_of(ops, rows), delivery_contracts.PER_KEY, ordered=True)
 
     def explain() -> Explanation:
-        witnesses = list(queues.witnesses(_analyse(ops, delivery_contracts.PER_KEY, ordered=False)))
+        whole = _analyse(ops, delivery_contracts.PER_KEY, ordered=False)
+        witnesses = list(queues.witnesses(whole))
         for rows in illegal_parts:
             witnesses += [
                 Witness(witness.anomaly, tuple(int(rows[row]) for row in witness.rows), witness.text)
                 for witness in queues.witnesses(swept(rows))
                 if witness.anomaly in _OF_ONE_KEY
             ]
-        return Explanation(tuple(witnesses[: queues.KEPT * len(queues.CLASSES)]))
+        return Explanation(tuple(witnesses[: queues.KEPT * len(queues.CLASSES)]), loss=_loss(whole))
 
     def order() -> tuple[int, ...]:
         counted: list[tuple[int, int, int]] = []

@@ -232,6 +232,9 @@ def _empty(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
     covering_rows: list[int] = []
     missing_count = 0
     instant, stop = int(ranks.call[row]), int(ranks.ret[row])
+    drains = np.flatnonzero((ops.f == Code.DRAIN) & (ops.ret == NEVER) & (ops.call <= ops.ret[row]))
+    if not len(drains) and np.count_nonzero(ranks.ret[missing] < instant) > len(takers):
+        instant, missing_count = stop, len(takers) + 1  # values that never came out are proof enough
     while instant < stop:  # the instant after event `at`
         covering = np.flatnonzero((begin <= instant) & (end > instant))
         if len(covering):
@@ -242,7 +245,6 @@ def _empty(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
         possible_takers = int(np.count_nonzero(taken <= instant))
         missing_count = max(missing_count, possible_takers + 1)
         instant = int(taken[possible_takers]) if possible_takers < len(taken) else stop
-    drains = np.flatnonzero((ops.f == Code.DRAIN) & (ops.ret == NEVER) & (ops.call <= ops.ret[row]))
     rows = [
         *map(int, missing[:missing_count]),
         *covering_rows,

@@ -18,6 +18,7 @@ from checkers.api import (
 )
 from checkers.linearizability import picture, vacuous
 from checkers.linearizability.decision import InterpretationVerdict
+from checkers.linearizability.sentences import value_text
 from checkers.summary import Summary
 from checkers.verdict import Validity
 from lab.commands.check_model_options import CheckOptions
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
 
 WITNESS_SHOWN = 12
+LOST_SHOWN = 30
 CONFIGURATIONS_SHOWN = 3
 DRAWN_MAX = 24
 LAB_NOTE = (
@@ -110,10 +112,22 @@ def _verdict_text(decision: Decision) -> str:
     return head if witness is None or witness.anomaly in f"{verdict}: {head}" else f"{head}: {witness.anomaly}"
 
 
+def _loss_text(decision: Decision) -> str:
+    """Render how many values of a queue are lost, and which; an empty string if none is."""
+    if decision.validity is not Validity.INVALID or (loss := decision.loss) is None:
+        return ""
+    names = ", ".join(map(value_text, loss.values[:LOST_SHOWN]))
+    names += f" and {more:,} more (--json lists all)" if (more := len(loss.values) - LOST_SHOWN) > 0 else ""
+    count = f"{loss.certain:,} of {loss.acknowledged:,} acknowledged values {'is' if loss.certain == 1 else 'are'} lost"
+    if loss.certain == len(loss.values):
+        return f"{count}: {names}"
+    return f"at least {count}; dequeues of unknown outcome may have taken the others of these: {names}"
+
+
 def _reasons(result: ModelResult) -> Iterator[str]:
     """Yield the reasons of the verdict, the most important first."""
     decision = result.decision
-    yield _verdict_text(decision)
+    yield from filter(None, (_loss_text(decision), _verdict_text(decision)))
     if decision.validity is Validity.INVALID:
         yield from (witness.text for witness in decision.witnesses[:WITNESS_SHOWN])
     yield from decision.reasons
@@ -123,7 +137,8 @@ def result_text(path: Path, options: CheckOptions, result: ModelResult) -> str:
     """Return the result for a terminal: the verdict, its evidence, and the files that were written."""
     decision = result.decision
     verdict = decision.verdict
-    out = [f"{verdict}: {_verdict_text(decision)}"]
+    loss = picture.clean(_loss_text(decision), 3000)
+    out = [f"{verdict}: {f'{loss}; ' if loss else ''}{_verdict_text(decision)}"]
     if (example := result.example) is not None:
         key = f" of key {example.key}" if example.key else ""
         out.append(picture.clean(f"anomaly:  {example.finding.name}{key}: {example.finding.sentence}", 2000))
@@ -242,6 +257,8 @@ def json_text(path: Path, options: CheckOptions, result: ModelResult) -> str:
             report |= {"anomaly": witness.anomaly, "text": witness.text}
         report["witness"] = [_operation_json(operation) for operation in witness_operations(decision)]
         report["anomalies"] = [{"anomaly": witness.anomaly, "text": witness.text} for witness in decision.witnesses]
+        if (loss := decision.loss) is not None:
+            report |= {"lost": loss.certain, "acknowledged": loss.acknowledged, "missing_values": list(loss.values)}
         prefix = decision.prefix
         failing = None if prefix is None else decision.operations.operation(prefix.failing)
         report["failing"] = None if failing is None else _operation_json(failing)

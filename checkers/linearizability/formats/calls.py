@@ -192,6 +192,8 @@ class RawHistory:
             )
             return
         call = stack.pop()
+        if (call.f, f) == ("drain", "dequeue") and not call.inner_calls:  # a step of a drain that takes one value
+            call.f = f
         if call.f != f:
             self.problems.add(line, f"completes {f}, but process {process} invoked {call.f} in line {call.line}")
             return

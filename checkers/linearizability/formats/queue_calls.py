@@ -59,7 +59,7 @@ def drains_as_dequeues(raw_history: RawHistory, calls: Sequence[Call]) -> list[C
     without_inner = [
         part
         for call in calls
-        for part in (_without_inner(raw_history, call) if call.inner_calls or call.kind == OK else [call])
+        for part in (_without_inner(raw_history, call) if call.inner_calls or call.kind != INFO else [call])
     ]
     dequeues = []
     for call in without_inner:
@@ -99,6 +99,8 @@ def _without_inner(raw_history: RawHistory, call: Call) -> list[Call]:
             return []
         end = max(max(dequeue.invoked, dequeue.completed) for dequeue in call.inner_calls)
         return [replace(call, invoked=end, result=[], inner_calls=None)]
+    if call.kind == FAIL and (says_empty(call.result) or says_empty(call.error)):  # the last step of a drain
+        return [replace(call, kind=OK, result=[], error=None)]
     if call.kind == OK and isinstance(call.result, str) and says_empty(call.result):
         raw_history.notes.append(
             f"the drain of line {call.line} does not say what came out: taken as of unknown outcome"

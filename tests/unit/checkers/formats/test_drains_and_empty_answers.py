@@ -18,7 +18,15 @@ def drain_around(*dequeues, end="<"):
     return ["0 > drain null", *dequeues, f'0 {end} drain "exhausted"']
 
 
+def drain_in_steps(*values):
+    steps = [line for value in values for line in ("0 > drain null", f"0 < dequeue {value}")]
+    return [*steps, "0 > drain null", '0 x drain "exhausted"']
+
+
 HISTORIES = {
+    "a drain in steps": ([*BOTH, *drain_in_steps(1, 2)], "valid"),
+    "a drain in steps that lacks a value": ([*BOTH, *drain_in_steps(1)], "invalid"),
+    "a drain without any step": ([*BOTH, *drain_in_steps()], "invalid"),
     "the word for empty": ([*BOTH, dequeue(1), dequeue(2), dequeue('"empty"')], "valid"),
     "the word for empty among texts": ([done("enqueue", '"a"'), dequeue('"a"'), dequeue('"NO_NEW_MSG"')], "valid"),
     "the word for empty too early": ([*BOTH, dequeue(1), dequeue('"empty"')], "invalid"),
@@ -53,6 +61,21 @@ def test_verdicts(tmp_path, model, events, verdict):
 def test_answers_of_another_shape_are_refused(tmp_path, model, mistake, reason):
     with pytest.raises(FormatError, match=reason):
         decided(tmp_path, model, [*BOTH, mistake])
+
+
+@pytest.mark.parametrize("model", ["fifo-queue", "total-queue"])
+@pytest.mark.parametrize(("unanswered", "certain"), [(0, 2), (1, 1)])
+def test_the_lost_values_are_counted_and_named(tmp_path, model, unanswered, certain):
+    before = [*(done("enqueue", value) for value in range(1, 5)), *[dequeue(None, end="", process=5)] * unanswered]
+    loss = decided(tmp_path, model, [*before, done("drain", "null", "[1,4]"), done("enqueue", 9)]).loss
+    assert (loss.values, loss.certain, loss.acknowledged) == ((2, 3), certain, 5)
+
+
+def test_the_lost_values_of_several_queues_are_added_up(tmp_path):
+    events = [done("enqueue", value, key=key) for key in "ab" for value in (1, 2)]
+    events += [done("drain", "null", "[1]", key="a"), done("drain", "null", "[1,2]", key="b")]
+    loss = decided(tmp_path, "total-queue", events).loss
+    assert (loss.values, loss.certain, loss.acknowledged) == (("a: 2",), 1, 4)
 
 
 def test_two_ambiguities_that_only_together_allow_a_history(tmp_path):
