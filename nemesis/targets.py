@@ -15,6 +15,7 @@ noticed yet is not who the plan means.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
@@ -160,10 +161,14 @@ def resolve(word: str, roles: Mapping[str, RoleReport], rng: random.Random) -> t
 def _resolve_part(part: str, roles: Mapping[str, RoleReport], rng: random.Random) -> Sequence[str]:
     if part in roles:
         return [part]
+    for inside in {one.group for report in roles.values() if report.role is Role.NAME_SERVER for one in report.parts}:
+        part = re.sub(rf"^{inside}(?=s?$|/)", "namesrv", part)  # RocketMQ's controllers run in its name servers
     group, slash, word = part.rpartition("/")
     reports = list(roles.values())
     if slash:
-        of_kind = [report for report in reports if report.kind == group and report.role is Role.OTHER]
+        of_kind = [
+            report for report in reports if report.kind == group and report.role in (Role.OTHER, Role.NAME_SERVER)
+        ]
         reports = [replace(report, role=Role.UNKNOWN, group=group) for report in of_kind] or [
             report for report in reports if group in (report.kind, report.site)
         ]

@@ -5,6 +5,7 @@ one process runs from first to last, so that they can share a cluster.
 """
 
 import gc
+import os
 from collections import Counter
 from collections.abc import Generator
 
@@ -84,6 +85,11 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> SideBySid
     """The scheduler of `-n`."""
     config.option.loadscopereorder = False
     return SideBySide(config, log)
+
+
+def pytest_sessionstart() -> None:
+    """Let the lab print the same commands whether or not sudo has started the tests."""
+    os.environ.pop("SUDO_UID", None)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -282,7 +282,7 @@ def command_with(meta: Meta, change: Mapping[str, str], folder: Path | None) -> 
         has_seed = meta.seed is None or any(word.partition("=")[0] == "--seed" for word in typed_words)
         seed = [] if has_seed else ["--seed", str(meta.seed)]
     elif folder is not None and (folder / "plan.toml").is_file():
-        command, seed = ["lab", "run", str(folder.resolve() / "plan.toml")], []
+        command, seed = ["lab", "run", *["--sudo"] * ("--sudo" in typed_words), str(folder.resolve() / "plan.toml")], []
     else:
         return None
     settings = [word for key, value in change.items() for word in ("--set", f"{key}={value}")]

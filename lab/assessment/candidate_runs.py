@@ -18,6 +18,7 @@ from lab.assessment.rows import lost_in, row_of, stalls_with_fault, untried_row,
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell, worst_run
+from lab.cluster.sudo_user import lab_command
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.plan import Plan
@@ -50,7 +51,7 @@ class EventCell:
 
     def command(self, seed: int) -> str:
         """Return the command that repeats the run with this seed."""
-        return shlex.join(["lab", "run", str(self.file), *(() if seed == SEED else ("--seed", str(seed)))])
+        return shlex.join(lab_command("run", str(self.file), *(() if seed == SEED else ("--seed", str(seed)))))
 
     def write_plan(self) -> None:
         """Store the plan that `command` names. Raises SetupError."""

@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.report.passwords import masked_tables
 from lab.assessment.user_files import compose_file_in, configuration_of_files, is_compose_file
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
@@ -65,7 +66,8 @@ def configuration_text(configuration: Configuration) -> str:
     }
     parts = [f"{configuration.name}: {Path(configuration.tables['cluster'].get('system', Cluster().system)).name}"]
     parts += ["\n".join([f"{title}:", *(f"  - {line}" for line in lines)]) for title, lines in lists.items() if lines]
-    return "\n\n".join([*parts, f"The cluster in the lab:\n\n{tables_text(configuration.tables)}"]).rstrip()
+    tables = tables_text(masked_tables(configuration.tables))
+    return "\n\n".join([*parts, f"The cluster in the lab:\n\n{tables}"]).rstrip()
 
 
 def _checked(configuration: Configuration) -> Configuration:

@@ -7,6 +7,7 @@ from dataclasses import fields, is_dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.report.passwords import is_secret_name, masked_text
 from lab.assessment.result import Assessment, Change
 
 HIDDEN: Final = "***"
@@ -15,7 +16,6 @@ _KEPT: Final = ("report", "folder", "page", "tables", "origins", "latency_cost")
 _SECRET_WORD: Final = (
     r"(?:pass(?:word|wd|phrase)?|secret(?:_?key)?|token|masterauth|auth-pass|credentials?|jaas\.config)"
 )
-_SECRET_KEY: Final = re.compile(rf"{_SECRET_WORD}$", re.IGNORECASE)
 _SECRET_VALUE: Final = re.compile(rf"""({_SECRET_WORD}["']?\s?=\s?)("[^"]*"|'[^']*'|[^\s`]+)""", re.IGNORECASE)
 _URL_PASSWORD: Final = re.compile(r"(://[^\s/:@]*:)[^\s/]+(?=@)")
 _ABSOLUTE_PATH: Final = re.compile(r"""(?<![\w./…~*)\]-])/(?:[^\s/'"`]+/)+(?=[^\s/])""")
@@ -51,7 +51,7 @@ def _cleaned(value: Any, short: Mapping[str, str]) -> Any:
         return {key: _cleaned(item, short) for key, item in value.items()}
     if not is_dataclass(value) or isinstance(value, type):
         return value
-    if isinstance(value, Change) and _SECRET_KEY.search(value.setting):
+    if isinstance(value, Change) and is_secret_name(value.setting):
         value = replace(value, value=HIDDEN, current=value.current and HIDDEN)
     names = [field.name for field in fields(value) if field.name not in _KEPT]
     return replace(
@@ -63,7 +63,7 @@ def _text(text: str, short: Mapping[str, str]) -> str:
     for folder, shown in short.items():
         text = re.sub(rf"(?<![\w./…-]){re.escape(folder)}", shown.replace("\\", r"\\"), text)
     text = _URL_PASSWORD.sub(rf"\1{HIDDEN}", _SECRET_VALUE.sub(rf"\1{HIDDEN}", text))
-    return _ABSOLUTE_PATH.sub("…/", text)
+    return _ABSOLUTE_PATH.sub("…/", masked_text(text))
 
 
 def _command(command: str, short: Mapping[str, str]) -> str:

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.report.passwords import masked_command
 from checkers.safe_files import replace_file
 from lab.background.application_history import (
     Acknowledgement,
@@ -78,7 +79,7 @@ def _test_and_command() -> tuple[str, str]:
     if test:
         return test.rpartition("::")[2], shlex.join(["pytest", test])
     program = Path(sys.argv[0]).name
-    return program, shlex.join([program, *sys.argv[1:]])
+    return program, masked_command([program, *sys.argv[1:]])
 
 
 def write_report(folder: RunDir, events: Iterable[Event]) -> Outcome | str:

@@ -77,9 +77,10 @@ def newest_cluster(out: Path) -> RunDir:
         return folder
     for folder in _with_socket(out):
         if (uid := folder.socket.stat().st_uid) != os.geteuid():
+            way = f"`sudo -u {shlex.quote(_user(uid))} lab …`" if uid else "the same command with --sudo"
             raise PlanError(
                 f"no cluster of yours is up in {out}, and {folder.path} belongs to the user {_user(uid)}: "
-                f"`sudo -u {shlex.quote(_user(uid))} lab …` can control it"
+                f"{way} can control it"
             )
     raise PlanError(f"no cluster is up in {out}; start one with `lab up`")
 

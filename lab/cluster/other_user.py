@@ -51,7 +51,7 @@ def find_user(name: str | int) -> User:
     if user.uid and not (os.geteuid() == 0 and _is_mapped(user.uid, "uid_map") and _is_mapped(user.gid, "gid_map")):
         raise SetupError(
             f"only root can run a program as the user {user.name}, and a user namespace must have its uid {user.uid}; "
-            "start the lab with sudo"
+            "add --sudo to the command"
         )
     return user
 

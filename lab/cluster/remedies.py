@@ -5,10 +5,13 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
+import sys
 from pathlib import Path
 from typing import Final
 
+from checkers.report.passwords import masked_command
 from lab.cluster.netns import in_user_namespace
+from lab.cluster.sudo_user import OPTION, typed_command, with_sudo
 
 PRIVILEGED: Final = "start the container with: docker run --privileged … (or podman run --privileged …)"
 VERSION_2: Final = "boot the machine with the kernel option systemd.unified_cgroup_hierarchy=1"
@@ -37,19 +40,27 @@ def install(packages: str) -> str:
 
 
 def sudo_lab() -> str:
-    """Return how to run the lab as root. The path is given, since sudo does not search a virtual environment."""
-    return f"sudo {shlex.quote(shutil.which('lab') or 'lab')} …"
+    """Return how to run this command as root. For another program than `lab` the path is given, since sudo does not
+    search a virtual environment."""
+    if not (typed := typed_command()):
+        return f"sudo {shlex.quote(sys.executable)} …"
+    return f"add {OPTION} to the command" if typed[1:2] == ["doctor"] else masked_command(with_sudo(typed))
+
+
+def _may_use_sudo() -> bool:
+    """Return whether sudo is the way to root. In a container without it, the container must be started otherwise."""
+    return not is_root() and (not in_container() or shutil.which("sudo") is not None)
 
 
 def for_privileges() -> str:
     """Return how to get the rights of the machine's root."""
-    return PRIVILEGED if in_container() or is_root() else f"needs root: {sudo_lab()}"
+    return f"needs root: {sudo_lab()}" if _may_use_sudo() else PRIVILEGED
 
 
 def for_device(error: Exception, module: str) -> str:
     """Return the reason and the remedy for a failed mount that needs root and this module of the kernel."""
     if not is_root():
-        return f"needs the machine's root: {'sudo podman run --privileged …' if in_container() else sudo_lab()}"
+        return f"needs the machine's root: {sudo_lab() if _may_use_sudo() else 'sudo podman run --privileged …'}"
     if " is missing; " in str(error):  # a program; the message names its package
         return str(error)
     if in_container():

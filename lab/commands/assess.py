@@ -6,7 +6,8 @@ from typing import Any
 
 import click
 
-from lab.commands.console import end, enter_namespace, out_option
+from lab.cluster.sudo_user import lab_command
+from lab.commands.console import end, enter_namespace, out_option, parse_time
 from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text
 
@@ -62,7 +63,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         not asked["no_latency"],
         Execution(asked["jobs"], asked["scheduler"], asked["fresh"]),
         out,
-        masked_command(["lab", *sys.argv[1:]]),
+        masked_command(lab_command(*sys.argv[1:])),
     )
     configurations = read_candidates(sources, asked["system"], asked["version"], asked["settings"], asked["topic"])
     if asked["dry_run"]:
@@ -81,9 +82,8 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
 
 
 def _seconds(text: str | None) -> float | None:
-    from lab.plans.duration import Duration
 
     try:
-        return None if text is None else Duration.parse(text).s
+        return None if text is None else parse_time("--downtime", text).s
     except ValueError as error:
         raise PlanError(f"--downtime: {error}") from None

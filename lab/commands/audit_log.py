@@ -8,7 +8,7 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from lab.commands.console import end
+from lab.commands.console import end, parse_time
 from lab.errors import VERDICT_EXIT, PlanError
 
 NAMES = "NAME|SENT=SEEN"
@@ -43,10 +43,9 @@ def audit_log(sent: Path, seen: Path, tolerance: str, as_json: bool, **asked: An
     """
     from checkers.audit.audit import AuditOptions, audit
     from checkers.audit.log_text import LogError
-    from lab.plans.duration import Duration
 
     try:
-        allowed = Duration.parse(tolerance).ns // 1000
+        allowed = parse_time("--tolerance", tolerance).ns // 1000
     except ValueError as error:
         raise PlanError(f"--tolerance {error}") from None
     try:

@@ -1,10 +1,12 @@
 """Carries out `lab up`: starts a cluster that runs in the background, and says how to use it."""
 
+import re
 from pathlib import Path
 from typing import Final
 
 from lab.background.control_socket import ask
 from lab.background.startup import start_cluster, with_spare_hosts
+from lab.cluster.sudo_user import lab_command
 from lab.commands.background_cluster import answer_text, still_running_text
 from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import tables_of
@@ -43,4 +45,5 @@ def bring_up(path: Path | None, options: RunOptions, out: Path) -> str:
         usage = (_ROUTES_USAGE if location["has_routes"] else _USAGE).format(
             client=topology.clients[0], variables=", ".join(location["environment"])
         )
+        usage = re.sub(r"lab (exec|hurt|heal|down)", lambda match: " ".join(lab_command(match[1])), usage)
         return f"{answer_text(ask(folder, {'do': 'status'}))}\n{usage}{before}"

@@ -18,13 +18,16 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, MutableMapping
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
 from lab.cluster.permissions import keep_others_from_writing
 from lab.errors import ExitCode, LabBugError, LabError, SetupError
 from nodes.terminal import protect_terminals
+
+if TYPE_CHECKING:
+    from lab.plans.duration import Duration
 
 RUNS = Path("runs")
 SYSTEM_TOOLS = ("/usr/sbin", "/sbin")  # iptables and mkfs are there, and Debian gives users a PATH without
@@ -74,6 +77,17 @@ yes_option = click.option(
 )
 
 verbose_option = click.option("-v", "--verbose", is_flag=True, help="Print all tables after the summary.")
+
+
+def parse_time(option: str, text: str) -> "Duration":
+    """Return the length of time that an option gives, and tell on stderr which unit a bare number got. Raises
+    ValueError."""
+    from lab.plans.duration import Duration
+
+    duration = Duration.parse(text)
+    if remark := duration.remark_on(text):
+        click.echo(f"{option} {remark}", err=True)
+    return duration
 
 
 class RunPath(click.Path):
@@ -174,6 +188,9 @@ class LazyCommands(MutableMapping[str, click.Command]):
         command = members.get(function) or members.get(f"{function}_")
         if not isinstance(command, click.Command):
             raise LabBugError(f"module {entry} has no command {name}")
+        from lab.commands.as_root import add_sudo_option
+
+        add_sudo_option(command)
         return command
 
     def __setitem__(self, name: str, command: click.Command) -> None:

@@ -4,14 +4,15 @@ import json
 import os
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import click
 
 from lab.batch.termination import sigterm_as_interrupt
 from lab.commands.console import end
 from lab.errors import PlanError
-from lab.plans.system_names import ENTRIES
+from lab.plans.spellings import plain_version
+from lab.plans.system_names import ENTRIES, system_named
 from lab.show import show_for
 from lab.systems.downloading import VERSION, cache_root, remove_abandoned_downloads, reporting_to
 from lab.systems.registry import product_named
@@ -41,8 +42,15 @@ class CachedServer:
     parts: list[str]  # client, server, proxy; the client of a system file is a library in the lab's environment
 
 
+class _SystemChoice(click.Choice):  # type: ignore[type-arg]  # not generic in every release of Click
+    """The name of a system, or another name that people have for it."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        return super().convert(system_named(value), param, ctx)
+
+
 @click.command("fetch", help=HELP)
-@click.argument("system", required=False, type=click.Choice(SYSTEMS, case_sensitive=False), metavar="[SYSTEM]")
+@click.argument("system", required=False, type=_SystemChoice(SYSTEMS, case_sensitive=False), metavar="[SYSTEM]")
 @click.argument("version", required=False, default="")
 @click.option(
     "--part",
@@ -61,7 +69,7 @@ def fetch(system: str | None, version: str, parts: tuple[str, ...], as_json: boo
     if system is None:
         cached = [_described(name, folder) for name in SYSTEMS for folder in _cached_versions(name)]
         end(0, json.dumps([asdict(server) for server in cached]) if as_json else _listing(cached))
-    fetched = _described(system, _downloaded(system, version, parts))
+    fetched = _described(system, _downloaded(system, plain_version(version), parts))
     end(0, json.dumps(asdict(fetched)) if as_json else f"{system} {fetched.version} is in {fetched.folder}")
 
 

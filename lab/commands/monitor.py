@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 import msgspec
 
-from lab.commands.console import end
+from lab.commands.console import end, parse_time
 from lab.errors import ExitCode, PlanError
 
 if TYPE_CHECKING:
@@ -49,12 +49,11 @@ def monitor(
     import asyncio  # slow to import, and `lab` loads this module for every command
 
     from lab.monitoring.settings import ALERTMANAGER, Settings, Webhook, read_settings
-    from lab.plans.duration import Duration
     from nodes.client.config import ClientConfigError, parse_name_servers
 
     try:
         addresses = parse_name_servers(name_servers)
-        interval = None if every is None else Duration.parse(every)
+        interval = None if every is None else parse_time("--every", every)
     except (ClientConfigError, ValueError) as error:
         raise PlanError(str(error)) from None
     settings = Settings() if config is None else read_settings(config)

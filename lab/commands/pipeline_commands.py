@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from lab.commands.console import RUNS, RunPath, end, enter_namespace, out_option, yes_option
+from lab.commands.console import RUNS, RunPath, end, enter_namespace, out_option, parse_time, yes_option
 from lab.errors import VERDICT_EXIT, ExitCode
 from lab.plans.system_names import names_text
 
@@ -195,14 +195,13 @@ def shrink(folder: Path, tries: int, within: str, jobs: int, to: Path | None, ou
     from lab.batch.shrinking import shrink as shrunk
     from lab.batch.termination import sigterm_as_interrupt
     from lab.commands.consent import ask_for_consent
-    from lab.plans.duration import Duration
     from lab.recording.rundir import RunDir
     from lab.show import show_for
     from lab.stored.run_folders import require_run
     from lab.stored.settings import stored_plan
 
     try:
-        limit = Duration.parse(within)
+        limit = parse_time("--within", within)
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--within") from None
     run = RunDir(require_run(str(folder), RUNS).path.resolve())

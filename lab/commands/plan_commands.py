@@ -1,7 +1,6 @@
-"""The commands `new` and `faults`, which help to write plans, and the list of shipped plans in `lab run --help`."""
+"""The commands `new` and `faults`, which help to write plans."""
 
 import shlex
-import textwrap
 from pathlib import Path
 from typing import NoReturn
 
@@ -9,19 +8,13 @@ import click
 
 from lab.commands.console import end
 from lab.errors import ExitCode, PlanError, SetupError
-from lab.plans.system_names import SHIPPED_SYSTEMS
-
-
-class PlanCommand(click.Command):
-    """A command that takes a plan. Its help lists the plans that ship with the lab."""
-
-    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the list of shipped plans; their files are read only for the help."""
-        from lab.plans.shipped_plans import shipped_plans
-
-        with formatter.section("Shipped plans, run by name (lab run demo)"):
-            for line in textwrap.wrap(", ".join(shipped_plans()), formatter.width - 4, break_on_hyphens=False):
-                formatter.write_text(line)
+from lab.plans.system_names import (
+    ENTRIES,
+    SHIPPED_SYSTEMS,
+    is_system,
+    is_system_file,
+    system_named,
+)
 
 
 @click.command()
@@ -37,21 +30,26 @@ def faults(word: str) -> None:
 @click.argument("file", required=False, type=click.Path(path_type=Path))
 @click.option("--from", "source", metavar="NAME", help="Copy this shipped plan.")
 @click.option("--all-keys", is_flag=True, help="Write every key that a plan can have, commented out and explained.")
-@click.option("--list", "listed", is_flag=True, help="List the shipped plans with their purpose.")
+@click.option("--list", "listed", is_flag=True, help="List the shipped plans with their purpose, by system.")
 @click.option(
     "--system",
     type=click.Path(path_type=Path),
-    metavar="FILE.py",
-    help=f"Write a system file and a plan for it; --from copies a shipped one: {', '.join(SHIPPED_SYSTEMS)}.",
+    metavar="SYSTEM|FILE.py",
+    help="Write a plan for this system or compose file. For FILE.py, write that system file, too; --from then copies a "
+    f"shipped one: {', '.join(SHIPPED_SYSTEMS)}.",
 )
 def new(file: Path | None, source: str | None, all_keys: bool, listed: bool, system: Path | None) -> None:
     """Write a commented plan to begin with. An existing file is never overwritten."""
     from lab.plans.plan_template import new_plan
     from lab.plans.shipped_plans import render_plans, shipped_text
+    from lab.plans.synonyms import nearest
 
+    name = system_named(str(system or ""))
+    if name and not is_system(name):
+        raise PlanError(f"--system {name}: no such system, and no file NAME.py or NAME.yml{nearest(name, ENTRIES)}")
     if listed:
-        end(ExitCode.VALID, render_plans())
-    if system is not None:
+        end(ExitCode.VALID, render_plans(name))
+    if system is not None and is_system_file(name):
         if all_keys:
             raise click.UsageError("--system and --all-keys exclude each other")
         _new_system(system, file or system.with_suffix(".toml"), source)
@@ -60,7 +58,14 @@ def new(file: Path | None, source: str | None, all_keys: bool, listed: bool, sys
     if source is not None and all_keys:
         raise click.UsageError("--from and --all-keys exclude each other")
     path = shlex.quote(str(file))
-    text = shipped_text(source) if source is not None else new_plan(path, file.stem, every_key=all_keys)
+    if not name:
+        text = shipped_text(source) if source is not None else new_plan(path, file.stem, every_key=all_keys)
+    elif source is not None or all_keys:
+        raise click.UsageError(f"--system {name} and {'--all-keys' if all_keys else '--from'} exclude each other")
+    else:
+        from lab.systems.files.templates import plan_for
+
+        text = plan_for(file, name)
     _write_new(file, text)
     end(ExitCode.VALID, f"wrote {file}; run it: lab run {path}")
 
@@ -69,8 +74,9 @@ def _new_system(system: Path, plan: Path, source: str | None) -> NoReturn:
     """Write a system file and a plan that names it."""
     from lab.systems.files.templates import first_plan, first_system_file
 
-    if system.suffix != ".py" or plan == system:
-        raise PlanError(f"--system {system}: the name of a system file ends with .py, and its plan has another one")
+    if plan == system:
+        raise PlanError(f"--system {system}: the plan needs another name than its system file")
+    source = source and system_named(source)
     texts = {system: first_system_file(source), plan: first_plan(plan, system, source)}
     if existing := [path for path in texts if path.exists()]:
         raise PlanError(f"{existing[0]} exists already and was not changed; choose another name")

@@ -61,9 +61,10 @@ def run_real_search(
 
     An interruption ends the runs that go on, and the result so far is returned.
     """
-    checked = check_tables(
-        {**tables, "seed": limits.first}, source, (lambda plan: plan) if as_written else narrowed
-    ).plan
+    first = check_tables({**tables, "seed": limits.first}, source, (lambda plan: plan) if as_written else narrowed)
+    checked = first.plan
+    for remark in first.remarks:
+        show.line(remark)
     if not checked.cluster.version and (download := product_of(checked).download()):  # a finding must name its release
         checked = replace(checked, cluster=replace(checked.cluster, version=download.default_version))
     base = replace(checked, versions={})
@@ -144,7 +145,7 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
         versions=checked.versions,
         command=command,
         fetch=f"lab fetch {cluster.system} {cluster.version}" if is_release else "",
-        system_file=Path(cluster.system).name if cluster.names_file else "",
+        system_file=Path(cluster.system).name if Path(cluster.system).is_absolute() else "",
     )
 
 

@@ -21,6 +21,7 @@ from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_re
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables, plan_of_tables
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import OPTIONS, Source
+from lab.plans.other_system import for_system
 from lab.plans.plan import Plan
 from lab.plans.planfile import nearest, plan_tables, stands_for_default_plan
 from lab.plans.shipped_plans import find_plan
@@ -45,7 +46,7 @@ def tables_of(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], S
         if options.system:
             raise PlanError(f"{path} is a compose file, and so the system; leave out --system")
         return tables_to_run(None, replace(options, system=str(path)))
-    source = Source(OPTIONS) if path is None else read_source(find_plan(path))
+    source = Source(OPTIONS) if path is None else for_system(read_source(find_plan(path)), options.system)
     return apply_options(source.tables, options), source
 
 

@@ -12,12 +12,11 @@ import click
 
 from lab.commands.console import BEGAN, RUNS, RunPath, end, enter_namespace, out_option, verbose_option, yes_option
 from lab.commands.pipeline_commands import simulated_option, times_option
-from lab.commands.plan_commands import PlanCommand
 from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text
 
 
-@click.command(cls=PlanCommand)
+@click.command(epilog="Shipped plans run by name, as in `lab run demo`; `lab new --list` lists them.")
 @click.argument("plan", required=False, type=click.Path(path_type=Path))
 @click.option(
     "--system",

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 from click.core import ParameterSource
 
-from lab.commands.console import end, enter_namespace, out_option
+from lab.cluster.sudo_user import lab_command
+from lab.commands.console import end, enter_namespace, out_option, parse_time
 from lab.errors import PlanError
 
 if TYPE_CHECKING:
@@ -20,11 +21,9 @@ PLAN_OPTIONS: Final = ("system", "version", "mode", "replicas", "settings", "nem
 REAL_OPTIONS: Final = ("scheduler", "repeats", "shrink_within")
 
 
-def _duration(_: click.Context, __: click.Parameter, value: str | None) -> "Duration | None":
-    from lab.plans.duration import Duration
-
+def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "Duration | None":
     try:
-        return None if value is None else Duration.parse(value)
+        return None if value is None else parse_time(option.opts[0], value)
     except ValueError as error:
         raise click.BadParameter(str(error)) from None
 
@@ -155,7 +154,7 @@ def _search_real_servers(tables: dict[str, Any], source: "Source", out: Path, *,
     show = show_for()
     try:
         with sigterm_as_interrupt():
-            command = masked_command(["lab", *sys.argv[1:]])
+            command = masked_command(lab_command(*sys.argv[1:]))
             result = run_real_search(tables, source, limits, out, show, command=command, **options)
     finally:
         show.close()

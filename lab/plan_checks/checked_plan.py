@@ -15,7 +15,7 @@ from lab.plan_checks.demands import idle_bounds
 from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
 from lab.plans.plan import LONGEST_WAIT, Plan
-from lab.plans.plan_from_tables import plan_from_tables
+from lab.plans.plan_from_tables import plan_from_tables, times_without_unit
 from lab.plans.planfile import with_located_system
 from lab.plans.topology import Topology, topology_of
 from lab.systems.registry import product_of
@@ -80,7 +80,7 @@ def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
 def _checked(
     plan: Plan, unread: Sequence[Mistake], source: Source, tables: Mapping[str, Any], *, may_start: bool = True
 ) -> CheckedPlan:
-    product = product_of(plan)
+    product, bare_times = product_of(plan), [*times_without_unit(plan, tables)]
     plan = product.with_roles(product.with_needs(plan), source)
     about_services: list[str] = []
     if product.survey is not None:
@@ -97,7 +97,7 @@ def _checked(
             raise refusal(outside, source, tables)
         plan = with_adaptive_defaults(plan)
     remarks = [f"setting {key} is genuine and has no effect here" for key in (*without_effect, *review.without_effect)]
-    return CheckedPlan(_CHECKER, plan, [*_doubts(plan), *idle_bounds(plan), *remarks], about_services)
+    return CheckedPlan(_CHECKER, plan, [*bare_times, *_doubts(plan), *idle_bounds(plan), *remarks], about_services)
 
 
 def refuse_mistakes(

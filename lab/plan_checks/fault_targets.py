@@ -7,7 +7,7 @@ from typing import Final
 
 from lab.generator.threads import client_reports
 from lab.plans.plan import Plan
-from lab.plans.topology import Topology, disk_of
+from lab.plans.topology import NAMESRV, Topology, controller_parts, disk_of
 from nemesis.catalogue import FaultSpec, effects_of, without_pattern
 from nemesis.effects import Effect
 from nemesis.fault import FaultError
@@ -42,6 +42,8 @@ def why_unreachable(spec: FaultSpec, plan: Plan, topology: Topology) -> str:
             reasons.append(str(error))
         else:
             return ""
+    if re.search(rf"{NAMESRV}/(leader|master|follower|slave)", spec.asked) and not topology.has_controllers:
+        return f"name servers have no leader, except in mode controller; write {NAMESRV}, {NAMESRV}s or a name"
     name = reasons[0].partition(" is neither a node ")[0]
     if name in groups:
         return f"{name} is a group; name nodes of it, as in {name}/leader or {name}/brokers"
@@ -55,13 +57,11 @@ def _drawn_roles(
     topology: Topology, clients: list[RoleReport], rng: random.Random, *, members_change: bool
 ) -> dict[str, RoleReport]:
     """Return roles that the hosts may have during a run: any member of a group may lead it."""
-    reports = [
-        RoleReport(host, host, "", role)
-        for hosts, role in (
-            (topology.namesrvs, Role.NAME_SERVER),
-            (topology.proxies, Role.PROXY),
-        )
-        for host in hosts
+    reports = [RoleReport(host, host, "", Role.PROXY) for host in topology.proxies]
+    controllers = controller_parts(topology, rng.choice(topology.namesrvs) if topology.has_controllers else None)
+    reports += [
+        RoleReport(host, host, "", Role.NAME_SERVER, kind=NAMESRV, parts=controllers.get(host, ()))
+        for host in topology.namesrvs
     ]
     reports += clients
     for role, hosts in topology.others.items():

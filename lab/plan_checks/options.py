@@ -7,6 +7,8 @@ from typing import Any
 from checkers.report.passwords import masked_line
 from lab.errors import PlanError
 from lab.plans.plan import Cluster
+from lab.plans.spellings import as_meant
+from lab.plans.system_names import system_named
 from lab.systems.product import Choices
 from lab.systems.registry import product_named
 
@@ -45,13 +47,13 @@ class RunOptions:
 def default_tables(options: RunOptions) -> dict[str, Any]:
     """Return the tables of the default plan of the system that the options name."""
     keys = [setting.partition("=")[0].strip() for setting in options.settings]
-    choices = Choices(options.system or Cluster().system, options.mode or "", keys, options.nemesis)
+    choices = Choices(system_named(options.system or Cluster().system), options.mode or "", keys, options.nemesis)
     return product_named(choices.system).default_tables(choices)
 
 
 def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, Any]:
     """Return new tables: those of the plan with the options laid over them. Raises PlanError."""
-    merged: dict[str, Any] = {key: dict(part) if isinstance(part, Mapping) else part for key, part in tables.items()}
+    merged = as_meant(tables)
     for table, key, value in (
         ("cluster", "system", options.system),
         ("cluster", "version", options.version),
@@ -86,7 +88,7 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
     _extend(merged, "client_flaws", options.client_flaws)
     for setting in options.settings:
         _set_property(merged, setting)
-    return merged
+    return as_meant(merged)
 
 
 def parse_properties(plan_options: Sequence[str]) -> dict[str, str]:

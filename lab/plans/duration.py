@@ -1,11 +1,21 @@
-"""Durations as people write them in plans: ``300ms``, ``1.5s``, ``2m``."""
+"""Durations as people write them in plans: ``300ms``, ``1.5s``, ``2m``, ``15 min``, ``1h30m``."""
 
 import re
 from typing import Final, final
 
 NS_PER_S: Final = 1_000_000_000
 _UNITS: Final = {"ns": 1, "us": 1_000, "ms": 1_000_000, "s": NS_PER_S, "m": 60 * NS_PER_S, "h": 3600 * NS_PER_S}
-_PATTERN: Final = re.compile(r"(\d+(?:\.\d+)?)(ns|us|ms|s|m|h)?")
+_SPELLINGS: Final = {
+    **_UNITS,
+    **dict.fromkeys(("µs", "μs"), _UNITS["us"]),
+    **dict.fromkeys(("msec", "millis", "millisecond", "milliseconds"), _UNITS["ms"]),
+    **dict.fromkeys(("sec", "secs", "second", "seconds"), _UNITS["s"]),
+    **dict.fromkeys(("min", "mins", "minute", "minutes"), _UNITS["m"]),
+    **dict.fromkeys(("hr", "hrs", "hour", "hours"), _UNITS["h"]),
+    **dict.fromkeys(("d", "day", "days"), 24 * _UNITS["h"]),
+}
+_NUMBER: Final = r"[0-9]{1,20}(?:\.[0-9]{1,20})?"
+_PART: Final = re.compile(rf"({_NUMBER})\s*([^\W\d]+)\s*")
 
 
 @final
@@ -24,12 +34,18 @@ class Duration:
             return value
         if isinstance(value, bool):
             raise ValueError(f"{value!r} is not a length of time; write for example 30s or 250ms")
-        text = str(value) if isinstance(value, int | float) else value
-        match = _PATTERN.fullmatch(text.strip()) if isinstance(text, str) else None
-        if match is None:
+        text = str(value).strip().lower() if isinstance(value, int | float | str) else ""
+        text += "s" if re.fullmatch(_NUMBER, text) else ""
+        parts = _PART.findall(text)
+        sizes = [_SPELLINGS.get(unit, 0) for _, unit in parts]
+        if not parts or _PART.sub("", text) or 0 in sizes or sizes != sorted(set(sizes), reverse=True):
             raise ValueError(f"{value!r} is not a length of time; write for example 30s, 250ms or 2m")
-        number, unit = match.groups()
-        return cls(round(float(number) * _UNITS[unit or "s"]))
+        return cls(sum(round(float(number) * size) for (number, _), size in zip(parts, sizes, strict=True)))
+
+    def remark_on(self, given: object) -> str:
+        """Return which unit was taken if this duration was given as a bare number; an empty string otherwise."""
+        is_bare = re.fullmatch(_NUMBER, str(given).strip())
+        return f"{given} has no unit, and is taken as {self.s:g} s" if is_bare and self.ns else ""
 
     @classmethod
     def seconds(cls, seconds: float) -> "Duration":

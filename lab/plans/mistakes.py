@@ -38,6 +38,8 @@ class Source:
     mistakes: tuple[Mistake, ...] = ()  # in the TOML text; each was repaired, so that the remaining text could be read
     what: str = "plan"
     """What messages call the file."""
+    advice: str = ""
+    """What to do instead if the plan has any mistake; the last line of a refusal."""
 
     def where(self, mistake: Mistake, tables: Mapping[str, Any]) -> tuple[str, int]:
         """Return the origin and the line of a mistake. ``tables`` are those of this source, with options from the
@@ -102,7 +104,7 @@ def refusal(
     if len(lines) > 1:
         unread_text = "; the text after the last one was not read" if ending else ""
         lines = [f"{len(lines)} mistakes in the {source.what}{unread_text}", *lines]
-    return PlanError("\n  ".join(lines))
+    return PlanError("\n  ".join([*lines, *filter(None, [source.advice])]))
 
 
 def without_tokens(text: str) -> str:

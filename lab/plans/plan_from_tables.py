@@ -23,6 +23,7 @@ from lab.plans.plan import (
     Plan,
 )
 from lab.plans.plan_keys import plan_keys, property_table, takes
+from lab.plans.spellings import as_meant
 from lab.plans.synonyms import OTHER_WORDS, nearest
 from nemesis.suggest import synonym
 
@@ -37,7 +38,7 @@ SHOWN_MAX: Final = 60
 def plan_from_tables(tables: Mapping[str, Any]) -> tuple[Plan, list[Mistake]]:
     """Return the plan that the tables describe, and all mistakes in them."""
     mistakes: list[Mistake] = []
-    plan = _read_struct(Plan, _by_mode(_by_system(tables)), (), mistakes)
+    plan = _read_struct(Plan, _by_mode(_by_system(as_meant(tables))), (), mistakes)
     assert isinstance(plan, Plan)
     return plan, mistakes
 
@@ -50,14 +51,25 @@ def place_text(place: Place) -> str:
     return text.strip(".").removesuffix(":")
 
 
-def dotted(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
-    """Yield the settings of a table, with the keys of inner tables joined by dots. TOML reads ``retention.ms = -1`` as
-    a table ``retention``."""
-    for key, value in table.items():
-        if isinstance(value, Mapping) and value:
-            yield from dotted(value, f"{prefix}{key}.")
-        else:
-            yield f"{prefix}{key}", value
+def times_without_unit(plan: Plan, tables: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a sentence for each length of time that the tables of a plan give as a bare number."""
+    for place, given, duration in _durations(plan, tables, ()):
+        if remark := duration.remark_on(given):
+            yield f"{place_text(place)} = {remark}"
+
+
+def _durations(value: Any, given: Any, place: Place) -> Iterator[tuple[Place, Any, Duration]]:
+    """Yield the lengths of time in a part of a plan, each with its place and with what the tables have there."""
+    if isinstance(value, Duration):
+        yield place, given, value
+    elif isinstance(value, tuple) and isinstance(given, list | tuple):
+        for number, pair in enumerate(zip(value, given, strict=False)):
+            yield from _durations(*pair, (*place, number))
+    elif isinstance(value, msgspec.Struct | dict) and isinstance(given, Mapping):
+        if isinstance(value, msgspec.Struct):
+            value = {field.encode_name: getattr(value, field.name) for field in msgspec.structs.fields(value)}
+        for key in (key for key in given if key in value):
+            yield from _durations(value[key], given[key], (*place, key))
 
 
 def _by_system(tables: Mapping[str, Any]) -> Mapping[str, Any]:

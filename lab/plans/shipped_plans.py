@@ -7,12 +7,13 @@ package the folder itself.
 import shutil
 import textwrap
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
 from lab.errors import PlanError
 from lab.plans.planfile import nearest
+from lab.plans.system_names import ENTRIES, OWN_NODES
 
 SHIPPED: Final = (Path(__file__).parent / "library").resolve()
 """The folder of all shipped plans. It also has tables that are laid over plans (scenarios, flaws, comparisons)."""
@@ -21,12 +22,21 @@ SUFFIX: Final = ".toml"
 
 def shipped_plans() -> dict[str, str]:
     """Return the names of all shipped plans, each with its description."""
-    plans = {}
-    for path in sorted(SHIPPED.rglob(f"*{SUFFIX}"), key=lambda path: (len(path.relative_to(SHIPPED).parts), path)):
-        tables = _tables(path)
-        if _is_plan(tables):
-            plans[path.relative_to(SHIPPED).with_suffix("").as_posix()] = str(tables.get("text", ""))
+    return {name: str(tables.get("text", "")) for name, tables in _all_plans()}
+
+
+def plans_by_system() -> dict[str, dict[str, str]]:
+    """Return the same for each system."""
+    plans: dict[str, dict[str, str]] = {system: {} for system in ENTRIES}
+    for name, tables in _all_plans():
+        plans.setdefault(tables.get("cluster", {}).get("system", OWN_NODES), {})[name] = str(tables.get("text", ""))
     return plans
+
+
+def _all_plans() -> Iterator[tuple[str, Mapping[str, Any]]]:
+    for path in sorted(SHIPPED.rglob(f"*{SUFFIX}"), key=lambda path: (len(path.relative_to(SHIPPED).parts), path)):
+        if _is_plan(tables := _tables(path)):
+            yield path.relative_to(SHIPPED).with_suffix("").as_posix(), tables
 
 
 def find_plan(name: Path) -> Path:
@@ -52,13 +62,18 @@ def shipped_text(name: str) -> str:
     return path.read_text(encoding="utf-8")
 
 
-def render_plans() -> str:
-    """Return the names of all shipped plans with their descriptions."""
-    width = min(110, shutil.get_terminal_size().columns)
-    return "\n".join(
-        f"{name}\n{textwrap.fill(text, width, initial_indent='    ', subsequent_indent='    ')}"
-        for name, text in shipped_plans().items()
-    )
+def render_plans(system: str = "") -> str:
+    """Return the names of the shipped plans with their descriptions, under a heading for each system, or only
+    those of one."""
+    width, parts = min(110, shutil.get_terminal_size().columns), []
+    for own, plans in plans_by_system().items():
+        if plans and (system == own or system not in ENTRIES):
+            remark = f" ({ENTRIES[own].remark})" if own in ENTRIES and ENTRIES[own].remark else ""
+            texts = (
+                textwrap.fill(text, width, initial_indent="    ", subsequent_indent="    ") for text in plans.values()
+            )
+            parts.append("\n".join([f"# Plans for {own}{remark}", *map("\n".join, zip(plans, texts, strict=True))]))
+    return "\n\n".join(parts)
 
 
 def _shipped(name: Path) -> Path | None:

@@ -3,6 +3,7 @@
 It lies here because reading a plan needs the names. Help texts show them too, so it imports nothing of the lab.
 """
 
+import re
 from collections.abc import Mapping
 from pathlib import PurePath
 from typing import Final, NamedTuple
@@ -14,16 +15,19 @@ class Entry(NamedTuple):
     module: str  # below lab.systems; it has an instance PRODUCT
     has_system_file: bool = True  # as lab/systems/NAME/system.py
     remark: str = ""  # for help texts, if the name alone does not say what it is
+    newest_tested: str = ""  # the newest release on which the lab was tried
 
 
 OWN_NODES: Final = "python"
 ENTRIES: Final[Mapping[str, Entry]] = {
     OWN_NODES: Entry("rocketmq.own_product", has_system_file=False, remark="brokerlab's own nodes"),
-    "nats": Entry("nats.product"),
-    "valkey": Entry("valkey.product"),
-    "kafka": Entry("kafka.product"),
-    "rocketmq": Entry("rocketmq.apache.product", has_system_file=False, remark="a release of Apache RocketMQ"),
-    "rabbitmq": Entry("rabbitmq.product"),
+    "nats": Entry("nats.product", newest_tested="2.15.4"),
+    "valkey": Entry("valkey.product", newest_tested="9.1.0"),
+    "kafka": Entry("kafka.product", newest_tested="4.4.0"),
+    "rocketmq": Entry(
+        "rocketmq.apache.product", has_system_file=False, remark="a release of Apache RocketMQ", newest_tested="5.5.0"
+    ),
+    "rabbitmq": Entry("rabbitmq.product", newest_tested="4.2.5"),
 }
 """The systems by the name that plans give them. A port of a compose file is offered to their drivers in this order."""
 SHIPPED_SYSTEMS: Final = tuple(name for name, entry in ENTRIES.items() if entry.has_system_file)
@@ -36,7 +40,7 @@ COMPOSE_SUFFIXES: Final = (".yml", ".yaml")
 
 def is_system(word: str) -> bool:
     """Return whether a word is the name of a system, or the path of a system file or a compose file."""
-    return word in ENTRIES or word.lower().endswith((SYSTEM_FILE_SUFFIX, *COMPOSE_SUFFIXES))
+    return system_named(word) in ENTRIES or word.lower().endswith((SYSTEM_FILE_SUFFIX, *COMPOSE_SUFFIXES))
 
 
 def is_system_file(word: str) -> bool:
@@ -53,6 +57,15 @@ def system_named(word: str) -> str:
     """Return the name that the lab has for a system: ``kafka`` for ``Kafka``. Any other word is returned as it is."""
     name = word.strip().lower()
     return name if name in ENTRIES else OTHER_NAMES.get(name, word)
+
+
+def untested_text(system: str, version: str) -> str:
+    """Return a sentence for the result if this version of a system is newer than any on which the lab was tried."""
+    newest = ENTRIES[system].newest_tested if system in ENTRIES else ""
+    given, tested = ([int(number) for number in re.findall(r"[0-9]{1,9}", text)[:3]] for text in (version, newest))
+    if not tested or given <= tested:
+        return ""
+    return f"The lab is untested with {system} {version}; the newest tested version is {newest}."
 
 
 def names_text() -> str:

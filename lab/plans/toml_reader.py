@@ -16,6 +16,7 @@ from checkers.report.passwords import masked_line
 from checkers.safe_files import open_regular
 from lab.errors import PlanError
 from lab.plans.mistakes import Mistake, Source, refusal
+from lab.plans.spellings import source_as_meant
 from lab.plans.toml_positions import lines_of
 
 PLAN: Final = "plan"
@@ -65,7 +66,8 @@ def read_source(path: Path, what: str = PLAN, folder: Path | None = None) -> Sou
         raise PlanError(f"{path} is empty{begin}")
     if what == PLAN and re.search(r"(?m)^services:[ \t]*(#.*|\{.*)?$", text) and not _is_toml(text):
         raise PlanError(f"{path} looks like a compose file, and not like a plan; its name must end with .yml or .yaml")
-    return replace(source_of(text, str(path)), what=what)
+    source = replace(source_of(text, str(path)), what=what)
+    return source_as_meant(source) if what == PLAN else source
 
 
 def _is_toml(text: str) -> bool:
@@ -173,7 +175,8 @@ def _key_again(line: str, toml_error: str) -> Repair:
     key = re.match(rf"({KEY})=", line)
     if "overwrite" not in toml_error or key is None:
         return line, ""
-    return EMPTY_COMMENT, f"{key[1].strip()} stands twice in this table; keep one"
+    quotes = ", or if another key only begins alike, put both in quotes" if "." in key[1] else ""
+    return EMPTY_COMMENT, f"{key[1].strip()} stands twice in this table; keep one{quotes}"
 
 
 def _colon(line: str, toml_error: str) -> Repair:

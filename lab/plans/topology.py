@@ -8,9 +8,10 @@ import msgspec
 
 from checkers.explanation.formatting import many, plural
 from lab.plans.fault_tables import spec_of
-from lab.plans.plan import BROKER, HELPER, Plan, Setting
+from lab.plans.plan import BROKER, CONTROLLER, HELPER, Plan, Setting
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect, Need
+from nemesis.world import Part, Role
 
 NAMESRV_PORT = 9876
 BROKER_PORT = 10911
@@ -77,6 +78,7 @@ class Topology:
     others: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # the nodes of a system file's other roles
     broker_role: str = BROKER
     helpers: tuple[str, ...] = ()  # the services of a compose file that run beside the cluster, and are no nodes of it
+    has_controllers: bool = False  # each name server has a controller in it
 
     @property
     def roles(self) -> dict[str, tuple[str, ...]]:
@@ -109,7 +111,8 @@ class Topology:
     def target_names(self) -> list[str]:
         """What faults may name beside hosts: groups, data centres, and roles in the singular and the plural."""
         roles = (word for role in (self.broker_role, *self.others) for word in (role, plural(role)) if role != BROKER)
-        return [*(group.name for group in self.groups), *self.sites, *roles]
+        of_namesrvs = [NAMESRV] * bool(self.namesrvs) + [CONTROLLER, plural(CONTROLLER)] * self.has_controllers
+        return [*(group.name for group in self.groups), *self.sites, *roles, *of_namesrvs]
 
     def role_of(self, node: str) -> str:
         """Return the role of a node."""
@@ -164,7 +167,14 @@ def topology_of(plan: Plan) -> Topology:
         others=others,
         broker_role=cluster.broker_role,
         helpers=cluster.services.get(HELPER, ()),
+        has_controllers=cluster.mode == CONTROLLER and not cluster.has_system_file,
     )
+
+
+def controller_parts(topology: Topology, leader: str | None) -> dict[str, tuple[Part, ...]]:
+    """Return what each name server is among the controllers while ``leader`` leads them, if there are any."""
+    hosts = topology.namesrvs if topology.has_controllers else ()
+    return {host: (Part(CONTROLLER, Role.MASTER if host == leader else Role.SLAVE),) for host in hosts}
 
 
 def partition_name(number: int) -> str:

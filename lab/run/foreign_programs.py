@@ -6,6 +6,7 @@ Plans are passed on between people: a run's folder contains its plan, and `lab r
 from collections.abc import Iterator
 
 from checkers.report.escaping import visible_line
+from checkers.report.passwords import masked_text
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import OWN_MONITOR, Plan, names_folder
 from lab.systems import product_of
@@ -28,7 +29,9 @@ def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
     monitor, load = plan.monitor, plan.load
     if watched and monitor.command not in ("", OWN_MONITOR):
         frequency = "once, and it stays" if monitor.stays else f"every {monitor.every}"
-        yield f"the plan runs a command of its own, {frequency}: {monitor.command}"
+        has_inner_command = "$(" in monitor.command or "`" in monitor.command  # no mask may hide one
+        shown = monitor.command if has_inner_command else masked_text(monitor.command)
+        yield f"the plan runs a command of its own, {frequency}: {shown}"
     if watched and monitor.webhook:
         yield f"the plan accepts alerts from other machines at {monitor.webhook}"
     yield from (f"the plan runs {program}" for program in product_of(plan).foreign_programs(plan))

@@ -11,6 +11,7 @@ from checkers.report.html import write_report
 from checkers.safe_files import replace_file
 from checkers.summary import Summary
 from checkers.verdict import Verdict
+from lab.cluster.sudo_user import lab_command
 from lab.recording.rundir import RunDir
 from lab.stored.settings import changed_settings, read_tables, settings_text
 
@@ -53,5 +54,5 @@ def summary_of(verdict: Verdict, folder: RunDir | None) -> Summary:
         verdict.summary,
         folder=str(folder.path),
         report=str(folder.report) if folder.report.exists() else None,
-        replay=shlex.join(["lab", "replay", str(folder.path)]) if folder.plan.exists() else None,
+        replay=shlex.join(lab_command("replay", str(folder.path))) if folder.plan.exists() else None,
     )

@@ -2,7 +2,6 @@
 states."""
 
 import json
-import sys
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from itertools import groupby
@@ -10,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.report.passwords import masked_command, masked_text
+from lab.cluster.sudo_user import typed_command
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plans.topology import majority
 from lab.recording.event import LAB
@@ -30,8 +30,7 @@ def started(clock_ns: int, clock: Clock = MACHINE_CLOCK) -> dict[str, Any]:
     began = datetime.fromtimestamp(clock.time(), UTC) - timedelta(
         microseconds=(clock.monotonic_ns() - clock_ns) // 1000
     )
-    program = Path(sys.argv[0]).name
-    command = masked_command([program, *sys.argv[1:]]) if program == "lab" else ""
+    command = masked_command(typed_command())
     return {"clock_ns": clock_ns, "utc": began.isoformat(timespec="milliseconds"), "command": command}
 
 

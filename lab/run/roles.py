@@ -1,11 +1,12 @@
 """The roles in a running cluster: the members of each group, its leader, and its free spares."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from lab.generator.threads import client_reports
-from lab.plans.topology import NAMESRV, PROXY, Group
+from lab.plans.topology import NAMESRV, PROXY, Group, controller_parts
 from lab.run.readiness import RoutedLeaders, reasons_not_ready
 from lab.run.replica_progress import ReplicaProgress
 from lab.run.running_cluster import RunningCluster
@@ -123,10 +124,11 @@ class Roles:
         running = supervisor.running_pids()
         awake = [node for node in nodes if node in running and supervisor.state(node) is not NodeState.PAUSED]
         answers = await self._answers([node for node in awake if topology.role_of(node) in observed])
+        controllers = controller_parts(topology, await self._leading_controller(awake))
         running = supervisor.running_pids()
         reports: dict[str, RoleReport] = {}
         for node in nodes:
-            kind, parts = topology.role_of(node), self._parts(node)
+            kind, parts = topology.role_of(node), controllers.get(node) or self._parts(node)
             role, group, epoch = Role.OTHER if kind in topology.others else KNOWN_ROLES.get(kind, Role.OTHER), "", None
             if node in brokers:
                 groups = [group.name for group in topology.groups if node in (*group.nodes, *group.spares)]
@@ -147,6 +149,14 @@ class Roles:
                 client, alive=state is NodeState.RUNNING, running=state is not NodeState.DEAD
             )
         return reports
+
+    async def _leading_controller(self, awake: Sequence[str]) -> str | None:
+        """Ask who leads the controllers, unless the plan's faults do not need that: it delays each of them."""
+        plan, ask = self._cluster.plan, self._cluster.system.abilities.leading_controller
+        faults = [*(f"{step.kind}:{step.target}" for step in plan.fault), *plan.nemesis.faults]
+        if ask is None or ((faults or plan.nemesis.adaptive) and not re.search("(namesrv|controller)/", str(faults))):
+            return None
+        return await ask([node for node in awake if node in self._cluster.topology.namesrvs])
 
     def _parts(self, node: str) -> tuple[Part, ...]:
         """Return what a node has last said of each group that it belongs to. Without leaders any broker takes

@@ -328,6 +328,8 @@ class Abilities:
     complete although other nodes are away."""
     visit: Callable[[str], Awaitable[None]] | None = None
     """Connects to a node, sends one request and disconnects."""
+    leading_controller: Callable[[Sequence[str]], Awaitable[str | None]] | None = None
+    """Asks the controllers in these name servers, and returns the name server whose controller leads."""
     start: Callable[[NodeProcesses], Awaitable[None]] | None = None
     """Starts all nodes and helpers in an order of the system's own, and returns when the nodes answer. Until `set_up`
     has ended, the system also deals with their exits. Raises NodeNotReadyError and SetupError."""

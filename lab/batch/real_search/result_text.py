@@ -8,6 +8,7 @@ from checkers.explanation.formatting import many
 from checkers.report.escaping import clipped, visible_line
 from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
 from lab.batch.real_search.result import Doubt, Finding, RealSearchResult, Subject, Tried
+from lab.cluster.sudo_user import lab_command
 from lab.generator.envelope import Envelope, Reach
 
 SHOWN_SEEDS: Final = 8
@@ -170,7 +171,7 @@ def render_text(result: RealSearchResult) -> str:
             f"{finding.category}: {render_title(finding)}",
             *(f"  {clipped(sentence)}" for sentence in finding.why[:SHOWN_REASONS]),
             f"  {render_origin(finding)} {render_rate(finding)}",
-            f"  repeat it:       {shlex.join(['lab', 'run', finding.plan])}",
+            f"  repeat it:       {shlex.join(lab_command('run', finding.plan))}",
             f"  for the tracker: {finding.markdown}",
             *([f"  a failed run:    {finding.report}"] if finding.report else []),
         ]

@@ -6,13 +6,16 @@ the lab enters that namespace, it leaves a shell outside, which runs Podman on r
 
 import contextlib
 import os
+import pwd
 import shutil
 import subprocess
 import tempfile
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
+
+from lab.cluster.sudo_user import sudo_user
 
 IMAGES_VARIABLE: Final = "BROKERLAB_IMAGES"
 RELAY_VARIABLE: Final = "_BROKERLAB_PODMAN_RELAY"
@@ -40,19 +43,35 @@ def leave_relay_outside() -> None:
     os.environ[RELAY_VARIABLE] = f"/proc/{os.getpid()}/fd/{lab_end} pipe:[{os.fstat(lab_end).st_ino}]"
 
 
-def run_engine(argv: Sequence[str], timeout_s: float, output: Path | None = None) -> subprocess.CompletedProcess[str]:
+def run_engine(
+    argv: Sequence[str], timeout_s: float, output: Path | None = None, user: pwd.struct_passwd | None = None
+) -> subprocess.CompletedProcess[str]:
     """Run a command of docker or podman; one that takes too long counts as failed. The file ``output`` gets its
-    standard output, if one is given. Raises OSError."""
+    standard output, if one is given. Root can run it as another ``user``. Raises OSError."""
     try:
         if argv[0] == "podman" and output is None and (relay := _relay()) is not None:
             return _relayed(relay, argv, timeout_s)
         with contextlib.nullcontext(subprocess.PIPE) if output is None else output.open("wb") as stdout:
             return subprocess.run(
                 argv, stdin=subprocess.DEVNULL, stdout=stdout, stderr=subprocess.PIPE, text=True, errors="replace",
-                timeout=timeout_s, check=False,
+                timeout=timeout_s, check=False, **_identity(argv[0], user),
             )  # fmt: skip
     except subprocess.TimeoutExpired:
         return subprocess.CompletedProcess(argv, 1, "", f"no answer within {timeout_s:g} s")
+
+
+def _identity(engine: str, user: pwd.struct_passwd | None) -> dict[str, Any]:
+    """Return the arguments of subprocess.run with which an engine finds the images of this user, or else root's."""
+    if user is None:
+        if engine != "podman" or sudo_user() is None:
+            return {}
+        own = {name: value for name, value in os.environ.items() if not name.startswith("XDG_")}
+        return {"env": own | {"HOME": pwd.getpwuid(0).pw_dir}}  # or it would leave root's files in the user's folders
+    runtime = {"XDG_RUNTIME_DIR": folder} if os.path.isdir(folder := f"/run/user/{user.pw_uid}") else {}
+    names = {"HOME": user.pw_dir, "USER": user.pw_name, "LOGNAME": user.pw_name}
+    groups = os.getgrouplist(user.pw_name, user.pw_gid)
+    env = runtime | dict(os.environ) | names
+    return {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": groups, "env": env, "cwd": "/"}
 
 
 def _relay() -> Path | None:

@@ -7,7 +7,9 @@ Docker or Podman, which are only asked to inspect and to save. Nothing is pulled
 import contextlib
 import fcntl
 import hashlib
+import itertools
 import os
+import pwd
 import re
 import shutil
 from collections.abc import Iterator
@@ -21,6 +23,7 @@ from lab.cluster.containers.engines import IMAGES_VARIABLE, run_engine
 from lab.cluster.containers.layers import resolved
 from lab.cluster.netns import is_machine_root
 from lab.cluster.permissions import PRIVATE, is_private, make_folders
+from lab.cluster.sudo_user import OPTION, sudo_user
 from lab.container_spec import Image
 from lab.errors import LabError, SetupError
 
@@ -70,8 +73,11 @@ def image_file(image: Image, path: str) -> Path:
 
 
 def cache_folder() -> Path:
-    """Return the folder of the unpacked images. Only root can keep the owners of files, so it has its own."""
+    """Return the folder of the unpacked images. Only root can keep the owners of files, so it has its own, and never
+    in the home of the user who has called sudo."""
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache").absolute() / "brokerlab"
+    if (user := sudo_user()) and any(path.exists() and path.stat().st_uid == user.pw_uid for path in cache.parents):
+        cache = Path(pwd.getpwuid(0).pw_dir, ".cache", "brokerlab")
     return cache / ("unpacked-images-root" if is_machine_root() else "unpacked-images")
 
 
@@ -169,28 +175,31 @@ def _listing(path: Path) -> list[Listed]:
 
 def _from_engine(name: str) -> tuple[Path, str]:
     answers = []
-    for engine in filter(shutil.which, ENGINES):
-        inspected = run_engine([engine, "image", "inspect", "--format", "{{.Id}}", name], INSPECT_S)
+    users = [user, None] if (user := sudo_user()) else [None]  # rootless engines have images for each user
+    for user, engine in itertools.product(users, filter(shutil.which, ENGINES)):
+        inspected = run_engine([engine, "image", "inspect", "--format", "{{.Id}}", name], INSPECT_S, user=user)
         engine_id = re.fullmatch(r"(?:sha256:)?([0-9a-f]{64})\s*", inspected.stdout)
         if inspected.returncode or engine_id is None:
             answers.append(f"{engine} says: {_last_line(inspected.stderr)}")
             continue
         link = _cache() / f"engine-{engine_id[1]}"  # with containerd's store, Docker's id is that of an index
         if not link.is_dir():
-            _save(engine, _with_tag(name), link)
+            _save(engine, _with_tag(name), link, user)
         return link.resolve(), engine
+    said = "; ".join(dict.fromkeys(answers)) or "it has neither docker nor podman"
+    dropped = f"; `sudo lab` drops that variable, and `lab COMMAND {OPTION}` keeps it" if len(users) > 1 else ""
     raise MissingImageError(
-        f"the image {name} is not on this machine ({'; '.join(answers) or 'it has neither docker nor podman'}): run "
-        f"`docker pull {name}`, or set {VARIABLE} to a folder with its archive from `docker save`"
+        f"the image {name} is not on this machine ({said}): run `docker pull {name}`, or set {VARIABLE} to a folder "
+        f"with its archive from `docker save`{dropped}"
     )
 
 
-def _save(engine: str, name: str, link: Path) -> None:
+def _save(engine: str, name: str, link: Path, user: pwd.struct_passwd | None) -> None:
     with _scratch() as scratch:
         path, origin = scratch / "saved.tar", f"what `{engine} save {name}` wrote"
-        saved = run_engine([engine, "save", "--output", str(path), name], SAVE_S)
-        if saved.returncode:  # a snap's Docker may not write into hidden folders, nor a user's Podman into root's
-            saved = run_engine([engine, "save", name], SAVE_S, output=path)
+        saved = None if user else run_engine([engine, "save", "--output", str(path), name], SAVE_S)
+        if saved is None or saved.returncode:  # neither a user nor a snap's Docker may write into this folder
+            saved = run_engine([engine, "save", name], SAVE_S, path, user)
         if saved.returncode:
             raise SetupError(f"`{engine} save {name}` failed: {_last_line(saved.stderr)}")
         with opened(path, origin) as archive:

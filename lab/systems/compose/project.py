@@ -17,7 +17,7 @@ from lab.cluster.containers.images import MissingImageError, load_image
 from lab.container_spec import Container, Endpoint, Image, MountKind
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import HELPER
-from lab.plans.plan_from_tables import dotted
+from lab.plans.spellings import dotted
 from lab.plans.synonyms import nearest
 from lab.plans.system_names import is_system_file, system_named
 from lab.systems.compose.drivers import shipped_drivers

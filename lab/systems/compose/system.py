@@ -18,6 +18,7 @@ from lab.container_spec import MountKind
 from lab.errors import SetupError
 from lab.infrastructure import HasEndpoints, Hosts, NodeNotReadyError, NodeProcesses, NodeSpec
 from lab.plans.plan import Plan
+from lab.plans.system_names import untested_text
 from lab.plans.topology import Topology, has_effect
 from lab.recording.rundir import RunDir
 from lab.systems.compose.compose_file import ComposeFile
@@ -90,7 +91,7 @@ class SystemOfServices(SystemOfFile):
         claims, promise, file = super().claims(replicas), self.promise, self._compose
         caveats = [*claims.caveats, *file.caveats(self._plan)]
         if not has_effect(self._plan, Effect.LOSES_UNSYNCED) and not can_cut_power():
-            need = "a loop device (see `lab doctor`)" if is_root() else "root"
+            need = "a loop device (see `lab doctor`)" if is_root() else "root (option --sudo)"
             caveats.append(f"Power was not tested, since that needs {need}: what is not synced may still be lost.")
         advice = (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress)
         return msgspec.structs.replace(
@@ -129,6 +130,9 @@ class SystemOfServices(SystemOfFile):
         ended = await order.next_exit(name)
         if ended.code != 0 and not ended.expected:
             self._compose.failures[name] = exit_text(ended) + order.output_text(name)
+
+    def _untested_text(self) -> str:
+        return untested_text(self._compose.driver.name, self._title().partition(" ")[2])
 
     def _title(self) -> str:
         return self._compose.findings.survey.product

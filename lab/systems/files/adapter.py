@@ -9,6 +9,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
 from checkers.claims import Claims
 from checkers.explanation.formatting import plural
 from checkers.report.passwords import masked_tables
@@ -17,6 +19,7 @@ from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import PIPELINE, SHIPPED_SYSTEMS, TRANSACTIONAL, Plan
+from lab.plans.system_names import untested_text
 from lab.plans.topology import Group, Queue, Topology, disk_of, partition_name
 from lab.recording.rundir import RunDir
 from lab.systems.contract import (
@@ -53,6 +56,7 @@ from lab.workloads.transactions import input_topic
 from lab.workloads.values import value_in
 from nemesis.world import LeverError, PortState, ProofTimeouts
 
+READ_TRIES: Final = 5
 STATUS_S: Final = 3.0
 ADMIN_S: Final = 20.0
 REPLICA_S: Final = 120.0
@@ -146,6 +150,26 @@ class SystemOfFile:
         if self.file.has("version"):
             with contextlib.suppress(CallFailedError):  # the plan's version stays
                 self._version = str(await self._call(first, "version", ADMIN_S))
+        if untested := self._untested_text():
+            await self._try_final_read(untested)
+
+    def _untested_text(self) -> str:
+        return untested_text(self._plan.cluster.system, self._version)
+
+    async def _try_final_read(self, untested: str) -> None:
+        """Raise SetupError if the server refuses the call with which the final read begins, so that no load is spent on
+        a run that cannot be judged."""
+        for tries_left in reversed(range(READ_TRIES)):
+            connection = self.connection()
+            try:
+                await connection.ends(self._plan.load.topic)
+                return
+            except CallFailedError as failure:
+                if not tries_left:
+                    raise SetupError(f"the topic cannot be read: {failure}. {untested}") from None
+            finally:
+                await connection.close()
+            await asyncio.sleep(self.declaration.poll_s)
 
     def obstacles(self) -> list[str]:
         """Return why the last calls failed. Raises PlanError if one shows a mistake in the file."""
@@ -182,7 +206,8 @@ class SystemOfFile:
     def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
         """See `System`."""
         largest, refused = max(map(len, replicas.values())), self.declaration.refused_faults
-        return claims_of(self.file, self._plan, refused, replicas=largest, has_leaders=self.has_leaders)
+        claims = claims_of(self.file, self._plan, refused, replicas=largest, has_leaders=self.has_leaders)
+        return msgspec.structs.replace(claims, caveats=[*claims.caveats, *filter(None, [self._untested_text()])])
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`."""
@@ -202,7 +227,9 @@ class SystemOfFile:
         """Return the addresses of the brokers as BROKERS, and those of each other role under its plural."""
         roles = {"broker": self._topology.brokers, **self._topology.others}
         return {
-            plural(role).upper(): ",".join(f"{self._hosts.address(node)}:{self._specs[node].port}" for node in nodes)
+            plural(role).upper().replace("-", "_"): ",".join(
+                f"{self._hosts.address(node)}:{self._specs[node].port}" for node in nodes
+            )
             for role, nodes in roles.items()
         }
 

@@ -30,7 +30,7 @@ ROCKETMQ_FLAWS: Final = (
     ClientFlaw.COMMIT_BEFORE_HANDLING, ClientFlaw.COMMIT_AT_END, ClientFlaw.CONTRARY_CHECK_BACK, ClientFlaw.LATE_TIMER,
 )  # fmt: skip
 _NEEDS_LEADER: Final = re.compile(rf"\b({'|'.join((Moment.ELECTED, *Lag))})\b")
-_LEADER_OF_ROLE: Final = re.compile(r"(\w+)/(?:leader|master)")
+_LEADER_OF_ROLE: Final = re.compile(r"([\w-]+)/(?:leader|master)")
 
 
 def with_declared_roles(plan: Plan, source: Source) -> Plan:

@@ -76,7 +76,7 @@ LATER_SWITCHES: Final = ("partitioned", "leaders", "other_settings")
 TABLES: Final = ("untried_faults", "to_be_atomic")  # members of a promise
 DURATION_MAX_S: Final = 86_400
 NODES_MAX: Final = 64
-ROLE_NAME: Final = re.compile(r"[a-z][a-z0-9]{0,19}")
+ROLE_NAME: Final = re.compile(r"(?=.{1,20}$)(?!(?:site|client|monitor|isolate)-)[a-z][a-z0-9]*(?:[-_][a-z][a-z0-9]*)*")
 PROGRAMMING_ERRORS: Final = (NameError, AttributeError, TypeError, ImportError)
 loaded: Final[dict[tuple[Path, str], "SystemFile"]] = {}
 """The files that this process has executed or read, by their path and digest."""
@@ -411,7 +411,7 @@ def _role_mistakes(roles: list[Role]) -> list[str]:
     mistakes = []
     for role in roles:
         if not isinstance(role.name, str) or not ROLE_NAME.fullmatch(role.name):
-            return [f"up to 20 lower-case letters and digits as the name of a role, not {short(role.name)}"]
+            return [f"up to 20 lower-case letters, digits and hyphens as the name of a role, not {short(role.name)}"]
         is_usual = role.name == (BROKER if role is roles[0] else PROXY)
         if (role.name in taken and not is_usual) or names.count(role.name) > 1:
             mistakes.append(f"another name than {role.name!r} for a role, since that means something else in faults")

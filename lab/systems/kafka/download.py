@@ -22,7 +22,7 @@ KAFKA_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
 def _fetch(version: str, scratch: Path) -> None:
     (scratch / "pom.xml").write_text(KAFKA_POM.format(version=version), encoding="utf-8")
     options = ["-DincludeScope=runtime", f"-DoutputDirectory={scratch / 'server'}"]
-    run_tool(["mvn", "-B", COPY_GOAL, *options], "Maven and Java 17", scratch)
+    run_tool(["mvn", "-B", "--strict-checksums", COPY_GOAL, *options], "Maven and Java 17", scratch)
 
 
 ORIGIN: Final = "from Maven Central; needs Java 17 and Maven"

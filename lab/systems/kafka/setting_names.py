@@ -1,5 +1,6 @@
 """Whose setting a name is: the servers', the topic's or the client's. Kafka's own classes and librdkafka are asked."""
 
+import difflib
 import functools
 import os
 import re
@@ -20,6 +21,12 @@ SHARED_NAMES = ("compression.type", "message.max.bytes", "fetch.max.bytes", "req
                 "connections.max.idle.ms", "socket.connection.setup.", "socket.receive.buffer.bytes",
                 "socket.send.buffer.bytes", "ssl.", "sasl.", "client.quota.")  # fmt: skip
 """Beginnings of names that librdkafka has, too. Outside of [client] they mean the servers' setting."""
+USUAL_OF_CLIENT = (
+    "acks linger.ms batch.size retries retry.backoff.ms enable.idempotence compression.type delivery.timeout.ms "
+    "request.timeout.ms max.in.flight.requests.per.connection auto.offset.reset enable.auto.commit session.timeout.ms "
+    "enable.auto.offset.store auto.commit.interval.ms heartbeat.interval.ms max.poll.interval.ms isolation.level "
+    "group.protocol partition.assignment.strategy topic.metadata.refresh.interval.ms"
+)
 
 
 def table(settings: Settings, kind: str) -> dict[str, str]:
@@ -39,6 +46,13 @@ def table(settings: Settings, kind: str) -> dict[str, str]:
 
 def consumer_table(settings: Settings) -> dict[str, str]:
     return java_settings.settings_of(table(settings, "client"), "consumer")
+
+
+def with_hint(refusal: str) -> str:
+    """Return a refusal of librdkafka with the usual setting that an unknown name resembles; it lists none itself."""
+    unknown = re.findall(r'No such configuration property: "([^"]+)"', refusal)
+    near = (one for name in unknown for one in difflib.get_close_matches(name, USUAL_OF_CLIENT.split(), 1))
+    return refusal + "".join(f"; did you mean {one}?" for one in near)
 
 
 @functools.cache

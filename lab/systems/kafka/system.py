@@ -49,7 +49,16 @@ from lab.systems.kafka.protocol import (
     own_offsets,
     request,
 )
-from lab.systems.kafka.setting_names import consumer_table, documented_names, java, jvm, parsed, table
+from lab.systems.kafka.setting_names import (
+    USUAL_OF_CLIENT,
+    consumer_table,
+    documented_names,
+    java,
+    jvm,
+    parsed,
+    table,
+    with_hint,
+)
 from lab.systems.kafka.transactions import Transactor, is_transactional, to_be_atomic
 from lab.systems.programs import Habit, ProgramGuide
 
@@ -113,14 +122,14 @@ class System:
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         acks, min_in_sync, unclean, flush = (in_force(settings, names) for names in (ACKS, MIN_IN_SYNC, UNCLEAN, FLUSH))
-        if settings[acks] not in ("1", "all", "-1"):
+        if settings[acks].lower() not in ("1", "all", "-1"):
             raise ValueError(f"{acks}={settings[acks]}: write 1, all or -1; with 0 nothing is acknowledged")
         if settings[acks] == "1" and is_transactional(settings):
             raise ValueError(f"{acks}=1: transactions need all")
         replicas, in_sync = replica_count(settings), number(settings, min_in_sync)
         if in_sync > replicas:
             raise ValueError(f"{min_in_sync}={in_sync}: a partition has only {replicas} replica(s)")
-        waits, is_unclean = settings[acks] != "1", settings[unclean] == "true"
+        waits, is_unclean = settings[acks] != "1", settings[unclean].strip().lower() == "true"
         safe = {acks: settings[acks] if waits else "all", min_in_sync: str(max(in_sync, min(node_count, 2)))}
         if replicas == 1 < node_count:
             safe["default.replication.factor"] = str(min(node_count, 3))
@@ -515,6 +524,7 @@ def check_settings(settings: Settings) -> None:
             if key not in names and not re.fullmatch(r"listener\.name\.[\w.-]+", key):
                 others = [f"topic.{name}" for name in documented_names(settings.version, "topic")]
                 spelling = f"topic.{key}" if kind == "topic" else key
+                others += USUAL_OF_CLIENT.split()
                 near = difflib.get_close_matches(spelling, [*documented_names(settings.version, "broker"), *others], 1)
                 raise ValueError(f"Kafka has no setting {spelling!r}" + "".join(f"; did you mean {n}?" for n in near))
     if settings.library == JAVA:
@@ -524,7 +534,7 @@ def check_settings(settings: Settings) -> None:
     try:
         Producer({"log_level": 0} | client_settings(settings))  # without an address it connects to nothing
     except KafkaException as error:
-        raise ValueError(f"librdkafka refuses the client's settings: {error.args[0].str()}") from None
+        raise ValueError(f"librdkafka refuses the client's settings: {with_hint(error.args[0].str())}") from None
 
 
 def in_force(settings: Settings, names: Sequence[str]) -> str:

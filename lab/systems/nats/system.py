@@ -15,7 +15,8 @@ import struct
 import subprocess
 import urllib.error
 import urllib.request
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
@@ -46,6 +47,15 @@ JETSTREAM_SETTINGS = ("sync_interval", "max_file_store", "max_memory_store", "ma
 RESERVED = (  # the settings that the lab must set itself
     "server_name listen host port http http_port jetstream cluster jetstream.store_dir cluster.name cluster.listen "
     "cluster.routes topic.name client.servers"
+)
+USUAL_OF_SERVER = (
+    "max_payload max_pending max_connections max_control_line max_subscriptions ping_interval ping_max write_deadline "
+    "lame_duck_duration cluster.pool_size cluster.compression cluster.connect_retries debug trace"
+)
+USUAL_OF_STREAM = (
+    "num_replicas storage retention discard discard_new_per_subject duplicate_window compression persist_mode subjects "
+    "max_consumers max_msgs max_bytes max_age max_msgs_per_subject max_msg_size deny_delete deny_purge description "
+    "allow_direct allow_rollup_hdrs allow_msg_ttl allow_msg_counter allow_msg_schedules allow_atomic mirror_direct"
 )
 NANOSECONDS = {"ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
 BYTES = {"K": 10**3, "KB": 2**10, "M": 10**6, "MB": 2**20, "G": 10**9, "GB": 2**30}
@@ -126,7 +136,9 @@ class System:
         if node.settings.given:
             tested = subprocess.run([*argv, "-t"], cwd=node.folder, capture_output=True, text=True, timeout=30)
             if tested.returncode:
-                raise ValueError(f"NATS refuses the settings: {tested.stderr.strip()}")
+                unknown = re.findall(r'unknown field "([^"]+)"', tested.stderr)[:1]
+                hint = "".join(similar(name, [*JETSTREAM_SETTINGS, *USUAL_OF_SERVER.split()]) for name in unknown)
+                raise ValueError(f"NATS refuses the settings: {tested.stderr.strip()}{hint}")
         return Program(argv, 4222, b"PING\r\n")
 
     async def create(self, node: Node, topic: str) -> None:
@@ -353,7 +365,13 @@ class Client:
 
 
 def full_name(key: str) -> str:
-    return f"jetstream.{key}" if key in JETSTREAM_SETTINGS else key
+    """Return the name of a setting as the configuration file has it, whose keys the server reads in any case."""
+    name = key if key.startswith(("topic.", "client.")) else key.lower()
+    return f"jetstream.{name}" if name in JETSTREAM_SETTINGS else name
+
+
+def similar(name: str, known: Iterable[str], cutoff: float = 0.6) -> str:
+    return "".join(f"; did you mean {one}?" for one in get_close_matches(name, list(known), 1, cutoff))
 
 
 def spelled(settings: Settings) -> dict[str, str]:
@@ -365,8 +383,14 @@ def spelled(settings: Settings) -> dict[str, str]:
             raise ValueError(f"{key}: write sync_interval")
     known = {*inspect.signature(Connection.connect).parameters, *SEND_SETTINGS, *CONSUMER_SETTINGS}
     for name in settings.below("client").keys() - known:
-        raise ValueError(f"client.{name}: nats.connect has no such argument")
-    return {full_name(key): settings[key] for key in sorted(settings, key=lambda key: key in settings.given)}
+        raise ValueError(f"client.{name}: nats.connect has no such argument{similar(name, known)}")
+    for name in settings.below("topic").keys() - set(USUAL_OF_STREAM.split()):  # the server knows further ones
+        if hint := similar(name, USUAL_OF_STREAM.split(), 0.8):
+            raise ValueError(f"a stream has no setting {name!r}{hint}")
+    full = {full_name(key): settings[key] for key in sorted(settings, key=lambda key: key in settings.given)}
+    if full.get("jetstream.sync_interval", "").lower() == "always":
+        full["jetstream.sync_interval"] = "always"
+    return full
 
 
 def stream_settings(settings: Settings, node_count: int) -> dict[str, Any]:
@@ -427,7 +451,7 @@ def means(given: str, reported: object) -> bool:
     value = plain(given)
     if isinstance(reported, int) and isinstance(value, str):
         return given[:1].isdigit()
-    return reported == value or (isinstance(value, int) and reported == value * 10**9)
+    return reported in (value, given.lower()) or (isinstance(value, int) and reported == value * 10**9)
 
 
 def configuration(settings: Mapping[str, str]) -> str:

@@ -1,4 +1,4 @@
-"""RabbitMQ 3.10 to 4.2: the topic is one quorum or classic queue. The client library is aio-pika.
+"""RabbitMQ 3.10 to 4.2, and untested 4.3: the topic is one quorum or classic queue. The client library is aio-pika.
 
 The plan's table [broker] goes into rabbitmq.conf, [topic] has the queue's x-arguments, and [client] has `confirms`,
 `mandatory`, the options of the connection, the properties of a message, and for consumers `auto_ack` and
@@ -52,6 +52,12 @@ SWITCHES = ("confirms", "mandatory")
 CONSUMER_SETTINGS = {"auto_ack": "false", "prefetch_count": "10"}  # no prefetch limit holds with auto_ack
 CONNECTION_OPTIONS = ("heartbeat", "timeout", "name", "auth")
 UNLISTED_ARGUMENTS = ("x-consumer-timeout", "x-quorum-target-group-size")  # no type of queue lists them as its own
+USUAL_ARGUMENTS = (
+    "x-queue-type x-quorum-initial-group-size x-quorum-target-group-size x-max-length x-max-length-bytes x-overflow "
+    "x-message-ttl x-expires x-delivery-limit x-queue-version x-queue-mode x-max-priority x-consumer-timeout "
+    "x-dead-letter-exchange x-dead-letter-routing-key x-dead-letter-strategy x-single-active-consumer "
+    "x-queue-leader-locator x-queue-master-locator x-max-in-memory-length x-max-in-memory-bytes"
+)
 PROPERTIES = tuple(inspect.signature(aio_pika.Message).parameters)[1:]
 NO_STRINGS = ("delivery_mode", "priority", "expiration", "timestamp", "headers")  # of those properties
 # Erlang, since rabbitmqctl takes seconds to start. Here Resource and Queue are the queue's name and record.
@@ -69,7 +75,10 @@ Serves = {ok, Queue} == rabbit_amqqueue:lookup(Resource) andalso lists:member(Ho
 [case Serves andalso (Home =/= node() orelse is_process_alive(amqqueue:get_pid(Queue))) of
    true -> Home; false -> null end, 0, [Home], 0]"""
 QUORUM_COUNTS = """
-{ok, State, Leader} = ra:consistent_query(amqqueue:get_pid(Queue), fun rabbit_fifo:overview/1),
+Overview = case application:get_key(ra, vsn) of % Ra 3, of RabbitMQ 4.3, takes no function
+  {ok, Version} when Version >= "3" -> {rabbit_fifo, overview, []};
+  _ -> fun rabbit_fifo:overview/1 end,
+{ok, State, Leader} = ra:consistent_query(amqqueue:get_pid(Queue), Overview),
 #{num_ready_messages := Ready, num_checked_out := Out, num_consumers := Consumers, config := Config} = State,
 Deliveries = case Ready > 0 andalso ra:aux_command(Leader, {peek, 1}) of
   {ok, {#{acquired_count := Count}, _}} -> Count;
@@ -427,7 +436,11 @@ def check(settings: Settings, node_count: int) -> None:
     queue, client = settings.below("topic"), settings.below("client")
     known = (*SWITCHES, *CONSUMER_SETTINGS, *CONNECTION_OPTIONS, *PROPERTIES)
     if unknown := sorted(client.keys() - known):
-        raise ValueError(f"the client has no setting {unknown[0]!r}; it has {', '.join(known)}")
+        similar = "".join(f"; did you mean {name}?" for name in get_close_matches(unknown[0], known, 1))
+        raise ValueError(f"the client has no setting {unknown[0]!r}{similar or '; it has ' + ', '.join(known)}")
+    for key in sorted(queue.keys() - set(USUAL_ARGUMENTS.split())):  # whether it knows others, the node will tell
+        for name in get_close_matches(key, USUAL_ARGUMENTS.split(), 1, 0.88):
+            raise ValueError(f"a queue has no argument {key!r}; did you mean {name}?")
     allowed: dict[str, Sequence[str]] = {f"client.{switch}": ("true", "false") for switch in SWITCHES}
     allowed |= {"client.delivery_mode": ("1", "2"), "topic.x-queue-type": ("quorum", "classic")}
     if "x-quorum-initial-group-size" in queue:

@@ -5,9 +5,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
 from checkers.claims import Claims
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import BROKER, CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
+from lab.plans.system_names import untested_text
 from lab.plans.topology import BROKER_PORT, NAMESRV, PROXY, PROXY_PORT, Group, Topology, majority
 from lab.recording.rundir import RunDir
 from lab.systems.contract import Abilities, Declaration, NodeRole, Startup, View, Views
@@ -91,6 +94,7 @@ class RocketMQ:
             odd_settings=nodes.unlike,
             held_back=(lambda master: nodes.held_back(master.detail)) if plan.load.pops else None,
             not_yet_visible=self._not_yet_visible,
+            leading_controller=getattr(nodes, "leading_controller", None),
             visit=None if plan.simulated else nodes.visit,
         )
 
@@ -128,7 +132,8 @@ class RocketMQ:
 
     def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
         """See `System`."""
-        return claims_of(self._plan)
+        claims, untested = claims_of(self._plan), untested_text(ROCKETMQ, self._plan.versions.get(ROCKETMQ, ""))
+        return msgspec.structs.replace(claims, caveats=[*claims.caveats, untested]) if untested else claims
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`. Every node of a group is a replica."""

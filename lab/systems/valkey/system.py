@@ -12,6 +12,7 @@ import json
 import re
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
@@ -134,7 +135,10 @@ class System:
         server, sentinel, _ = tables(node.settings)
         for name in server.keys() - self.settings.keys():
             if f"{name}\0".encode() not in binary.read_bytes():  # the program contains the names of its settings
-                raise ValueError(f"Valkey has no setting {name!r}")
+                words = re.findall(r"(?<=\0)[a-z][a-z-]{3,}(?=\0)", binary.read_bytes().decode("latin-1"))
+                usual = [*self.settings, *SENTINEL_SETTINGS, *CONSUMER_SETTINGS, "maxmemory", "maxmemory-policy"]
+                hint = similar(name, usual, 0.75) or similar(name, words, 0.8)
+                raise ValueError(f"Valkey has no setting {name!r}{hint}")
         first, common = next(iter(node.roles["broker"].values())), [f"bind {node.address}", "protected-mode no"]
         server_lines = [*common, f"dir {json.dumps(str(node.store), ensure_ascii=False)}"]
         server_lines += [f"{name} {value or json.dumps('')}" for name, value in server.items()]
@@ -363,10 +367,16 @@ def tables(settings: Settings) -> tuple[dict[str, str], dict[str, str], dict[str
             raise ValueError(f"{key}: a stream has no settings; client.maxlen trims it")
         if name in RESERVED[part].split() or not f"{name}{value}".isprintable():
             raise ValueError(f"{key}={value!r}: the lab cannot run Valkey with this setting")
-        if part == "client" and name not in (*own, *inspect.signature(redis.Redis.__init__).parameters):
-            raise ValueError(f"{key}: redis.Redis has no such argument")
-        parts[part][name] = value if part == "client" else {"true": "yes", "false": "no"}.get(value, value)
+        if part == "client" and name not in (known := (*own, *inspect.signature(redis.Redis.__init__).parameters)):
+            raise ValueError(f"{key}: redis.Redis has no such argument{similar(name, known)}")
+        if part == "sentinel" and name not in SENTINEL_SETTINGS and (hint := similar(name, SENTINEL_SETTINGS, 0.8)):
+            raise ValueError(f"a Sentinel has no setting {name!r}{hint}")
+        parts[part][name] = value if part == "client" else {"true": "yes", "false": "no"}.get(value.lower(), value)
     return parts["server"], parts["sentinel"], parts["client"]
+
+
+def similar(name: str, known: Sequence[str], cutoff: float = 0.6) -> str:
+    return "".join(f"; did you mean {one}?" for one in get_close_matches(name, known, 1, cutoff))
 
 
 def may_evict(server: Mapping[str, str]) -> bool:

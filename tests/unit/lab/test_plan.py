@@ -79,7 +79,7 @@ def test_durations_have_units(text: object, ns: int) -> None:
     assert Duration.parse(str(Duration(ns))).ns == ns
 
 
-@pytest.mark.parametrize("text", ["", "s", "-1s", "3 fortnights", "1h30m", True, None, [1]])
+@pytest.mark.parametrize("text", ["", "s", "-1s", "3 fortnights", "1h30", True, None, [1]])
 def test_other_durations_are_refused(text: object) -> None:
     """The refusal says how to write one."""
     with pytest.raises(ValueError, match="for example"):

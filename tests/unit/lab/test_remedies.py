@@ -34,6 +34,12 @@ def test_the_way_to_limits(who, command, machine):
     assert command in remedies.for_cgroups(machine(**who))
 
 
+def test_the_command_that_needs_root_is_printed_as_it_was_typed(machine, monkeypatch):
+    machine(root=False)
+    monkeypatch.setattr("sys.argv", ["/home/ann/.local/bin/lab", "run", "a b.yml", "--set", "client.token=t0ken"])
+    assert remedies.for_privileges() == "needs root: lab run --sudo 'a b.yml' --set 'client.token=***'"
+
+
 @pytest.mark.parametrize(("root", "command"), [(True, "apt install gcc"), (False, "sudo apt install gcc")])
 def test_only_a_user_is_told_to_use_sudo(root, command, machine):
     machine(root=root)

@@ -63,9 +63,9 @@ def test_what_is_no_plan_is_refused(asked: str, words: str, tmp_path: Path, monk
     assert words in str(caught.value)
 
 
-def test_the_help_of_run_names_them() -> None:
-    help_text = CliRunner().invoke(main, ["run", "--help"]).output
-    assert [name for name in shipped_plans() if f" {name}" not in help_text] == []
+def test_the_list_names_them() -> None:
+    lines = CliRunner().invoke(main, ["new", "--list"]).output.splitlines()
+    assert [name for name in shipped_plans() if name not in lines] == []
 
 
 def test_an_installed_package_has_every_folder_of_plans() -> None:

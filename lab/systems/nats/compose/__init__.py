@@ -123,7 +123,7 @@ def _member(running: RunningService, port: int, info: Mapping[str, Any]) -> Memb
     facts = {"login": str(_working_login(running, port)), "configuration": path}
     if info["server_name"] != info["server_id"]:  # a server without a name draws one at each start
         facts["server_name"] = info["server_name"]
-    facts[SYNC] = sync_interval(table)
+    facts[SYNC] = "always" if (interval := sync_interval(table)).lower() == "always" else interval
     if why := _why_unreadable(running.service, argv, table):
         facts["why_unreadable"] = why
     for other in running.ports:

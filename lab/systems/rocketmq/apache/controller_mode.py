@@ -194,6 +194,14 @@ class RocketMQWithControllers(RocketMQSystem):
             raise LeverError(f"the controller in {self._leader} does not appoint {node}: {answer.remark}")
         return f"the controller in {self._leader} appointed {node}, which is its id {epochs.broker_id}"
 
+    async def leading_controller(self, namesrvs: Sequence[str]) -> str | None:
+        """Return the one of these name servers whose controller says that it leads. If a deposed one still says so,
+        too, it is the one that most of them name."""
+        answers = await asyncio.gather(*(self._ask_controller(name, controller_port.ask_quorum()) for name in namesrvs))
+        named = [quorum.leader if quorum else None for quorum in map(controller_port.read_quorum, answers)]
+        claiming = [name for name, leader in zip(namesrvs, named, strict=True) if leader == self._id(name)]
+        return max(claiming, key=lambda name: named.count(self._id(name)), default=None)
+
     async def add_member(self, leader: str, node: str) -> str:
         """Raise LeverError: brokers register themselves with the controllers."""
         raise LeverError(f"{leader} cannot add {node}: {FIXED}")

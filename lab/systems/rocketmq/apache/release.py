@@ -154,7 +154,7 @@ def _copy_jars(version: str, part: str, scratch: Path) -> None:
     maven = program("mvn", "maven")
     project = scratch / "pom.xml"
     project.write_text(pom(version, part), encoding="utf-8")
-    argv = [maven, "-B", "-U", "-f", str(project), COPY_GOAL, "-DincludeScope=runtime"]
+    argv = [maven, "-B", "-U", "--strict-checksums", "-f", str(project), COPY_GOAL, "-DincludeScope=runtime"]
     try:
         tool_output([*argv, f"-DoutputDirectory={scratch / 'server'}"], scratch)
     except ToolFailed as failure:

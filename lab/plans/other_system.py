@@ -1,0 +1,49 @@
+"""Fits a plan to another system than its own, which --system names, or says what to type instead."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final
+
+from lab.errors import PlanError
+from lab.plans.mistakes import SYSTEM, Source, value_at
+from lab.plans.plan import ROCKETMQ
+from lab.plans.shipped_plans import SHIPPED, plans_by_system
+from lab.plans.spellings import SETTING_TABLES
+from lab.plans.system_names import ENTRIES, OWN_NODES, system_named
+
+ALIKE: Final = {OWN_NODES, ROCKETMQ}
+"""They have the same settings and shapes."""
+NAMES_SHOWN: Final = 4
+
+
+def for_system(source: Source, system: str | None) -> Source:
+    """Return the source of a plan that is to run on ``system``: without the version and the expected verdict of its own
+    system, and with advice for any mistake. Raises PlanError for a shipped plan with the other system's settings."""
+    own, system = str(value_at(source.tables, SYSTEM) or OWN_NODES), system_named(system or "")
+    if system in ("", own) or {own, system} <= ALIKE or not source.lines:
+        return source
+    is_shipped = Path(source.name).is_relative_to(SHIPPED)
+    name = Path(source.name).relative_to(SHIPPED).with_suffix("").as_posix() if is_shipped else source.name
+    if is_shipped:
+        source = replace(source, advice=f"{name} is a plan for {own}. {_ways_out(name, system)}")
+    if system not in ENTRIES or own not in ENTRIES:  # a system file may be a copy of the shipped one
+        return source
+    settings = [key for table in SETTING_TABLES for key in _table(source.tables, table)]
+    if is_shipped and settings:
+        raise PlanError(f"{name} sets {', '.join(settings[:NAMES_SHOWN])} for {own}. {_ways_out(name, system)}")
+    tables = dict(source.tables)
+    for table, key in (("cluster", "version"), ("judge", "expect")):
+        if key in _table(tables, table):
+            tables[table] = {other: value for other, value in tables[table].items() if other != key}
+    return replace(source, tables=tables)
+
+
+def _ways_out(name: str, system: str) -> str:
+    plans = [*plans_by_system().get(system, ())][:NAMES_SHOWN]
+    fitting = f", or one of its plans: {', '.join(plans)} (`lab new --list`)" if plans else ""
+    return f"Type `lab run --system {system}`{fitting}. To adapt this one: lab new mine.toml --from {name}"
+
+
+def _table(tables: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+    return table if isinstance(table := tables.get(name), Mapping) else {}
