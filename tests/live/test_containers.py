@@ -181,7 +181,7 @@ def test_the_users_folders_stay_as_they_are_and_a_job_prepares_the_copies(with_c
         await cluster.supervisor.spawn(spec_of(cluster.folder, "node-3", job, mounts=shared))
         assert (await cluster.supervisor.wait_exit("node-3", READY_S)).code == 0
         await start(cluster, mounts=shared)
-        assert await shell(cluster, "stat -c %a /new") == "777", "whichever user the image has may write there"
+        assert await shell(cluster, "stat -c %a /new") == "755", "as Docker makes a missing source"
         assert (await shell(cluster, "cat /own/old /data/key; ls /new; rm /own/old")).split() == [
             "old",
             "job",

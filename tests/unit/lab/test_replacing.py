@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from types import SimpleNamespace
 from typing import Any, cast
 
+from lab.plans.plan import Plan
 from lab.plans.topology import Group
 from lab.run.drain_target import DrainTarget
 from lab.run.fault_scheduler import FaultScheduler
@@ -81,7 +82,7 @@ def cluster_of(processes: Processes, elected: Elected | None = None) -> TestClus
         abilities=Abilities(promotion=None if elected else promotion),
         declaration=SimpleNamespace(words=Words(), patience=ProofTimeouts(start_s=0.0)),  # nodes are asked all the same
     )
-    cluster: Any = SimpleNamespace(topology=topology, system=system, supervisor=processes, clock=time)
+    cluster: Any = SimpleNamespace(plan=Plan(), topology=topology, system=system, supervisor=processes, clock=time)
     cluster.is_supervised = lambda node: False
     cluster.running_nodes = processes.running_pids
     cluster.roles = Roles(cluster)

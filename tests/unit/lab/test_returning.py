@@ -55,7 +55,7 @@ def operator_of(keys: Cluster, state: NodeState) -> tuple[Operator, SendGuarante
     with mock.patch("lab.systems.rocketmq.cluster.PythonSystem", System):
         system = RocketMQ(plan, topology_of(plan), RunDir(Path()), hosts)
     supervisor = SimpleNamespace(declare=lambda spec: None, state=lambda node: state)
-    cluster: Any = SimpleNamespace(system=system, supervisor=supervisor)
+    cluster: Any = SimpleNamespace(plan=plan, system=system, supervisor=supervisor)
     guarantees = SendGuarantees(system)
     assert isinstance(system.nodes, System)
     return Operator(cluster, Roles(cluster), guarantees, None), guarantees, system.nodes
