@@ -45,6 +45,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "unproven-injection": "Undecided: the probes contradict the fault, or never confirmed it.",
             "unproven-heal": "Undecided: the probes contradict the healing, or never confirmed it.",
             "unhealed": "Undecided: the fault never ended.",
+            "unfinished-roll": "A roll stopped before it had restarted all its nodes.",
             "missing-fault": "Undecided: the plan has a fault that was never injected, or all were skipped.",
             "skipped-fault": "A note: a fault had no target, no moment or no effect, and the plan allows that.",
             "no-target": "Undecided: the fault hit no node or host of this run.",
@@ -240,9 +241,10 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         },
     ),
     "processes-healthy": Description(
-        "Did a node exit by itself, or log a line that it must never log?",
+        "Did a node exit by itself, fail to start again, or log a line that it must never log?",
         "required",
         {
+            "failed-start": "A node that had run was started again, and exited or did not answer.",
             "unexpected-exit": "A node exited although no fault killed it.",
             "log-pattern": "A node logged a known line, such as a stack trace; the line decides the severity.",
             "supervised-exit": "Note: a node that a supervisor restarts exited during or shortly after a fault.",

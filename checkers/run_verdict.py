@@ -57,6 +57,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         advice=explanation.advice,
         edits=explanation.edits,
         causes=explanation.causes,
+        ways=explanation.ways,
     )
 
 

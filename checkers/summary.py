@@ -4,7 +4,7 @@ shells."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from enum import IntEnum
 from typing import Any, Final
 
@@ -71,6 +71,22 @@ class Cause:
         }
 
 
+FORWARD: Final = "forward"
+BACK: Final = "back"
+
+
+@dataclass(frozen=True, slots=True)
+class Way:
+    """The answer for one roll from the version `previous` to `version`. Its `direction` is `back` if the cluster has
+    run that version before, and else `forward`. `unsupported` is a sentence if the vendor does not support it."""
+
+    direction: str
+    previous: str
+    version: str
+    verdict: str
+    unsupported: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class Summary:
     """The result of a run. A value that does not apply is None, never 0.
@@ -104,6 +120,7 @@ class Summary:
     edits: tuple[str, ...] = ()  # sentences with the lines to add to the user's files, before `advice` is tried
     causes: tuple[Cause, ...] = ()  # of the messages that are lost or were never handled
     consumer_standstill_s: Interval | None = None  # the longest standstill of consumers that began with no fault
+    ways: tuple[Way, ...] = ()  # an answer for each change of the version
 
     @property
     def longest_standstill_s(self) -> Interval | None:
@@ -143,6 +160,7 @@ class Summary:
             "second_copies": self.second_copies,
             **({"consumer_standstill_s": list(self.consumer_standstill_s)} if self.consumer_standstill_s else {}),
             **({"causes": [cause.to_json() for cause in self.causes]} if self.causes else {}),
+            **({"ways": [asdict(way) for way in self.ways]} if self.ways else {}),
         }
 
 

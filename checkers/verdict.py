@@ -15,7 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.check_names import code_of, name_of
-from checkers.summary import VERDICT_EXIT, Cause, ExitCode, Summary, worst_recovery
+from checkers.summary import VERDICT_EXIT, Cause, ExitCode, Summary, Way, worst_recovery
 from checkers.words import Words
 
 KEPT_PER_TYPE: Final = 32
@@ -286,6 +286,7 @@ class Verdict:
     system: str = ""
     edits: tuple[str, ...] = ()  # sentences with the lines to add to the user's files, before `advice` is tried
     causes: tuple[Cause, ...] = ()  # of the messages that are lost or were never handled
+    ways: tuple[Way, ...] = ()  # an answer for each change of the version
 
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
@@ -322,6 +323,7 @@ class Verdict:
             advice=self.advice,
             edits=self.edits,
             causes=self.causes,
+            ways=self.ways,
             seed=self.seed,
             never_handled=self._total("never handled"),
             redelivered=self._total("redelivered"),

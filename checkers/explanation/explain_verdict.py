@@ -21,15 +21,18 @@ from checkers.explanation.loss_explanations import LossExplanation
 from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.reader_explanations import late_messages_texts
+from checkers.explanation.restart_explanations import failure_texts, failures_found, messages_text, roll_texts
 from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknown_reasons
+from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
+from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import DRAIN, History
 from checkers.history.meta import APPLICATION, Meta
 from checkers.report.passwords import MASK
-from checkers.summary import Cause
+from checkers.summary import Cause, Way
 from checkers.verdict import Record, Severity, Validity
 
 LOSSES_EXPLAINED: Final = 3
@@ -51,6 +54,7 @@ class Explanation:
     advice: tuple[str, ...] = ()
     edits: tuple[str, ...] = ()
     causes: tuple[Cause, ...] = ()
+    ways: tuple[Way, ...] = ()
 
 
 def explain(
@@ -72,16 +76,25 @@ def explain(
         for record, reason in other_reasons
         if record.checker != "delivery" or kind_of(reason) not in EXPLAINED_FINDINGS or is_open(record, reason)
     ]
+    other_reasons = [(record, reason) for record, reason in other_reasons if kind_of(reason) != FAILED_START]
+    failures, ways = failures_found(facts, records), ways_of(facts, records, valid)
+    result, about_starts = [_result_text(facts, records, valid, unhandled.count)], failure_texts(facts, failures)
+    if failures and not (len(facts.lost.lost) or len(facts.lost.vanished) or unhandled.count):
+        result, about_starts = about_starts[:2], [*about_starts[2:], messages_text(facts)]
     undecided_checks: dict[str, None] = {}
     short = "" if _has_stalled_group(records) else shortfall_text(facts)
     loss_sentences = _loss_texts(facts.history.meta, explained)
     overload = f"Overloaded: {short}. Latencies and recovery times include that overload." if short else ""
     caveats = facts.history.meta.claims.caveats
     why = [
-        _result_text(facts, records, valid, unhandled.count),
+        *result,
         *differences_of(facts.history),
+        *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
+        *about_starts,
+        *roll_texts(facts, failures),
+        *limit_texts(facts, ways),
         eviction_text(facts),
         crash_state_text(facts) if valid is Validity.INVALID else "",
         removal_text(facts),
@@ -111,7 +124,7 @@ def explain(
     advice, edits = _advice(facts.history.meta, changes, folder)
     causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
     causes += totals(facts, unhandled.messages, "never handled")
-    return Explanation(tuple(dict.fromkeys(sentence for sentence in why if sentence)), advice, edits, tuple(causes))
+    return Explanation(tuple(dict.fromkeys(filter(None, why))), advice, edits, tuple(causes), ways)
 
 
 def differences_of(history: History) -> list[str]:

@@ -308,7 +308,7 @@ def emptying_restart(facts: Facts, loss: Loss, nodes: Sequence[str]) -> tuple[Wi
     reported less."""
     answered = facts.history.events.time[facts.history.sends.returned[_survivors(facts, loss.group)]]
     reporting = {status.node for status in facts.observed.of_group(loss.group) if status.end}
-    for fault in reversed(faults_in_reach(facts, loss, [Effect.ENDS_PROCESS], nodes)):
+    for fault in reversed(faults_in_reach(facts, loss, [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS], nodes)):
         node = nodes[0] if len(nodes) == 1 else first_leader_after(facts, loss.group, fault)
         if node not in fault.targets or not fault.heal_seen or (answered < fault.inject_begin).any():
             continue

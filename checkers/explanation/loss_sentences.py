@@ -32,6 +32,8 @@ def struck_text(fault: Window) -> str:
     """Return what a fault did to a node, as the predicate of a sentence."""
     if fault.has_only(Effect.FREEZES_PROCESS):
         return "was paused"
+    if fault.roll:
+        return "was stopped for its restart"
     if fault.effects == {Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED}:
         return "lost its power"
     return "was killed" if fault.only_kills else f"was hit by {fault.title}"

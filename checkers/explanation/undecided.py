@@ -15,13 +15,14 @@ from checkers.explanation.unmet_gates import unmet_gate_reasons
 from checkers.facts.drain import split_queue, unhealed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof, Window
+from checkers.facts.restarts import rolls
 from checkers.history.columns import DRAIN
 from checkers.summary import NOT_RECOVERED
 from checkers.verdict import Record, Validity
 
 _COVERED: Final[Mapping[str, tuple[str, ...]]] = {
     "C0": ("insufficient-activity",),
-    "C19": ("missing-fault", "no-target", "unhealed", "unproven-heal", "unproven-injection"),
+    "C19": ("missing-fault", "no-target", "unfinished-roll", "unhealed", "unproven-heal", "unproven-injection"),
 }
 """Findings of the checks that the sentences of this module already cover."""
 
@@ -103,8 +104,12 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
         yield f"{before}{title} ({joined(times)}){after}"
     if facts.history.meta.skip_missed and not doubts and _lacks_faults(records) and not facts.span.interrupted:
         yield "No fault came, or each was skipped. A run in which one has an effect decides."
+    ended = rolls(facts.history)
+    if not all(roll.is_complete or roll.skipped for roll in ended):
+        return  # that is why later faults did not come
     for kind, expected in sorted(facts.history.meta.expected_faults.items()):
-        count = sum(1 for window in facts.windows if kind in (window.kind, window.family))
+        count = sum(1 for window in facts.windows if kind in (window.kind, window.family) and not window.roll)
+        count += sum(roll.kind == kind for roll in ended)
         if count < expected and not facts.span.interrupted:
             yield f"The plan has {expected} × {kind}, of which {count or 'none'} came. A run that lasts longer decides."
 

@@ -27,6 +27,7 @@ class Effect(StrEnum):
     TRANSFERS_LEADERSHIP = "transfers-leadership"
     ADDS_MEMBER = "adds-member"
     REMOVES_MEMBER = "removes-member"
+    FINALIZES_UPGRADE = "finalizes-upgrade"
 
 
 SILENCES: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS)
@@ -53,8 +54,8 @@ HARMS_MACHINE: Final = (*HARMS_STORE, Effect.LIMITS_RESOURCES)
 DEGRADES: Final = (*HARMS_MACHINE, Effect.DEGRADES_NETWORK)
 """Only the target works badly: packets from and to its host arrive late, if at all."""
 
-TOLERATED: Final = (Effect.CUTS_REDUNDANT_LINK, Effect.SHIFTS_CLOCK)
-"""A part fails that is redundant, or that no group may depend on. That excuses no failure of the service."""
+TOLERATED: Final = (Effect.CUTS_REDUNDANT_LINK, Effect.SHIFTS_CLOCK, Effect.FINALIZES_UPGRADE)
+"""No node is disturbed in anything that its group may depend on. That excuses no failure of the service."""
 
 CHANGES_ROLES: Final = (Effect.PROMOTES, Effect.TRANSFERS_LEADERSHIP, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
 """An operator changes the leader or the members of a group on purpose."""

@@ -102,6 +102,13 @@ class Window:
         return str(evidence.get("no_effect", "")) if isinstance(evidence, Mapping) else ""
 
     @property
+    def roll(self) -> str:
+        """Return the id of the roll of which this fault is a step; empty if it is none. The target of a step is down
+        from the injection until the healing."""
+        evidence = self.evidence.get("inject")
+        return str(evidence.get("roll", "")) if isinstance(evidence, Mapping) else ""
+
+    @property
     def title(self) -> str:
         """Return the fault as text: its kind, and the targets that were asked for."""
         return self.kind if not self.asked or self.asked in self.kind else f"{self.kind} {self.asked}"

@@ -64,7 +64,7 @@ def surely_down(facts: Facts, node: str) -> list[Span]:
     node_faults = [window for window in facts.windows if is_process_fault(window) and node in window.targets]
     spans = []
     for window in node_faults:
-        if not window.injected.holds or window.has(Effect.RESTARTS_PROCESS):
+        if not window.injected.holds or (window.has(Effect.RESTARTS_PROCESS) and not window.roll):
             continue
         ends = [other.heal_begin for other in node_faults if other.heal_seen and other.heal_begin >= window.inject_end]
         until = min([window.heal_begin, *ends])

@@ -17,6 +17,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
 from checkers.facts.fault_windows import Proof, Window, skipped_faults, wanted_faults
 from checkers.facts.observations import as_strings
+from checkers.facts.restarts import Roll, rolls
 from checkers.facts.serving_conditions import answers_across_cut, answers_to_clients, answers_while_down, surely_down
 from checkers.facts.text import names_text, seconds_text
 from checkers.history.meta import Meta
@@ -25,6 +26,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = "C19"
 NO_FAULT_PROVEN: Final = "no fault was proven"
 TITLE: Final = "faults are proven"
+UNFINISHED: Final = "unfinished-roll"
 
 
 _WORDS: Final = {
@@ -45,6 +47,7 @@ def check_fault_proof(facts: Facts) -> Record:
         _judge_healing(facts, findings, window)
     _heals_without_injection(facts, findings)
     _idle_consumers(facts, findings)
+    _unfinished_rolls(facts, findings)
     proven = _proven_by_kind(facts)
     for kind, wanted in sorted(wanted_faults(facts.history).items()):
         if proven[kind] < wanted:
@@ -77,9 +80,28 @@ def _without_effect(facts: Facts, findings: Findings, window: Window) -> None:
 
 
 def _proven_by_kind(facts: Facts) -> Counter[str]:
-    """Count the faults that are proven and hit something, both by their kind and by their family."""
-    proven = (window for window in facts.windows if window.injected.holds and window.targets)
-    return Counter(word for window in proven for word in {window.kind, window.family})
+    """Count the faults that are proven and hit something, both by their kind and by their family. A roll counts
+    once, and only at its end."""
+    proven = (window for window in facts.windows if window.injected.holds and window.targets and not window.roll)
+    whole_rolls = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_skipped(facts, roll))
+    return whole_rolls + Counter(word for window in proven for word in {window.kind, window.family})
+
+
+def _is_skipped(facts: Facts, roll: Roll) -> bool:
+    return facts.history.meta.skip_missed and roll.skipped and not roll.steps
+
+
+def _unfinished_rolls(facts: Facts, findings: Findings) -> None:
+    """Report the rolls that stopped before their end, and those whose end is not recorded."""
+    ended = {roll.id: roll for roll in rolls(facts.history)}
+    for roll in (roll for roll in ended.values() if not roll.is_complete):
+        text = f"{roll.kind} {roll.asked} ({roll.id}) restarted {len(roll.restarted)} of its nodes: {roll.reason}"
+        kind, severity = (
+            ("skipped-fault", Severity.NOTE) if _is_skipped(facts, roll) else (UNFINISHED, Severity.UNDECIDED)
+        )
+        findings.found(Anomaly(kind, severity, text, ops=(roll.index,), core=(roll.index,)))
+    for window in {window.roll: window for window in facts.windows if window.roll not in ("", *ended)}.values():
+        findings.found(_undecided_fault(UNFINISHED, f"the end of the roll {window.roll} is not recorded", window))
 
 
 def _undecided_fault(kind: str, text: str, window: Window) -> Anomaly:

@@ -1,5 +1,5 @@
-"""C20, processes-healthy: did a process exit that nobody had stopped, and did a node log a line that it must never
-log?"""
+"""C20, processes-healthy: did a process exit that nobody had stopped, did a node fail to start again, and did one log a
+line that it must never log?"""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_MACHINE, Effect
+from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
 from checkers.facts.serving_conditions import restarts
 from checkers.facts.text import seconds_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -33,7 +34,7 @@ SEVERITIES: Final[Mapping[str, Severity]] = {
 def check_process_health(facts: Facts) -> Record:
     """Run C20."""
     findings = Findings(NAME, TITLE)
-    exits = 0
+    exits, failures = 0, {(one.node, str(one.pid)): one for one in failed_starts(facts.history)}
     for event in facts.history.lab("node-exit"):
         value: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
         node, exits = str(value.get("node", "?")), exits + 1
@@ -41,6 +42,11 @@ def check_process_health(facts: Facts) -> Record:
         if expected is True or (expected is None and _is_explained(facts, node, event.time, DEADLY)):
             continue
         harmed = _is_explained(facts, node, event.time, HARMS_MACHINE)  # the supervisor did not stop it
+        key = (node, str(value.get("pid")))
+        if harmed or value.get("signal") == "SIGKILL":
+            failures.pop(key, None)  # the finding about its exit says more
+        elif key in failures and failures[key].ending:
+            continue
         exit_text = f"signal {value['signal']}" if value.get("signal") else f"code {value.get('code')}"
         text = f"{node} (pid {value.get('pid')}) ended by {exit_text} at {seconds_text(event.time)}, "
         if node in facts.history.meta.supervised and (fault := _recent_fault(facts, event.time)):
@@ -54,6 +60,8 @@ def check_process_health(facts: Facts) -> Record:
             text += " (SIGKILL came from another process, or from the kernel when memory ran out)"
         kind, severity = ("exit-of-a-hurt-node", Severity.NOTE) if harmed else ("unexpected-exit", Severity.VIOLATION)
         findings.found(Anomaly(kind, severity, text, scope=node, ops=(event.index,), core=(event.index,)))
+    for failure in failures.values():
+        findings.found(_failed_start(facts, failure))
     for event in facts.history.lab("log-pattern"):
         value = event.value if isinstance(event.value, dict) else {}
         severity = SEVERITIES.get(str(value.get("severity", "")).lower(), Severity.UNDECIDED)
@@ -65,6 +73,15 @@ def check_process_health(facts: Facts) -> Record:
         )  # fmt: skip
     findings.counts["exits"] = exits
     return findings.record()
+
+
+def _failed_start(facts: Facts, failure: FailedStart) -> Anomaly:
+    """Return the finding about a node that did not come back. One that still runs may only be slow, and one that a
+    supervisor restarts may only have waited for another node."""
+    is_proven = bool(failure.ending) and (failure.is_final or failure.node not in facts.history.meta.supervised)
+    severity, ops = Severity.VIOLATION if is_proven else Severity.UNDECIDED, (failure.index,)
+    text = f"{failure.sentence} {failure.quotation}"
+    return Anomaly(FAILED_START, severity, text, failure.node, ops=ops, core=ops, fault=failure.fault or None)
 
 
 def _recent_fault(facts: Facts, time: int) -> str:

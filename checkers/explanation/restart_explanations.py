@@ -1,0 +1,83 @@
+"""Explains nodes that did not come back, rolls that stopped, and losses by a roll that did not wait."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+
+import numpy as np
+
+from checkers.explanation.formatting import at, joined, many
+from checkers.explanation.loss_faults import blames
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Proof
+from checkers.facts.restarts import FAILED_START, FailedStart, Roll, failed_starts, rolls
+from checkers.verdict import Record, Severity
+
+
+def failures_found(facts: Facts, records: Sequence[Record]) -> list[FailedStart]:
+    """Return the first failed start of each node that a check has found to matter."""
+    events = {
+        index
+        for record in records
+        for anomaly in record.anomalies
+        if anomaly.type == FAILED_START and anomaly.severity is not Severity.NOTE
+        for index in anomaly.ops
+    }
+    first: dict[str, FailedStart] = {}
+    for failure in failed_starts(facts.history):
+        if failure.index in events:
+            first.setdefault(failure.node, failure)
+    return list(first.values())
+
+
+def failure_texts(facts: Facts, failures: Sequence[FailedStart]) -> list[str]:
+    """Return sentences that say which nodes did not come back and why. The first one can be the result of a run."""
+    if not failures:
+        return []
+    first, *others = failures
+    alike = [other.node for other in others if other.line == first.line]
+    texts = [first.sentence, first.quotation, f"The same holds for {joined(alike)}." if alike else ""]
+    texts += [f"{other.sentence} {other.quotation}" for other in others if other.node not in alike]
+    window = next((window for window in facts.windows if window.id == first.fault and window.roll), None)
+    if window is not None and window.healed is Proof.TRUE:
+        before = f"with {first.previous}" if first.previous and not first.settings else "as it had run before"
+        texts.append(f"The roll stopped there, and {first.node} started again {before}.")
+    elif window is not None:
+        texts.append("The roll stopped there.")
+    return [text for text in texts if text]
+
+
+def messages_text(facts: Facts) -> str:
+    """Return what is known of the acknowledged messages of a run without a loss in which a node did not come back."""
+    promised, unread = int(np.count_nonzero(facts.promised)), len(facts.lost.undecided)
+    if unread:
+        return f"No message is known to be lost; without that node, {unread:,} of {promised:,} could not be read back."
+    state = "were handled" if facts.history.meta.claims.consuming_removes else "were read back"
+    return f"All {promised:,} acknowledged messages {state}."
+
+
+def roll_texts(facts: Facts, failures: Sequence[FailedStart]) -> Iterator[str]:
+    """Yield why rolls stopped, unless one of these failures says so, and what else limits or explains their result."""
+    for roll in rolls(facts.history):
+        if not roll.is_complete and not roll.skipped and not any(one.fault in roll.steps for one in failures):
+            done = f"stopped after {len(roll.restarted)} of {many(len(roll.nodes), 'node')}"
+            yield f"The roll {roll.id} {done if roll.steps else 'did not begin'}: {roll.reason.removesuffix('.')}."
+        if not roll.patient:
+            yield from _impatience_texts(facts, roll)
+        if roll.untold:
+            yield f"The nodes do not report {joined(roll.untold)}, so only their configuration shows that change."
+
+
+def _impatience_texts(facts: Facts, roll: Roll) -> Iterator[str]:
+    """Yield how soon a step followed the one before it, if a loss is blamed on one of the two."""
+    rows = np.concatenate([facts.lost.lost, facts.lost.vanished])
+    blamed = {fault for blame in blames(facts, rows) if blame.is_proven for fault in blame.faults}
+    steps = [window for window in facts.windows if window.id in roll.steps and window.targets]
+    pairs = [(earlier, later) for earlier, later in pairwise(steps) if later.id in blamed]
+    for earlier, later in (pairs or [pair for pair in pairwise(steps) if pair[0].id in blamed])[:1]:
+        gap_s = max(0, later.inject_begin - earlier.heal_end) / 1e9
+        yield (
+            f"The roll waited only for open ports: it stopped {later.targets[0]} at {at(later.inject_begin)}, "
+            f"{gap_s:.1f} s after it had started {earlier.targets[0]}."
+        )

@@ -1,0 +1,99 @@
+"""Reads what the lab has recorded about rolls, and about nodes that did not come back after a start."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final, TypeVar
+
+import msgspec
+
+if TYPE_CHECKING:
+    from checkers.history.columns import History
+
+FAILED_START: Final = "failed-start"
+ROLL: Final = "roll"
+
+
+class FailedStart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The value of an event ``failed-start``: a node that had run before was started, and did not come back."""
+
+    node: str
+    pid: int | None = None
+    fault: str = ""  # the id of the fault whose healing started it
+    version: str = ""
+    previous: str = ""  # the version that it had run before, if that was another one
+    settings: Mapping[str, str] = {}  # those that it had not run with before
+    ending: str = ""  # its exit code in words, or a signal; empty if it runs and does not answer
+    waited_s: float = 0.0
+    is_final: bool = False  # no other fault was active, so that further starts by a supervisor would not help
+    line: str = ""  # of its log
+    index: int = 0  # of the event; like its time, this is no part of the recorded value
+    time: int = 0
+
+    @property
+    def sentence(self) -> str:
+        """Which node did not start, and with what."""
+        settings = (f"{key}={value}" for key, value in self.settings.items())
+        used = " and ".join(filter(None, (self.version, ", ".join(settings))))
+        started = f"with {used}" if self.previous or self.settings else f"again with {used}" if used else "again"
+        before = f" after it had run {self.previous}" if self.previous else ""
+        if self.ending:
+            return f"{self.node} did not start {started}{before} ({self.ending})."
+        return f"{self.node} was started {started}{before}, and did not answer for {self.waited_s:.0f} s."
+
+    @property
+    def quotation(self) -> str:
+        """The line of its log that tells why."""
+        return f"Its log says: {self.line}" if self.line else f"Its log tells no reason: nodes/{self.node}."
+
+
+class Roll(msgspec.Struct, frozen=True, kw_only=True):
+    """The value of an event ``roll``, which is written at the end of a roll. Each step is a fault of its own."""
+
+    id: str
+    kind: str = ROLL
+    asked: str = ""
+    verified: bool | str = False  # true if every node was restarted, and each step is proven
+    skipped: bool = False
+    reason: str = ""  # why it stopped before its end
+    nodes: tuple[str, ...] = ()
+    restarted: tuple[str, ...] = ()
+    steps: tuple[str, ...] = ()
+    patient: bool = True
+    previous: str = ""  # the versions before and after it, if they differ
+    version: str = ""
+    unsupported: str = ""  # a sentence, if the vendor does not support that change of the version
+    final_step: str = ""  # what would end the way back in this system, such as "raising metadata.version"
+    settings: Mapping[str, str] = {}
+    untold: tuple[str, ...] = ()  # the changed settings that some node cannot report
+    index: int = 0
+    time: int = 0
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether every node was restarted, and each step is proven."""
+        return self.verified is True
+
+
+Value = TypeVar("Value", FailedStart, Roll)
+
+
+def failed_starts(history: History) -> list[FailedStart]:
+    """Return the starts that failed, in the order of time."""
+    return _values(history, FAILED_START, FailedStart)
+
+
+def rolls(history: History) -> list[Roll]:
+    """Return the rolls that have ended, in the order of time."""
+    return _values(history, ROLL, Roll)
+
+
+def _values(history: History, f: str, kind: type[Value]) -> list[Value]:
+    """Leaves out events of another form. A roll then counts as missing, and an exit as unexpected."""
+    values = []
+    for event in history.lab(f):
+        try:
+            values.append(msgspec.convert({**event.value, "index": event.index, "time": event.time}, kind))
+        except (msgspec.ValidationError, TypeError):
+            continue
+    return values
