@@ -30,6 +30,8 @@ class ActiveFaults:
         self.network_lock = asyncio.Lock()
         """Held during a lever call and its entry here, so that no measurement falls between the two."""
         self.waiting_ended = asyncio.Event()
+        self.roll_lock = asyncio.Lock()
+        """Held during a whole roll, since no operator runs two at once."""
 
     def end_waiting(self) -> None:
         """Let every fault that waits for a moment miss it, now and later: the load has ended."""

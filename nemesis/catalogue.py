@@ -40,6 +40,7 @@ from nemesis.degraded_link import DegradedLink, Direction, parse_impairment
 from nemesis.disk import Disk
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault
+from nemesis.finalize import Finalize
 from nemesis.hold import Hold
 from nemesis.log_pattern import IN_SPEC, LOG, LogPattern
 from nemesis.log_pattern import without_pattern as without_pattern
@@ -48,6 +49,7 @@ from nemesis.moments import AtMoment, Trigger
 from nemesis.option_values import (
     GRAVE,
     parse_after,
+    parse_change,
     parse_disk_behaviour,
     parse_seconds,
     parse_share,
@@ -63,6 +65,8 @@ from nemesis.partition import Partition, Shape, Stand
 from nemesis.power import Power
 from nemesis.process import Destroy, Kill, Pause, Terminate
 from nemesis.promote import Promote
+from nemesis.restarting import Change
+from nemesis.roll import Roll
 from nemesis.starve import Starve
 from nemesis.suggest import suggestion, synonym
 from nemesis.targets import MOMENT_WORDS, PLURALS, ROLE_WORDS, THAT_NODE, WORDS, is_data_centre
@@ -118,6 +122,7 @@ class FaultSpec:
     permanent: bool
     make: Callable[[], Fault] = field(repr=False, compare=False)
     watched: tuple[str, ...] = ()  # the nodes and groups that its option ``of`` names
+    change: Change = field(default_factory=Change)  # with which it starts its targets again
 
     @property
     def effects(self) -> Effects:
@@ -163,6 +168,8 @@ def parse(text: str) -> FaultSpec:
         if THAT_NODE in text:
             raise CatalogueError(f"{text}: {THAT_NODE} is the node of a moment; add one, such as when=catching-up")
         return _parse_kind(_Request(text, kind, asked, options, after_s, option_text))
+    if effects_of(text).has(Effect.RESTARTS_PROCESS):
+        raise CatalogueError(f"{text}: {kind} waits for a healthy cluster; let a fault during it wait for a moment")
     if kind == "add" and THAT_NODE in asked:
         raise CatalogueError(f"{text}: add takes a broker group")
     inner, trigger = _parse_kind(_Request(text, kind, asked, options)), _parse_trigger(text, when, after_s)
@@ -292,6 +299,19 @@ def _parse_starve(request: _Request) -> FaultSpec:
     return request.spec(lambda asked: Starve(asked, share, word=request.word, after_s=request.after_s))
 
 
+def _parse_roll(request: _Request) -> FaultSpec:
+    text, options = request.text, request.options
+    change, wait = parse_change(text, options), options.get("wait", vocabulary.ROLL_WAITS[0])
+    if wait not in vocabulary.ROLL_WAITS:
+        raise CatalogueError(f"{text}: wait={wait}{render_nearest(wait, vocabulary.ROLL_WAITS)}")
+    down_s = parse_seconds(text, "down", options["down"]) if "down" in options else None
+    is_patient = wait == vocabulary.ROLL_WAITS[0]
+    spec = request.spec(
+        lambda asked: Roll(asked, word=request.word, change=change, is_patient=is_patient, down_s=down_s)
+    )
+    return dataclasses.replace(spec, change=change)
+
+
 def _parse_add(request: _Request) -> FaultSpec:
     back, group = request.switch("back"), request.asked
     return request.spec(lambda _: Add(group, back=back), {}, (group,) if group else ())
@@ -384,6 +404,8 @@ _PARSERS: Final[Mapping[str, Callable[[_Request], FaultSpec]]] = {
     "block": _parse_block,
     "hold": _parse_hold,
     "unplug": lambda request: _on_targets(request, Unplug),
+    "roll": _parse_roll,
+    "finalize": lambda request: request.spec(Finalize),
     "promote": lambda request: request.spec(Promote),
     "transfer": lambda request: request.spec(Transfer),
     "add": _parse_add,

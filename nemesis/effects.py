@@ -17,7 +17,7 @@ class Effect(StrEnum):
     ENDS_PROCESS = "ends-process"
     """The process is gone from the injection until the healing starts it."""
     RESTARTS_PROCESS = "restarts-process"
-    """The process ends and is started again at some time during the fault, so it may answer at any time."""
+    """The process ends in order, and the fault itself starts it again."""
     FREEZES_PROCESS = "freezes-process"
     """The process answers nothing until the healing, and keeps its memory."""
     LIMITS_RESOURCES = "limits-resources"
@@ -48,6 +48,8 @@ class Effect(StrEnum):
     """The target joins a group."""
     REMOVES_MEMBER = "removes-member"
     """The target leaves its group and may be stopped. Its store no longer counts as a copy."""
+    FINALIZES_UPGRADE = "finalizes-upgrade"
+    """The nodes begin to use what their earlier version lacks, which excuses no failure of the service."""
 
 
 class Need(StrEnum):
@@ -73,6 +75,8 @@ class Need(StrEnum):
     """The system's leader hands over on request."""
     MEMBERSHIP = "membership"
     """The system can add and remove members of a group."""
+    FINAL_STEP = "final-step"
+    """An upgrade of the system ends with a step that raises the levels of its features."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from nemesis import vocabulary
 from nemesis.disk import DELAY_S, DiskBehaviour
 from nemesis.partition import Stand
+from nemesis.restarting import Change
 from nemesis.suggest import SYNONYMS, suggestion
 from nemesis.targets import MOMENT_WORDS, PLURALS
 from nemesis.world import CrashState, DiskFailure, Share, Tail, WrongTime
@@ -22,6 +23,7 @@ DRIFT_MOST = 50
 SLEW = 0.1
 """Of each second, by which a skewed clock gains until it is as wrong as it shall be."""
 _STATE = re.compile(r"1?[0-9]{1,6}")
+_NEXT_SETTING = re.compile(r"\+(?=[\w.-]+=)")
 _TIME = re.compile(r"(\d{1,6})(ms|s)")
 
 
@@ -102,6 +104,20 @@ def parse_share(text: str, options: Mapping[str, str]) -> Share:
     if memory and (size is None or int(size[1]) == 0):
         raise CatalogueError(f"{text}: memory={memory} is not a size such as 256MB")
     return Share(None if share is None else float(share[1]) / 100, None if size is None else int(size[1]) << 20)
+
+
+def parse_change(text: str, options: Mapping[str, str]) -> Change:
+    """The version and the settings with which a roll starts its nodes."""
+    version = options.get("version", "")
+    if "version" in options and not (version.strip() and version.isprintable()):
+        raise CatalogueError(f"{text}: name a version, as in version=9.1.0")
+    settings = {}
+    for setting in _NEXT_SETTING.split(options["set"]) if "set" in options else ():
+        key, equals, value = setting.partition("=")
+        if not equals or not key.strip() or not setting.isprintable():
+            raise CatalogueError(f"{text}: write set=KEY=VALUE, and + between several settings")
+        settings[key.strip()] = value.strip()
+    return Change(version.strip(), settings)
 
 
 def parse_seconds(text: str, key: str, option_text: str) -> float:

@@ -162,6 +162,8 @@ class ProcessFault(ABC):
         evidence: dict[str, object] = {target.node: seen for target, (_, seen) in zip(targets, looks, strict=True)}
         if refused:
             evidence["refused"] = dict(refused)
+        if reasons := [str(seen["reason"]) for _, seen in looks if "reason" in seen]:
+            evidence["reason"] = " ".join(reasons)
         return Proof.of(all(holds for holds, _ in looks) and not refused, **evidence)
 
     def _names(self) -> tuple[str, ...]:
@@ -198,15 +200,21 @@ class Kill(ProcessFault):
             is_dead = world.processes.state(target.node) in _DEAD
             return world.ledger.later_faults("", target.node) if is_dead else []
 
+        def stays_dead() -> bool:
+            is_dead = world.processes.state(target.node) is NodeState.DEAD
+            return is_dead and world.restarts is not None and not world.restarts.is_supervised(target.node)
+
         async def is_decided() -> bool:
             ports[:] = [await world.processes.port(target.node, world.patience.ask_s)]
-            return ports[0] is PortState.ANSWERS or bool(left_to())
+            return ports[0] is PortState.ANSWERS or bool(left_to()) or stays_dead()
 
         await poll(world, is_decided, world.patience.start_s)
         pid, incarnation = world.processes.pid(target.node), world.processes.incarnation(target.node)
         evidence: dict[str, object] = {"pid": pid, "incarnation": incarnation, "port": ports[0].value}
         if ports[0] is not PortState.ANSWERS and (others := left_to()):
             return incarnation > target.incarnation, {**evidence, "ended_again": f"left to {', '.join(others)}"}
+        if ports[0] is not PortState.ANSWERS and incarnation > target.incarnation and world.restarts is not None:
+            evidence["reason"] = world.restarts.report_failed_start(target.node, self._fault_id)
         return ports[0] is PortState.ANSWERS and pid != target.pid and incarnation > target.incarnation, evidence
 
     def _reason_to_skip(self, world: World, target: TargetNode) -> str | None:

@@ -62,6 +62,8 @@ def _check_targets(fault: Fault, effects: Effects, word: str, targets: Sequence[
             verb = _VERBS.get(type(fault), f"apply {fault.kind} to")
             raise FaultError(_NO_PROCESS.format(verb))
     for target in targets:
+        if effects.has(Effect.RESTARTS_PROCESS) and target.role is Role.CLIENT:
+            raise FaultError(_NO_PROCESS.format(fault.kind))
         if effects.has(*FOR_BROKERS) and target.role not in BROKER_ROLES:
             raise FaultError(f"{fault.kind} acts on brokers, and {target.node} is none")
         if effects.has(*FOR_FOLLOWERS) and target.role is Role.MASTER:

@@ -21,6 +21,7 @@ SYNONYMS: Final[Synonyms] = {
     **dict.fromkeys(
         ("restart", "crash", "reboot", "bounce", "die", "terminate", "shutdown", "sigkill", "kill9"), ("kill",)
     ),
+    **dict.fromkeys(("rolling-restart", "rollout", "upgrade", "downgrade", "rollback"), ("roll",)),
     **dict.fromkeys(("stop", "freeze", "hang", "suspend", "stall", "sleep", "sigstop", "gc"), ("pause",)),
     **dict.fromkeys(("cut", "split", "netsplit", "disconnect", "isolate", "network"), ("partition",)),
     **dict.fromkeys(("silence", "drop", "firewall"), ("blackhole",)),

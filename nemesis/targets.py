@@ -41,6 +41,7 @@ class TargetWord:
 
 PRODUCER, CONSUMER = "producer", "consumer"
 THAT_NODE = "that-node"
+CLUSTER = "cluster"
 
 TARGETS = (
     TargetWord("leader", "the leader of a group that elects, or the master", "kill:leader", Role.MASTER),
@@ -67,6 +68,7 @@ TARGETS = (
         share=lambda size: size // 2 + 1,
     ),
     TargetWord("all", "every broker", "kill:all", share=lambda size: size),
+    TargetWord(CLUSTER, "every node of every role, and no client", "roll:cluster"),
     TargetWord(
         "leader-minority",
         "the leader with as many of its group, by chance, as make the largest minority",
@@ -193,6 +195,8 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
     if members := [report for report in reports if _is_own_role(word, report)]:
         living = [report for report in members if report.alive] or members
         return rng.sample(living, 1) if word == members[0].kind else members
+    if word == CLUSTER:
+        return [report for report in reports if report.role is not Role.CLIENT]
     if singular == "broker":
         members = brokers
     elif singular in ROLE_WORDS:

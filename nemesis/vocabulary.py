@@ -16,6 +16,8 @@ from nemesis.world import FIRST_JOURNALED_STATE, DiskFailure, Lag, Moment, Tail
 TROUBLES: Final = tuple(member.value for member in DiskFailure)
 """Ways in which a disk fails."""
 TAILS: Final = tuple(member.value for member in Tail if member is not Tail.GONE)
+ROLL_WAITS: Final = ("caught-up", "port")
+"""What a roll waits for before it stops the next node."""
 SIGNALS: Final = ("KILL", "TERM")
 """By which a process ends."""
 STATES: Final = 2 * FIRST_JOURNALED_STATE
@@ -317,6 +319,43 @@ KINDS: Final = (
         target="leader",
         waits=True,
         effects=Effects.of(Effect.CUTS_REDUNDANT_LINK, Need.SECOND_LINK),
+    ),
+    Kind(
+        "roll",
+        "the targets are stopped with SIGTERM and started again, one after the other and as an operator would: other "
+        "roles before brokers, leaders last and after a handover, each when all replicas have caught up. A node that "
+        "does not come back stops the roll. The load goes on until the roll is over",
+        "",
+        "each node's process is gone and then another one answers, which reports the new version and settings",
+        "roll:cluster",
+        target="cluster",
+        options=(
+            Option("version", "the nodes start with this version", "roll:cluster,version=9.1.0"),
+            Option("set", "the nodes start with these settings, joined by +", "roll:brokers,set=appendfsync=always"),
+            Option(
+                "wait",
+                "port: as in a Kubernetes rollout with a TCP probe, the nodes go from the last to the first, without a "
+                "handover, each as soon as the port of the one before is open; without it caught-up",
+                "roll:brokers,wait=port",
+            ),
+            Option(
+                "down",
+                "how long each node stays down; without it 1s, or the time of 30 sends if that is longer",
+                "roll:brokers,down=5s",
+            ),
+        ),
+        effects=Effects.of(Effect.RESTARTS_PROCESS, Need.RUNNING_TARGET, permanent=True),
+        drawn=Drawn(11, "rolls", joins_every=4),
+    ),
+    Kind(
+        "finalize",
+        "the last step of an upgrade, which ends the way back: Kafka raises metadata.version, and RabbitMQ enables all "
+        "stable feature flags",
+        "",
+        "every broker reports the new levels",
+        "finalize",
+        target="brokers",
+        effects=Effects.of(Effect.FINALIZES_UPGRADE, Need.FINAL_STEP, Need.RUNNING_TARGET, permanent=True),
     ),
     Kind(
         "promote",

@@ -35,6 +35,7 @@ from nemesis.network_levers import Network as Network
 from nemesis.network_levers import NetworkInterfaces as NetworkInterfaces
 from nemesis.network_levers import Pair as Pair
 from nemesis.network_levers import PortFilter as PortFilter
+from nemesis.restarting import Restarts
 from nemesis.watching import Election as Election
 from nemesis.watching import Elections as Elections
 from nemesis.watching import Lag as Lag
@@ -337,6 +338,7 @@ class World:
     endings: GracefulTermination | None = None  # None: nodes here cannot be asked to end
     watch: Watch | None = None  # None: faults can wait for nothing but ``elections``
     ports: PortFilter | None = None  # None: single ports cannot be blocked
+    restarts: Restarts | None = None  # None: nodes cannot be restarted as an operator would do it
     holds: HeldConnections | None = None  # None: single connections cannot be held
 
 

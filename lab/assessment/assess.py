@@ -41,6 +41,7 @@ class Request:
     execution: Execution = field(default_factory=Execution)
     out: Path = Path("runs")
     command: str = ""
+    upgrade_to: str | None = None  # one version, or one for each candidate
 
 
 def assess(
@@ -58,6 +59,7 @@ def assess(
     scheduler: str | None = None,
     fresh: bool = False,
     out: str | Path = "runs",
+    upgrade_to: str | None = None,
 ) -> Assessment:
     """Do what `lab assess` does, with its arguments and options; `downtime` is in seconds.
 
@@ -67,7 +69,7 @@ def assess(
     assignments = [f"{key}={value}" for key, value in (settings or {}).items()]
     configurations = read_candidates([*map(Path, sources)], system, version, assignments, topic)
     gate, execution = Gate(downtime, event_names(accept)), Execution(jobs, scheduler, fresh)
-    request = Request(event_names(only), gate, advice, latency, execution, Path(out))
+    request = Request(event_names(only), gate, advice, latency, execution, Path(out), upgrade_to=upgrade_to)
     assessment = carry_out_assessment(configurations, request, Silent())
     if assessment.is_interrupted:
         raise KeyboardInterrupt
@@ -98,11 +100,11 @@ def read_candidates(
     return configurations
 
 
-def _version_of_each(text: str | None, count: int) -> list[str | None]:
+def _version_of_each(text: str | None, count: int, option: str = "--version") -> list[str | None]:
     """Return the version of each candidate from "4.9.7,5.3.3" or from one for all; None leaves a candidate its own."""
     versions = [version.strip() or None for version in (text or "").split(",")]
     if len(versions) not in (1, count):
-        raise PlanError(f"--version {text}: name one version, or one for each candidate; you have {count}")
+        raise PlanError(f"{option} {text}: name one version, or one for each candidate; you have {count}")
     return versions * (count // len(versions))
 
 
@@ -120,9 +122,10 @@ def carry_out_assessment(configurations: Sequence[Configuration], request: Reque
     names, load = _distinct_names(configurations), common_load(configurations)
     folder = request.out / f"assess-{'-'.join(names)}"[:100]
     is_local = request.execution.scheduler is None
+    upgrades = _version_of_each(request.upgrade_to, len(configurations), "--upgrade-to")
     candidates = [
-        CandidateRuns(configuration, name, load, folder / name, request.gate, is_local=is_local)
-        for configuration, name in zip(configurations, names, strict=True)
+        CandidateRuns(configuration, name, load, folder / name, request.gate, is_local=is_local, upgrade_to=to)
+        for configuration, name, to in zip(configurations, names, upgrades, strict=True)
     ]
     omitted = _select_events(candidates, request)
     for candidate in candidates:

@@ -21,6 +21,7 @@ from lab.batch.suite_cells import Cell, worst_run
 from lab.cluster.sudo_user import lab_command
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.machine import refuse_lacking
+from lab.plan_checks.upgrade import first_version
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan, write_short_plan
 from lab.stored.outcome import Outcome
@@ -71,12 +72,21 @@ class CandidateRuns:
     """
 
     def __init__(
-        self, configuration: Configuration, name: str, load: dict[str, Any], folder: Path, gate: Gate, *, is_local: bool
+        self,
+        configuration: Configuration,
+        name: str,
+        load: dict[str, Any],
+        folder: Path,
+        gate: Gate,
+        *,
+        is_local: bool,
+        upgrade_to: str | None = None,
     ) -> None:
         self.name = name
         self.users, assumed = users_variant(configuration, load)
         self.configuration = replace(configuration, assumed=(*configuration.assumed, *assumed))
-        self.events: Sequence[Event] = events_of(self.users.target)
+        upgrade = (first_version(self.users.plan, upgrade_to), upgrade_to) if upgrade_to else None
+        self.events: Sequence[Event] = events_of(self.users.target, upgrade)
         self.searches: dict[str, AdviceSearch] = {}
         self.advised: Variant | None = None
         self.latency_cost: Any = None

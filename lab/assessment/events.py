@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from checkers.claims import Claims
 from lab.errors import PlanError
 from lab.generator.envelope import Reach, envelope_for, family_of
+from lab.plan_checks.upgrade import upgrade_steps
 from lab.plans.fault_tables import FAILOVER, SERVICE, SERVING
 from lab.plans.topology import NAMESRV, Topology
 from nemesis.catalogue import kind_of
@@ -90,11 +91,13 @@ class Event:
     repeats: int = 1  # how often a run without a result is repeated
 
 
-def events_of(target: Target) -> tuple[Event, ...]:
-    """Return all events for a cluster: the common ones, and the loss of a node of each further role."""
+def events_of(target: Target, upgrade: tuple[str, str] | None = None) -> tuple[Event, ...]:
+    """Return all events for a cluster: the common ones, the loss of a node of each further role, and with the two
+    versions of an `upgrade` the way there and the way back."""
     roles = (role for role in target.topology.roles if role != target.topology.broker_role)
     names = {event.name for event in EVENTS}
-    return (*EVENTS[:-1], *(event for event in map(_role_event, roles) if event.name not in names), EVENTS[-1])
+    of_roles = (event for event in map(_role_event, roles) if event.name not in names)
+    return (*EVENTS[:-2], *of_roles, *EVENTS[-2:], *(_upgrade_events(*upgrade) if upgrade else ()))
 
 
 def promise_text(event: Event, claims: Claims) -> str:
@@ -206,6 +209,16 @@ def _role_event(role: str) -> Event:
     return Event(f"kill-{role}", title, faults, lambda _: True, promise=lambda _: f"No {noun} holds a message.")
 
 
+def _upgrade_events(first: str, version: str) -> tuple[Event, Event]:
+    def faults(back_to: str) -> Callable[[Target], list[Step]]:
+        return lambda target: upgrade_steps(version, target.failover_s if target.claims.fails_over else None, back_to)
+
+    return (
+        Event("upgrade", f"The nodes are upgraded to {version}, one after the other", faults(""), _may_roll),
+        Event("rollback", f"After that upgrade the nodes go back to {first}", faults(first), _may_roll),
+    )
+
+
 # --- The promises.
 
 
@@ -224,6 +237,10 @@ def _may_hit_leader(kind: str) -> Callable[[Claims], bool]:
     return lambda claims: _may_hit(kind, _with_operator(claims), Reach.ANY, Reach.ONE)
 
 
+def _may_roll(claims: Claims) -> bool:
+    return _may_hit(_ROLL, claims, Reach.ANY)
+
+
 def _consumer_promise(claims: Claims) -> str:
     if claims.to_acknowledge_late:
         return "A message may count as consumed before it is handled."
@@ -235,7 +252,8 @@ _PAUSE: Final = "pause:{}"
 _ISOLATION: Final = "partition:isolate:{},clients=free"
 _POWER: Final = "power:{}"
 _DESTRUCTION: Final = "destroy:{},rejoin=yes"
-_WITHOUT_OPERATOR: Final = ("power-all", "disk-full")
+_ROLL: Final = "roll"
+_WITHOUT_OPERATOR: Final = ("power-all", "disk-full", "restart", "upgrade", "rollback")
 
 EVENTS: Final = (
     Event("kill-leader", "The leader is killed", _on_leader(_KILL), _may_hit_leader(_KILL)),
@@ -270,5 +288,6 @@ EVENTS: Final = (
         _lag_then_loss,
         lambda claims: claims.copies > 1 and _with_operator(claims).successor_has_all,
     ),
+    Event("restart", "All nodes are restarted, one after the other", lambda _: [_first(_ROLL, _ROLL)], _may_roll),
 )
 """The events that every cluster is given, in the order of the table."""

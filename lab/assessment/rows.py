@@ -41,7 +41,8 @@ def examined(outcome: Outcome) -> Outcome:
     folder = RunDir(Path(outcome.folder))
     stored = msgspec.json.decode(read_regular(folder.verdict, folder.path))
     faults = {fault["id"]: _kept(fault) for fault in stored["faults"]}
-    outcome = replace(outcome, examined={"faults": faults})
+    unsupported = " ".join(dict.fromkeys(filter(None, (way["unsupported"] for way in stored.get("ways", ())))))
+    outcome = replace(outcome, examined={"faults": faults, **({"unsupported": unsupported} if unsupported else {})})
     if outcome.verdict == VALID and (reason := why_nothing_at_risk(outcome, faults)):
         return replace(outcome, verdict=UNKNOWN, passed=False, why=(reason, *outcome.why))
     return outcome
@@ -51,6 +52,7 @@ def _kept(fault: Mapping[str, Any]) -> dict[str, Any]:
     evidence = fault["evidence"]
     return {
         "kind": fault["kind"],
+        "roll": (evidence.get("inject") or {}).get("roll"),
         "targets": fault["targets"],
         "lasted_s": fault["to"][0] - fault["from"][1],
         "before": (evidence.get("inject") or {}).get("service"),
@@ -118,6 +120,9 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         report=None if outcome.report is None else Path(outcome.report),
         command=command,
     )
+    if unsupported := outcome.examined.get("unsupported"):
+        row = replace(row, is_promised=False, promise=unsupported) if is_valid else row
+        row = replace(row, notes=(unsupported, *row.notes))
     return row if downtime_s is None else _with_downtime(row, faults, downtime_s)
 
 
@@ -139,8 +144,9 @@ def _waited(fault: Mapping[str, Any], who: str) -> bool:
 
 
 def _lasting(faults: Faults) -> list[Mapping[str, Any]]:
-    """Return the faults of an event without those that only prepare it."""
-    return [fault for fault_id, fault in faults.items() if fault_id not in (LAG, BACKLOG, OPERATOR)]
+    """Return the faults of an event without those that only prepare it, and without the steps of rolls, which end by
+    themselves."""
+    return [fault for name, fault in faults.items() if name not in (LAG, BACKLOG, OPERATOR) and not fault.get("roll")]
 
 
 def _operator_text(faults: Faults, claims: Claims) -> str:

@@ -16,6 +16,8 @@ from typing import Any, Final
 
 from lab.errors import PlanError, SetupError
 from lab.recording.rundir import UP, RunDir
+from nemesis.effects import Effect
+from nemesis.vocabulary import effects_of
 from nodes.pidfd import open_pidfd
 
 STOP_S: Final = 30.0
@@ -45,11 +47,16 @@ def socket_in(folder: RunDir, host: str) -> socket.socket:
     return host_socket
 
 
+def takes_long(command: Mapping[str, Any]) -> bool:
+    """Return whether a command is a roll. It ends by time limits of its own, and other faults may come during it."""
+    return command.get("do") == "hurt" and effects_of(str(command.get("fault"))).has(Effect.RESTARTS_PROCESS)
+
+
 def _exchange(folder: RunDir, command: Mapping[str, Any]) -> tuple[dict[str, Any], socket.socket | None]:
     host_socket: socket.socket | None = None
     try:
         with _connect(folder) as link:
-            link.settimeout(ASK_S)
+            link.settimeout(None if takes_long(command) else ASK_S)
             link.sendall(json.dumps(dict(command)).encode() + b"\n")
             received, fds, _, _ = socket.recv_fds(link, 65536, 1)
             host_socket = socket.socket(fileno=fds[0]) if fds else None

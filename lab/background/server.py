@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.background.cluster_reset import ClusterReset
-from lab.background.control_socket import LINE_MAX, peer_uid, short_path
+from lab.background.control_socket import LINE_MAX, peer_uid, short_path, takes_long
 from lab.background.hosted_programs import HostedPrograms
 from lab.background.known_topics import KnownTopics
 from lab.background.masters import Masters
@@ -26,6 +26,7 @@ from lab.cluster.manifest import start_ticks
 from lab.errors import LabError, SetupError
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_tables
+from lab.plan_checks.rolls import checked_change
 from lab.plans.mistakes import Source
 from lab.plans.planfile import read_plan
 from lab.plans.topology import NAMESRV_PORT
@@ -155,6 +156,7 @@ class Server:
         if replicas and (differences := self._cluster.system.claims(replicas).differences):
             raise SetupError(" ".join(differences))  # a test would pass on another cluster than the user's
         world = self._cluster.world(self._journal.now)
+        self._cluster.restarts.record = partial(self._journal.write, LAB, "info")
         self._fault_scheduler = FaultScheduler(
             (),
             world,
@@ -223,6 +225,8 @@ class Server:
         word = str(command.get("do"))
         if word in self._queries:
             return await self._queries[word](command)
+        if takes_long(command):
+            return await self._changes[word](command)
         if word in self._changes:
             async with self._change_lock:
                 return await self._changes[word](command)
@@ -374,6 +378,8 @@ class Server:
         if refusal := self._cluster.system.declaration.fault_refusal(spec):
             return {"error": refusal}
         parsed.check_names(topology.hosts, topology.target_names)
+        if parsed.change:
+            checked_change(self._cluster.restarts.newest_plan, parsed.change)
         await self._topics.look()
         self._fault_count += 1
         record = await self._fault_scheduler.inject_now(FaultPlan(f"f{self._fault_count}", spec, 0, None))
@@ -394,9 +400,7 @@ class Server:
         return {**self._injection_answer(planned.spec, record), "killed": fault.killed}
 
     def _injection_answer(self, spec: str, record: Record) -> Answer:
-        reason = record.evidence.get("reason", "")
-        proven = record.verified.value is True
-        proof = "proven" if proven else ": ".join(filter(None, ("NOT proven", str(reason))))
+        proven, proof = record.verified.value is True, _proof_text(record)
         return {"said": f"{record.id} {spec}: {record.done} ({proof})", "proven": proven, "spec": spec,
                 **self._fault_answer(record)}  # fmt: skip
 
@@ -412,7 +416,7 @@ class Server:
                 open_faults = ", ".join(self._fault_scheduler.open) or "none"
                 return {"error": f"no open fault is called {fault_id}; open: {open_faults}"}
             records = [record]
-        lines = [f"{r.id}: {r.done} ({'proven' if r.verified.value is True else 'NOT proven'})" for r in records]
+        lines = [f"{record.id}: {record.done} ({_proof_text(record)})" for record in records]
         no_effects = [f"{r.kind}:{r.asked} has tested nothing: {r.no_effect}" for r in records if r.no_effect]
         proven = all(record.verified.value is True for record in records) and not no_effects
         return {"said": "\n".join(lines + no_effects) or "nothing to heal", "proven": proven,
@@ -424,6 +428,11 @@ class Server:
         clock."""
         return {"id": record.id, "done": record.done, "targets": list(record.targets), "lasts": record.permanent,
                 "t_ns": self._journal.start_ns + record.t_done_ns}  # fmt: skip
+
+
+def _proof_text(record: Record) -> str:
+    reason = str(record.evidence.get("reason", ""))
+    return "proven" if record.verified.value is True else ": ".join(filter(None, ("NOT proven", reason)))
 
 
 def _private_socket(path: str) -> socket.socket:

@@ -12,12 +12,14 @@ _FRAME: Final = re.compile(
     r"|goroutine \d+ |Traceback |\s*[\w']+:[\w'/-]+/\d+[ ,].*line \d+"
 )
 _HARMLESS: Final = re.compile(r"\b(WARN|WARNING|WRN|INFO|INF|DEBUG|DBG|TRACE)\b|\[(warning|info|notice|debug)\]")
+_HEADING_ENDS: Final = (":", "***", "BOOT FAILED")
 _ROOT_CAUSE: Final = re.compile(r"\s*Caused by: ")
 _SIGNS: Final = (
     re.compile(
         r"(?i)\b(eacces|eperm|erofs|enospc|eaddrinuse|nxdomain)\b|permission denied|operation not permitted"
         r"|read-only file system|no space left|address already in use|is a directory|out ?of ?memory"
         r"|cannot allocate memory|exec format error|(can't|cannot|failed to|unable to) resolve|unbound variable"
+        r"|can't handle|incompatible_feature|required feature flag"
     ),
     re.compile(r"(?i:\bfatal\b|\bpanic:)|\[FTL\]|BOOT FAILED|\w(Exception|Error)(:|$)"),
     re.compile(r"(?i)\b(error|err|failed|cannot|can't|could not|invalid|refused|not found|no such|is required)\b"),
@@ -28,15 +30,29 @@ _SIGNS: Final = (
 def cause_text(output: str, name: str) -> str:
     """Return a clause that quotes the cause in the output of the node ``name``, or else its last lines; empty if there
     is no output."""
-    last_lines = _COLOUR.sub("", output).splitlines()[-LINES_READ:]
-    lines = [line.strip() for line in last_lines if re.search(r"\w", line) and not _FRAME.match(line)]
-    if not lines:
+    if not (lines := _telling_lines(output)):
         return ""
     number = _cause_number(lines)
     if number is None or number >= len(lines) - LINES_SHOWN:
         return f"the output of {name} ends: {_joined(lines[-LINES_SHOWN if number is None else number :])}"
-    is_heading = lines[number].endswith((":", "***", "BOOT FAILED"))
-    return f"the output of {name} says: {_joined(lines[number : number + (LINES_SHOWN if is_heading else 1)])}"
+    shown = lines[number : number + (LINES_SHOWN if lines[number].endswith(_HEADING_ENDS) else 1)]
+    return f"the output of {name} says: {_joined(shown)}"
+
+
+def cause_line(output: str) -> str:
+    """Return the one line of an output that tells a cause; empty if none does. Of a heading, that is what follows."""
+    lines = _telling_lines(output)
+    if (number := _cause_number(lines)) is None:
+        return ""
+    if lines[number].endswith(_HEADING_ENDS) and (below := lines[number + 1 : number + LINES_SHOWN]):
+        inner = _cause_number(below)
+        return _joined(below if inner is None else below[max(0, inner - 1) : inner + 1])
+    return _joined([lines[number]])
+
+
+def _telling_lines(output: str) -> list[str]:
+    last_lines = _COLOUR.sub("", output).splitlines()[-LINES_READ:]
+    return [line.strip() for line in last_lines if re.search(r"\w", line) and not _FRAME.match(line)]
 
 
 def _cause_number(lines: list[str]) -> int | None:

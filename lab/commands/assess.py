@@ -16,6 +16,7 @@ from lab.plans.system_names import names_text
 @click.argument("sources", nargs=-1, type=click.Path(path_type=Path), metavar="[CANDIDATE]...")
 @click.option("--system", help=f"Without a candidate, or if its files do not tell: {names_text()}.")
 @click.option("--version", metavar="VERSION,…", help="The release of the system, or one for each candidate.")
+@click.option("--upgrade-to", metavar="VERSION", help="Also try the events upgrade and rollback with this release.")
 @click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Overrule a setting; repeatable.")
 @click.option("--topic", metavar="NAME", help="The topic, stream or queue, if the files have several.")
 @click.option("--only", multiple=True, metavar="EVENT,…", help="Only these events; repeatable.")
@@ -38,8 +39,9 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
 
     \b
     Events: kill-leader, pause-leader, isolate-leader, power-leader, power-all,
-    destroy-leader, disk-full, kill-consumer, lag-then-lose-leader, and
-    kill-ROLE for each further role, such as kill-controller.
+    destroy-leader, disk-full, kill-consumer, lag-then-lose-leader, restart,
+    kill-ROLE for each further role, such as kill-controller, and with
+    --upgrade-to also upgrade and rollback.
 
     Exits with 1 if a row with your settings is invalid or exceeds --downtime; else with 3 if one is unknown or this
     machine could not try it; else with 0. Continues an interrupted call.
@@ -64,6 +66,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         Execution(asked["jobs"], asked["scheduler"], asked["fresh"]),
         out,
         masked_command(lab_command(*sys.argv[1:])),
+        asked["upgrade_to"],
     )
     configurations = read_candidates(sources, asked["system"], asked["version"], asked["settings"], asked["topic"])
     if asked["dry_run"]:

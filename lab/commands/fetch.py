@@ -16,8 +16,12 @@ from lab.plans.system_names import ENTRIES, system_named
 from lab.show import show_for
 from lab.systems.downloading import VERSION, cache_root, remove_abandoned_downloads, reporting_to
 from lab.systems.registry import product_named
+from lab.systems.servers import RELATIVES, ShippedDownload
 
-DOWNLOADS: Final = {name: download for name in sorted(ENTRIES) if (download := product_named(name).download())}
+DOWNLOADS: Final = {
+    **{name: download for name in sorted(ENTRIES) if (download := product_named(name).download())},
+    **{name: ShippedDownload(name) for name in RELATIVES},
+}
 SYSTEMS: Final = list(DOWNLOADS)
 ORIGINS: Final = "\n".join(f"{name:<10} {download.origin}" for name, download in DOWNLOADS.items())
 HELP: Final = f"""\

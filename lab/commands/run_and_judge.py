@@ -20,6 +20,7 @@ from lab.commands.options import RunOptions, apply_options, default_tables
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables, plan_of_tables
 from lab.plan_checks.machine import refuse_lacking
+from lab.plan_checks.upgrade import with_upgrade
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.other_system import for_system
 from lab.plans.plan import Plan
@@ -47,14 +48,22 @@ def tables_of(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], S
             raise PlanError(f"{path} is a compose file, and so the system; leave out --system")
         return tables_to_run(None, replace(options, system=str(path)))
     source = Source(OPTIONS) if path is None else for_system(read_source(find_plan(path)), options.system)
-    return apply_options(source.tables, options), source
+    return _with_options(source.tables, source, options), source
+
+
+def _with_options(tables: Mapping[str, Any], source: Source, options: RunOptions) -> dict[str, Any]:
+    """Lay the options over the tables of a source, or over default ones. Raises PlanError."""
+    merged = apply_options(tables, options)
+    if options.upgrade_to is None:
+        return merged
+    return with_upgrade(merged, source, options.upgrade_to, apply_options(source.tables, options))
 
 
 def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], Source]:
     """The same for `lab run` and `lab try`, which use the default plan without a path. Raises PlanError."""
-    return (
-        (apply_options(default_tables(options), options), Source(OPTIONS)) if path is None else tables_of(path, options)
-    )
+    if path is not None:
+        return tables_of(path, options)
+    return _with_options(default_tables(options), source := Source(OPTIONS), options), source
 
 
 def plan_of(path: Path | None, options: RunOptions) -> Plan:

@@ -25,6 +25,7 @@ from lab.plans.system_names import names_text
 @click.option(
     "--version", metavar="VERSION|DIR", help="The system's release; of rocketmq also an unpacked one's folder."
 )
+@click.option("--upgrade-to", metavar="VERSION", help="Roll to this version, have a failover, and roll back.")
 @click.option("--mode", help="How brokers replicate: dledger, master-slave or (a 5.x release) controller.")
 @click.option("--replicas", type=int, metavar="N", help="Nodes of each broker group, the master included.")
 @click.option("--groups", type=int, metavar="N", help="Broker groups.")

@@ -67,8 +67,8 @@ def envelope_for(claims: Claims) -> Envelope:
     alone: set[str] = set()
     for family in (*BY_WORD, SLOW_DISK):
         effects = effects_of(family)
-        if effects.has(Effect.PROMOTES, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER):
-            continue  # the members and their roles are left to the system
+        if effects.has(Effect.PROMOTES, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER, Effect.FINALIZES_UPGRADE):
+            continue  # the members, their roles and their features are left to the system
         if (reach := _reach(claims, effects)) is None:
             left_out[family] = _why_left_out(claims, effects)
         elif (reason := claims.untried_faults.get(kind_of(family))) is not None:

@@ -11,7 +11,7 @@ from typing import Final
 
 from lab.generator.aiming import Aim, FaultWord, Step
 from lab.generator.envelope import SLOW_DISK, Envelope, Reach
-from lab.generator.search_plans import DAMAGING, PACE_S, RESTARTING, log_uniform
+from lab.generator.search_plans import DAMAGING, PACE_S, RESTARTING, ROLLS, log_uniform
 from lab.plans.plan import Plan
 from lab.recording.randomness import random_stream
 
@@ -27,6 +27,7 @@ DAMAGE_SHARES: Final = (0.35, 0.5)  # the part of a run that passes before a bit
 HOLD_TIMEOUTS: Final = (1.4, 3.0)
 """A hold lasts for so many of the clients' timeouts, since a shorter one tests nothing."""
 RETURN_S: Final = 2.5  # how long a fault waits for a moment of a node that has returned
+ROLL_S: Final = 6.0  # the shortest roll of three nodes lasts about so long
 _FIRST_AIMS: Final = (Aim.LEADER, Aim.LEADER, Aim.FOLLOWER)
 _WIDE_AIMS: Final = (Aim.LEADER, Aim.MAJORITY, Aim.MAJORITY, Aim.ALL, Aim.ALL)
 
@@ -48,7 +49,9 @@ class Episodes:
         self._rng = rng = random_stream(seed, "episodes")
         self._envelope = envelope
         self._pace_s = log_uniform(rng, *PACE_S) if plan.nemesis.lasting is None else plan.nemesis.lasting.s
-        self._words = [FaultWord.parse(text) for text in plan.nemesis.faults]
+        words = [FaultWord.parse(text) for text in plan.nemesis.faults]
+        self._words = [word for word in words if word.kind not in ROLLS] or words
+        self._last_rolls = [word for word in words if word not in self._words]
         self._has_helpers = envelope.has_name_servers or any(plan.cluster.roles.values())
         self._timeout_s = plan.load.operation_timeout.s
         self._is_damaged = False
@@ -69,6 +72,8 @@ class Episodes:
             return self._before_or_at_damage(damage, elapsed_s)
         word = rng.choices(words, [3 if self._is_free(word) else 1 for word in words])[0]
         rest_s = self._short()
+        if word.kind in ROLLS:
+            return self._roll(word, rest_s)
         if self._is_alone(word):
             step = Step(word, Aim.VICTIM, self._lasting_of(word), outlasts_failover=word.kind != "corrupt")
             return Episode((step,), rest_s, needs_level=True)
@@ -96,10 +101,10 @@ class Episodes:
 
     def last(self) -> Episode | None:
         """Return the episode that follows the time limit, if any: a node with a flipped bit is made the leader, so that
-        clients read what it has kept."""
+        clients read what it has kept. Otherwise a roll comes, which takes too long to be one episode among others."""
         transfer = next((word for word in self._words if word.kind == "transfer"), None)
         if transfer is None or not self._is_damaged:
-            return None
+            return self._roll(self._rng.choice(self._last_rolls), 0.0) if self._last_rolls else None
         return Episode((Step(transfer, Aim.VICTIM, None),), needs_level=True)
 
     # --- shapes
@@ -118,6 +123,15 @@ class Episodes:
         if restarting := [word for word in free if word.kind in RESTARTING]:
             steps.append(Step(self._rng.choice(restarting), Aim.SAME, self._lasting(), during=0, delay_s=self._short()))
         return Episode(tuple(steps), 0 if free else self._damage_s, needs_level=True)
+
+    def _roll(self, word: FaultWord, rest_s: float) -> Episode:
+        """All nodes restart in turn, and another fault comes meanwhile; or only the one that may be hit does."""
+        if self._envelope.reach[word.family] is not Reach.ANY:
+            return Episode((Step(word, Aim.VICTIM, None),), rest_s, needs_level=True)
+        steps = [Step(word, Aim.AS_WRITTEN, None)]
+        if self._free_words():
+            steps.append(replace(self._step(Aim.LEADER), during=0, delay_s=self._rng.uniform(0, ROLL_S)))
+        return Episode(tuple(steps), rest_s, needs_level=True)
 
     def _single(self) -> list[Step]:
         return [self._step(self._rng.choice((*_WIDE_AIMS, *[Aim.HELPER] * 2 * self._has_helpers)))]

@@ -28,9 +28,9 @@ Table = TypeVar("Table", bound=msgspec.Struct)
 FAMILY_COUNTS: Final = (1, 2, 2, 3)
 DAMAGING: Final = kinds_with(Effect.CORRUPTS_STORE, Effect.FAILS_DISK, Effect.LOSES_STORE)
 """A run has one of these at most."""
-RESTARTING: Final = tuple(
-    kind for kind in kinds_with(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) if kind not in DAMAGING
-)
+RESTARTING: Final = tuple(kind for kind in kinds_with(Effect.ENDS_PROCESS) if kind not in DAMAGING)
+ROLLS: Final = kinds_with(Effect.RESTARTS_PROCESS)
+"""These join no fault that damages a store, after which a node may rightly refuse to start."""
 NEED_RESTARTS: Final = tuple(kind for kind, drawn in DRAWN.items() if drawn.with_restarts)
 """These show little unless nodes also restart, and then read their files again or catch up."""
 PACE_S: Final = (0.5, 2.5)
@@ -111,12 +111,12 @@ def drawn_families(envelope: Envelope, seed: int, named: Sequence[str] = ()) -> 
     if cuts_power and len(chosen) < max(FAMILY_COUNTS) and SLOW_DISK in envelope.reach and rng.random() < 0.5:
         chosen.append(SLOW_DISK)  # so that power cuts come between the syncs of one change
     for kind in (kind for kind in joining if seed % DRAWN[kind].joins_every == 0):
-        chosen += [kind] if len(chosen) < max(FAMILY_COUNTS) and kind not in chosen else []
+        chosen += [kind] if len(chosen) < max(FAMILY_COUNTS) and _may_join(kind, chosen) else []
     return tuple(f"{kind},{DRAWN[kind].options}" if kind in DRAWN and DRAWN[kind].options else kind for kind in chosen)
 
 
 def _may_join(kind: str, chosen: Sequence[str]) -> bool:
-    if kind in chosen or (kind in DAMAGING and not set(chosen).isdisjoint(DAMAGING)):
+    if kind in chosen or (kind in (*DAMAGING, *ROLLS) and not set(chosen).isdisjoint(DAMAGING)):
         return False
     return kind not in NEED_RESTARTS or not set(chosen).isdisjoint(RESTARTING)
 

@@ -12,6 +12,7 @@ from lab.errors import LabBugError
 from lab.plan_checks.adaptive import outside_envelope, with_adaptive_defaults
 from lab.plan_checks.checks import mistakes_of
 from lab.plan_checks.demands import idle_bounds
+from lab.plan_checks.rolls import roll_mistakes
 from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
 from lab.plans.plan import LONGEST_WAIT, Plan
@@ -89,8 +90,8 @@ def _checked(
     without_effect = refuse_mistakes(plan, unread, source, tables)
     plan = with_located_system(plan, source)
     review = product.installed_review(plan)  # before `resolve`, so that a missing download hides no mistake
-    if review.mistakes:
-        raise refusal(review.mistakes, source, tables)
+    if mistakes := review.mistakes or [*roll_mistakes(plan)]:
+        raise refusal(mistakes, source, tables)
     plan = product.with_possible_load(resolve(plan))
     if plan.nemesis.adaptive:
         if outside := [*outside_envelope(plan)]:

@@ -19,6 +19,7 @@ class RunOptions:
 
     system: str | None = None
     version: str | None = None
+    upgrade_to: str | None = None  # see `lab.plan_checks.upgrade`, which needs the rest of the plan
     mode: str | None = None
     replicas: int | None = None
     groups: int | None = None

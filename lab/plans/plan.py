@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep as FaultStep
 from lab.plans.fault_tables import Nemesis as Nemesis
+from lab.plans.fault_tables import waits_for_cluster
 from lab.plans.key_doc import Setting as Setting
 from lab.plans.key_doc import key_doc
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
@@ -591,7 +592,7 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     @property
     def awaits_service(self) -> bool:
         """Whether faults wait for the cluster, and so does the end of the load."""
-        return any(step.until or step.await_service is not None for step in self.fault)
+        return waits_for_cluster(self.fault, self.nemesis)
 
     def with_system_in(self, folder: Path) -> "Plan":
         """Return the plan with the absolute path of its system file, if it names one relative to this folder."""

@@ -28,6 +28,7 @@ from lab.systems import envelope_of
 from lab.workloads.load_clock import LoadClock
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
+from nemesis.fault import Record
 
 POLL_S: Final = 0.05
 SERVED: Final = 5  # acknowledgements that show that the cluster serves again
@@ -162,19 +163,25 @@ class AdaptiveFaults:
         only_slows = effects_of(fault.spec).has(Effect.SLOWS_DISK, Effect.DEGRADES_NETWORK)
         holds_nodes = step.lasting_s is not None and not only_slows
         state.hold(injected.id, fault.nodes if holds_nodes else ())
+
+        def note_begin(record: Record) -> int:
+            progress.fault_id, progress.nodes = injected.id, fault.nodes or record.targets
+            progress.course.begun.reach(begun_ns := self._scheduler.done_ns(record, clock))
+            return begun_ns
+
         try:
             notes = {"leaders": sorted(node for node in present.leaders if node in present.free)}
             injected.record = record = await self._scheduler.inject_now(
-                FaultPlan(injected.id, fault.spec, 0, None), notes
+                FaultPlan(injected.id, fault.spec, 0, None), notes, note_begin
             )
             if record.skipped:
                 return
-            begun_ns = self._scheduler.done_ns(record, clock)
-            progress.fault_id, progress.nodes = injected.id, fault.nodes or record.targets
-            progress.course.begun.reach(begun_ns)
+            begun_ns = note_begin(record)
             if step.lasting_s is None or record.permanent:
                 self._lasting += [] if record.permanent else [(injected, begun_ns)]
                 self._last_over = ("during", injected.id, begun_ns)
+                if effects_of(fault.spec).has(Effect.RESTARTS_PROCESS):  # a roll is over by now
+                    self._last_over = ("after", injected.id, clock.now())
                 state.forget_answers(group.nodes)  # they may name another leader by now
                 return
             if holds_nodes and step.aim is not Aim.AS_WRITTEN:

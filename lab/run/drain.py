@@ -61,6 +61,10 @@ class Cluster(Protocol):
         """Return the nodes that the plan destroyed or removed."""
         ...
 
+    def failed(self) -> tuple[str, ...]:
+        """Return the nodes that have ended after their last start, and that nothing will start again."""
+        ...
+
     def members(self, group: Group) -> tuple[str, ...]:
         """Return the nodes of the group's surviving configuration."""
         ...
@@ -253,6 +257,8 @@ class DrainPhase:
             if ready_since is not None and now - ready_since >= self._bounds.ready_for.s and not is_copying:
                 break
             stalled = now - last_progress >= STALLED * self._bounds.recover_within.s
+            if ready_since is None and self._waits_in_vain(reasons_by_group):
+                break
             if ready_since is None and now >= deadline and (stalled or now >= final_deadline):
                 break
             if ready_since is None:
@@ -272,6 +278,15 @@ class DrainPhase:
                 detail += f"; its replicas report the ends {amounts[group.name]}, which alone proves nothing"
             self._record.step("D4", group.name, stayed_ready or not problem, detail, self._cluster.excluded())
         return {group.name: stayed_ready or not reasons_by_group[group.name] for group in self._topology.groups}
+
+    def _waits_in_vain(self, reasons_by_group: Mapping[str, Sequence[str]]) -> bool:
+        """Return whether every group lacks nothing but nodes that cannot start, or has no others."""
+        failed = self._cluster.failed()
+        silences = {f"{node} does not answer" for node in failed}
+        return bool(failed) and all(
+            silences.issuperset(reasons_by_group[group.name]) or set(self._cluster.members(group)) <= set(failed)
+            for group in self._topology.groups
+        )
 
     def _unequal_amounts(self, views: Mapping[str, Views]) -> dict[str, list[int]]:
         """Return how much each member holds, for the groups in which that differs."""

@@ -44,7 +44,7 @@ class DrainTarget:
         """Rule D3: resume, restart or replace nodes. Destroyed nodes stay out of the cluster; all others must
         answer."""
         cluster, supervisor = self._cluster, self._cluster.supervisor
-        done, failed = [], []
+        done, failed, started = [], [], []
         for node in (node for node in supervisor.nodes() if node not in cluster.topology.helpers):
             state = supervisor.state(node)
             try:
@@ -52,6 +52,7 @@ class DrainTarget:
                     done.append(await supervisor.resume(node))
                 elif state is NodeState.DEAD and node not in cluster.roles.left:
                     done.append(await supervisor.start(node))
+                    started.append(node)
             except LeverError as error:
                 if supervisor.state(node) is not NodeState.RUNNING:  # else its own supervisor was faster
                     failed.append(str(error))
@@ -59,7 +60,8 @@ class DrainTarget:
         failed += cluster.operator.unreplaced.values()
         done += await cluster.operator.demote_strays()
         silent = [node for node in cluster.running_nodes() if not await self._answers(node)]
-        failed += [f"{node} does not answer" for node in silent]
+        silent += [node for node in started if node not in silent and not await self._answers(node)]
+        failed += [self._why_silent(node) for node in silent]
         excluded = self.excluded()
         if excluded:
             done.append(f"excluded, because the plan destroyed or removed them: {', '.join(excluded)}")
@@ -68,6 +70,10 @@ class DrainTarget:
     def excluded(self) -> tuple[str, ...]:
         """Return the nodes that the plan destroyed or removed."""
         return self._cluster.roles.excluded()
+
+    def failed(self) -> tuple[str, ...]:
+        """Return the nodes that have ended after their last start, and that nothing will start again."""
+        return tuple(filter(self._cluster.restarts.has_failed, self._cluster.topology.nodes))
 
     def members(self, group: Group) -> tuple[str, ...]:
         """Return the nodes of the group's surviving configuration."""
@@ -99,7 +105,7 @@ class DrainTarget:
             except LeverError as error:  # the node ended by itself meanwhile, or cannot be started
                 failed.append(str(error))
         failed += [
-            f"{node} does not answer after all were restarted" for node in nodes if not await self._answers(node)
+            f"after all were restarted, {self._why_silent(node)}" for node in nodes if not await self._answers(node)
         ]
         return not failed, "; ".join(failed) or f"killed and started {len(nodes)} nodes"
 
@@ -144,6 +150,12 @@ class DrainTarget:
         groups = self._cluster.system.abilities.consumer_groups
         assert groups is not None, "a plan with consumers is refused for a system without consumer groups"
         return await groups.settle(self._cluster, goal, deadline_ns)
+
+    def _why_silent(self, node: str) -> str:
+        """Return that a node does not answer. If it has had a restart, record that as a failed start."""
+        if self._cluster.supervisor.incarnation(node) < 2:
+            return f"{node} does not answer"
+        return f"{node} does not answer: {self._cluster.restarts.report_failed_start(node, '')}"
 
     async def _answers(self, node: str) -> bool:
         """Return whether the node answers within its time limit. It is asked at least once, even if the lab itself was

@@ -7,14 +7,16 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Protocol
 
+from checkers.facts.restarts import ROLL
 from lab.generator.faults import FaultPlan
 from lab.plans.fault_tables import REACTIONS
-from lab.recording.event import NEMESIS, encode_line
+from lab.recording.event import LAB, NEMESIS, encode_line
 from lab.recording.journal import Journal
 from lab.workloads.load_clock import LoadClock
 from nemesis import catalogue
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Action, Fault, FaultRun, Record, Verified, start_value
+from nemesis.roll import Roll, Surroundings
 from nemesis.world import World
 
 MakeFault = Callable[[FaultPlan], Fault]
@@ -72,6 +74,12 @@ class FaultRecorder:
             self.unproven.append(record)
         return record
 
+    def roll(self, record: Record) -> None:
+        """Record the end of a roll. It is no fault of its own, since each of its steps is one."""
+        head = {"id": record.id, "kind": record.kind, "asked": record.asked}
+        outcome = {"verified": record.verified.value, "skipped": record.skipped}
+        self._journal.write(LAB, "info", ROLL, {**head, **outcome, **record.evidence})
+
 
 @dataclass(slots=True)
 class Stage:
@@ -97,6 +105,7 @@ class Course:
     """How far one fault of the plan has come."""
 
     is_postponed: bool = False  # it was due, and had to wait for a late healing
+    is_abandoned: bool = False  # it is a roll that has stopped, or was to come after one
     released: Stage = field(default_factory=Stage)
     begun: Stage = field(default_factory=Stage)
     over: Stage = field(default_factory=Stage)
@@ -132,6 +141,8 @@ class FaultScheduler:
         self._after_healing = after_healing
         self._say = say or (lambda _: None)
         self._open: list[FaultRun] = []
+        self._open_steps: list[FaultRun] = []  # of rolls, which heal them by themselves
+        self._is_stopped: Callable[[], bool] = lambda: False
         self._courses = {fault.id: Course() for fault in faults}
 
     @property
@@ -142,7 +153,7 @@ class FaultScheduler:
     @property
     def open_specs(self) -> tuple[str, ...]:
         """The active faults as they are written in plans."""
-        return tuple(f"{active.fault.kind}:{active.fault.asked}" for active in self._open)
+        return tuple(f"{active.fault.kind}:{active.fault.asked}" for active in (*self._open, *self._open_steps))
 
     async def run(self, load_clock: LoadClock) -> None:
         """Inject and heal all faults at their times, until all are done or the load is stopped; `heal_all` heals the
@@ -159,15 +170,24 @@ class FaultScheduler:
             if self._world.ledger.skips_missed:
                 self._world.ledger.end_waiting()
 
+        self._is_stopped = load_clock.stopped.is_set
         ending = asyncio.ensure_future(end_waiting())
         try:
             await faults
         finally:
             ending.cancel()
 
-    async def inject_now(self, fault: FaultPlan, notes: Mapping[str, object] | None = None) -> Record:
-        """Inject one fault at once, independently of the schedule."""
+    async def inject_now(
+        self,
+        fault: FaultPlan,
+        notes: Mapping[str, object] | None = None,
+        on_step: Callable[[Record], object] = lambda _: None,
+    ) -> Record:
+        """Inject one fault at once, independently of the schedule. A roll returns only at its end, and calls
+        ``on_step`` whenever it has stopped a node."""
         incident = FaultRun(fault.id, self._make(fault), self._world)
+        if isinstance(incident.fault, Roll):
+            return await self._roll(incident, incident.fault, notes, on_step)
         if not incident.fault.permanent:
             self._open.append(incident)
         asked_ns = self._world.now_ns()  # the beginning of the fault in reports; its proof takes longer
@@ -181,6 +201,31 @@ class FaultScheduler:
             self._after_healing(record)
             if self._after_permanent is not None:
                 await self._after_permanent(record)
+        return record
+
+    async def _roll(
+        self, incident: FaultRun, roll: Roll, notes: Mapping[str, object] | None, on_step: Callable[[Record], object]
+    ) -> Record:
+        """Carry out a roll, and record each step as a fault; the first one gets the ``notes``."""
+        unused_notes = [notes]
+
+        async def half(step: FaultRun, action: Action) -> Record:
+            title = f"{step.id} {step.fault.kind}:{step.fault.asked}"
+            if action is Action.INJECT:
+                self._open_steps.append(step)
+                record = await self._recorder.half(step, action, unused_notes.pop() if unused_notes else None)
+                on_step(record)
+            else:
+                record = await self._recorder.half(step, action)
+                self._open_steps.remove(step)
+                self._after_healing(record)
+            self._say(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
+            return record
+
+        roll.surroundings = Surroundings(half, lambda: bool(self._open), lambda: self._is_stopped())
+        self._recorder.roll(record := await incident.inject())
+        if record.verified is not Verified.TRUE:
+            self._say(f"{incident.id} {roll.kind}:{roll.asked} stops: {record.evidence.get('reason')}")
         return record
 
     async def heal_now(self, fault_id: str, notes: Mapping[str, object] | None = None) -> Record | None:
@@ -219,7 +264,9 @@ class FaultScheduler:
 
     async def _await_time(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
         if fault.after:
-            return await self._courses[fault.after].over.then(fault.delay_ns, load_clock)
+            await (awaited := self._courses[fault.after]).over.reached.wait()
+            self._courses[fault.id].is_abandoned = awaited.is_abandoned
+            return not awaited.is_abandoned and await awaited.over.then(fault.delay_ns, load_clock)
         if fault.during:
             return await self._courses[fault.during].begun.then(fault.delay_ns, load_clock)
         return await load_clock.until(fault.at_ns)
@@ -266,9 +313,12 @@ class FaultScheduler:
             if load_clock.stopped.is_set():
                 return
         leaders = service.leaders() if service is not None and fault.until else frozenset()
-        record = await self.inject_now(fault, notes)
+        course = self._courses[fault.id]
+        record = await self.inject_now(fault, notes, lambda step: course.begun.reach(self.done_ns(step, load_clock)))
         since_ns = self.done_ns(record, load_clock)
-        self._courses[fault.id].begun.reach(since_ns)
+        course.begun.reach(since_ns)
+        is_done = record.skipped or record.verified is Verified.TRUE
+        course.is_abandoned = fault.effects.has(Effect.RESTARTS_PROCESS) and not is_done
         if fault.id not in self.open or (fault.heal_ns is None and not fault.until):
             return
         # A fault that had to wait for its condition lasts as long as planned, too; a shorter one would show nothing.

@@ -34,20 +34,64 @@ def reasons_not_ready(
             f"{leader.followers_caught_up} of {len(answers) - 1} {plural(words.follower)} have acknowledged the "
             f"{words.leader}'s end {leader.end}"
         )
+    return (*reasons, *_wrong_routes(group, leader, routed, words))
+
+
+def reasons_not_level(
+    group: Group,
+    members: Sequence[str],
+    views: Views,
+    routed: RoutedLeaders,
+    goals: dict[str, int],
+    words: Words,
+    *,
+    has_leaders: bool = True,
+) -> tuple[str, ...]:
+    """Return why the replicas of a group under load have not caught up; empty if they have.
+
+    Such replicas are never equal. So they must reach the end that their leader had when all of them first followed it,
+    which is kept in ``goals`` under the group's name.
+    """
+    answers = [views[node] for node in members if node in views]
+    reasons = [f"{node} does not answer" for node in members if node not in views]
+    reasons += [f"{view.node} does not serve" for view in answers if view.gave_up or not view.serves]
+    reasons += [f"{view.node} does not have the {words.topic}" for view in answers if view.lacks_topic]
+    leaders = [view for view in answers if view.leads]
+    if has_leaders and len(leaders) != 1:
+        reasons.append(f"{many(len(leaders), words.leader)}: {', '.join(view.node for view in leaders) or 'none'}")
+    elif has_leaders:
+        reasons += [difference for view in answers for difference in _other_leaders(view, leaders[0], words)]
+    if reasons or not has_leaders:
+        goals.pop(group.name, None)
+        return tuple(reasons)
+    (leader,) = leaders
+    goal = min(goals.setdefault(group.name, leader.end or 0), leader.end or 0)
+    behind = [view for view in answers if view.end is not None and view.end < goal]
+    reasons += [f"{view.node} ends at {view.end}, the {words.leader} at {leader.end}" for view in behind]
+    return (*reasons, *_wrong_routes(group, leader, routed, words))
+
+
+def _wrong_routes(group: Group, leader: View, routed: RoutedLeaders, words: Words) -> list[str]:
+    reasons = []
     for namesrv, named in routed.items():
         if named is None:
             reasons.append(f"{namesrv} does not answer")
         elif named.get(group.name) != leader.node:
             reasons.append(f"{namesrv} names {named.get(group.name) or 'nobody'} as {words.leader}")
-    return tuple(reasons)
+    return reasons
 
 
-def _differences(view: View, leader: View, members: Sequence[str], words: Words) -> list[str]:
+def _other_leaders(view: View, leader: View, words: Words) -> list[str]:
     differences = []
     if (view.term, view.term_id) != (leader.term, leader.term_id):
         differences.append(f"{view.node} is in {words.term} {view.term}, the {words.leader} in {leader.term}")
     if view.leader not in (None, leader.node):
         differences.append(f"{view.node} follows {view.leader or 'nobody'}, not {leader.node}")
+    return differences
+
+
+def _differences(view: View, leader: View, members: Sequence[str], words: Words) -> list[str]:
+    differences = _other_leaders(view, leader, words)
     if None not in (view.end, leader.end) and view.end != leader.end:
         differences.append(f"{view.node} ends at {view.end}, the {words.leader} at {leader.end}")
     if view.commit is None and leader.commit is not None:

@@ -280,6 +280,7 @@ class Run:
         cluster, show = self.cluster, self.show
         cluster.on_exit = self._exited
         cluster.guarantees.on_change = self._guarantees
+        cluster.restarts.record = self.record.note
         show.line(f"starting {self.topology.size_text()}")
         self.pool.listen()
         try:

@@ -23,6 +23,7 @@ from lab.run.local_infrastructure import LocalInfrastructure
 from lab.run.members import Members
 from lab.run.node_watch import NodeWatch
 from lab.run.operator_actions import Operator
+from lab.run.restarts import NodeRestarts
 from lab.run.roles import Roles
 from lab.run.startup import ClusterStartup
 from lab.systems import product_of
@@ -76,6 +77,7 @@ class TestCluster:
         membership = self.system.abilities.membership
         self._membership = None if membership is None else Members(self, self.roles, self.guarantees, membership)
         self.operator = Operator(self, self.roles, self.guarantees, self._membership)
+        self.restarts = NodeRestarts(self, self.roles, self._membership, folder, self.is_supervised)
         self.on_obstacles: Callable[[Sequence[str]], None] = lambda obstacles: None
         """Called with the reasons why nodes have not answered, while the lab waits for the cluster's start."""
         self._rng: random.Random = random_stream(checked.seed, "nemesis")
@@ -141,6 +143,7 @@ class TestCluster:
             cables=infrastructure.interfaces,
             elections=None if election_logs is None else election_logs.feed(),
             watch=NodeWatch(self, self.roles, self.folder.node),
+            restarts=self.restarts,
         )
 
     def _zone_links(self) -> dict[Pair, Impairment]:
@@ -227,6 +230,8 @@ class TestCluster:
         return self.infrastructure.store_of(node) or self.folder.node(node) / "store"
 
     def _exited(self, ended: NodeExit) -> None:
+        if not self._closed:
+            self.restarts.note_exit(ended)
         if self.on_exit is not None and ended.node not in (*self._startup.retried, *self.topology.helpers):
             self.on_exit(ended)
         if self.is_supervised(ended.node) and not ended.expected:

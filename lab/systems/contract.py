@@ -14,12 +14,14 @@ from typing import Any, Protocol
 
 from checkers.claims import Claims
 from lab.infrastructure import Clock, NodeProcesses, NodeSpec
+from lab.plans.plan import Plan
 from lab.plans.topology import Group, Queue
 from lab.systems.programs import Habit, ProgramGuide
 from lab.systems.words import Words
 from lab.workloads.client_process import Sentinel
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.outcomes import Guarantee
+from nemesis.restarting import Change, Reported
 from nemesis.world import Elections, ProofTimeouts
 
 
@@ -187,6 +189,43 @@ class Membership(Protocol):
         ...
 
 
+class Changes(Protocol):
+    """The ability to start a node with another version or other settings than the cluster began with."""
+
+    def use(self, node: str, plan: Plan) -> None:
+        """Let `System.prepare` take the node's version and settings from this result of `Product.changed`."""
+        ...
+
+    def version_of(self, node: str) -> str:
+        """Return the version with which the node is prepared, as results name it."""
+        ...
+
+    async def reported(self, node: str, change: Change) -> Reported:
+        """Ask a running node about what a change has set. Raises LeverError if it does not answer."""
+        ...
+
+    def why_unsupported(self, version: str, next_version: str) -> str:
+        """Return a sentence if the vendor does not support going from one version to the other; else nothing."""
+        ...
+
+
+class Features(Protocol):
+    """The ability to finalize an upgrade, which ends the way back. Both methods raise LeverError."""
+
+    @property
+    def final_step(self) -> str:
+        """What that step does, such as "raising metadata.version"."""
+        ...
+
+    async def levels(self, node: str) -> Mapping[str, str]:
+        """Return the level of each feature that the cluster uses, as this broker reports it."""
+        ...
+
+    async def finalize(self, node: str) -> Mapping[str, str]:
+        """Have a broker raise the features to those of its version; return the levels that they shall have."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class Listing:
     """One group in the route of a topic."""
@@ -301,6 +340,10 @@ class Abilities:
     replicas: Replicas | None = None
     promotion: Promotion | None = None
     membership: Membership | None = None
+    changes: Changes | None = None
+    features: Features | None = None
+    step_down: Callable[[str], Awaitable[str]] | None = None
+    """Has a leader give up all that it leads to any other node, before its restart. Raises LeverError."""
     routes: Routes | None = None
     consumer_groups: ConsumerGroups | None = None
     consuming_removes: bool = False

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
     from nemesis.catalogue import FaultSpec
+    from nemesis.restarting import Change
 
 NEEDS_OWN_NODES: Final = "'voter' needs the election log of brokerlab's own nodes"
 DEFAULT_FAULTS: Final = ("partition:isolate-leader", "kill:leader")
@@ -147,6 +148,27 @@ class Product(Protocol):
     def with_possible_load(self, plan: Plan) -> Plan:
         """Return the plan without the default clients that the system cannot have."""
         return plan
+
+    # Rolls that change the version or settings.
+
+    def version_to_return_to(self, plan: Plan) -> str:
+        """Return the version with which a roll brings the nodes back to what they begin with. Raises PlanError."""
+        from lab.errors import PlanError
+
+        download = self.download()
+        if version := plan.cluster.version or (download.default_version if download else self.version(plan)):
+            return version
+        raise PlanError("an upgrade needs the version to begin with and to return to: name it with --version")
+
+    def change_refusal(self, plan: Plan, change: Change) -> str:
+        """Return why the nodes of a plan cannot get a change, or cannot prove it; nothing if they can."""
+        return ""
+
+    def changed(self, plan: Plan, change: Change) -> Plan:
+        """Return the plan of nodes that have got a change. Nothing is checked."""
+        from lab.systems.changes import changed_plan
+
+        return changed_plan(plan, change, self.table_of_setting)
 
     # A cluster for a user's own programs (`lab.background`).
 

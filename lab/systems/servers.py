@@ -19,6 +19,13 @@ from lab.systems.downloading import VERSION, Download, Server, cache_root, fill_
 SERVERS: Final[Mapping[str, Server]] = {
     name: importlib.import_module(f"lab.systems.{name}.download").SERVER for name in SHIPPED_SYSTEMS
 }
+RELATIVES: Final[Mapping[str, Server]] = {
+    name: server
+    for system in SHIPPED_SYSTEMS
+    for name, server in getattr(importlib.import_module(f"lab.systems.{system}.download"), "RELATIVES", {}).items()
+}
+"""The servers that are no systems of their own, since a shipped system file runs them, too."""
+_KNOWN: Final = {**SERVERS, **RELATIVES}
 
 
 class ShippedDownload(Download):
@@ -26,7 +33,7 @@ class ShippedDownload(Download):
 
     def __init__(self, system: str) -> None:
         self._system = system
-        self.default_version, self.origin, self.parts = SERVERS[system].default_version, SERVERS[system].origin, ()
+        self.default_version, self.origin, self.parts = _KNOWN[system].default_version, _KNOWN[system].origin, ()
 
     def fetch(self, version: str, parts: Sequence[str]) -> Path:
         return download(self._system, version)
@@ -46,19 +53,19 @@ def server_folder(system: str, version: str) -> Path:
 
 def missing_text(system: str, version: str) -> str:
     """Return the message for a system whose server or client library is not on this machine."""
-    version = version or SERVERS[system].default_version
+    version = version or _KNOWN[system].default_version
     return f"{system} {version} or its client library is not on this machine: lab fetch {system} {version}"
 
 
 def has_client_library(system: str) -> bool:
     """Return whether the library that a shipped system file imports is installed beside the lab."""
-    return importlib.util.find_spec(SERVERS[system].module) is not None
+    return importlib.util.find_spec(_KNOWN[system].module) is not None
 
 
 def download(system: str, version: str = "") -> Path:
     """Download a server and its client library unless they are there, and return the server's folder. Raises PlanError
     and SetupError."""
-    server, folder = SERVERS[system], _folder(system, version)
+    server, folder = _KNOWN[system], _folder(system, version)
     if not folder.is_dir():
         fill_cache(folder, partial(server.download, folder.name))
     if not has_client_library(system):
@@ -76,9 +83,9 @@ def _installer() -> list[str]:
 
 
 def _folder(system: str, version: str) -> Path:
-    version = version or SERVERS[system].default_version
+    version = version or _KNOWN[system].default_version
     if not VERSION.fullmatch(version):
-        example = SERVERS[system].default_version
+        example = _KNOWN[system].default_version
         raise PlanError(f"{version!r} is not a version of {system}: write one such as {example}")
     return cache_root() / system / version
 

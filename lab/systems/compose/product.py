@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from lab.systems.compose.compose_file import ComposeFile
     from lab.systems.contract import System
     from lab.systems.product import Survey
+    from nemesis.restarting import Change
 
 COMPOSE_FAULTS: Final = (
     {"kind": "kill:leader", "at": "5s", "for": "8s"},
@@ -81,6 +82,9 @@ class ComposeProduct(FileProduct):
     def with_versions(self, plan: Plan) -> Plan:
         surveyed = {key: text for key, text in plan.versions.items() if key == DIGEST_KEY or key.startswith(IMAGE_KEY)}
         return replace(plan, versions=surveyed)
+
+    def change_refusal(self, plan: Plan, change: Change) -> str:
+        return "the servers run with the images and the settings of the compose file"
 
     def foreign_programs(self, plan: Plan) -> list[str]:
         return [f"the containers of {plan.cluster.system}"]

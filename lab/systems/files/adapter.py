@@ -38,6 +38,7 @@ from lab.systems.contract import (
 from lab.systems.dump_files import write_messages
 from lab.systems.files.api import Node, NoSuchTopic, NotStored, Status, Stored
 from lab.systems.files.application_topics import FileEmptying, FilePrograms, FileSending
+from lab.systems.files.changes import FileChanges
 from lab.systems.files.claims import claims_of, stall_s
 from lab.systems.files.clients import ANY_NODE, MEMBERS, FileClients
 from lab.systems.files.connection import CLOSE_S, CONNECT_S, Connection, Entry, checked_entries
@@ -90,10 +91,14 @@ class SystemOfFile:
         self._is_leaderless = not file.has_leaders
         self.declaration = self._declaration()
         programs = FilePrograms(file, plan, self._call, self.brokers)
+        changes = FileChanges(file, topology, self._calls, self._call, lambda: self._version)
         self.abilities = Abilities(
             replicas=self if file.has("replica") and not self.promise.why_no_replica else None,
             promotion=self if file.has("promote") else None,
             membership=self,
+            changes=changes,
+            features=changes if file.has("features") and file.has("finalize") else None,
+            step_down=changes.step_down if file.has("step_down") else None,
             consumer_groups=self._group_progress(folder) if plan.load.consumes else None,
             consuming_removes=self.promise.consuming_removes,
             read_topic=self._read_topic,

@@ -62,7 +62,7 @@ class Node:
     store: Path  # for data: this folder loses its power, fails or is destroyed
     peers: Mapping[str, str]  # the address of every node of its role by name, this one included
     settings: Settings
-    version: str = ""  # the plan's cluster.version
+    version: str = ""  # the plan's cluster.version, or the one that a roll has given to this node
     role: str = "broker"
     roles: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # the addresses of all nodes, by role and name
     partitions: int = 1  # how many `MessageSystem.create` shall make
@@ -306,6 +306,12 @@ class MessageSystem(Protocol):
     ``read_settings(node, topic)`` ask a running node for its version and its settings. ``delete_topics(node)`` gets a
     leader, and deletes all topics with their messages and consumer groups; without it, or after an exception, the next
     test gets new nodes.
+
+    For a roll with another version or other settings, `program` is called again with the changed `Node`, and
+    ``version`` and ``read_settings`` prove the change. ``step_down(node, topic)`` has a leader hand over to any node
+    before its restart. ``why_unsupported(version, next_version)`` returns a sentence if the vendor does not support
+    that change. ``finalize(node)`` takes the step that ends the way back, which the attribute ``final_step`` names, and
+    returns the level that each feature shall have; ``features(node)`` returns the levels that a broker reports.
 
     With the optional method ``consumer(nodes, topic, group, name)`` the system has consumer groups: it joins the group
     and returns a `Consumer`. Each new member has a name of its own. ``consumer_reconnects = True`` keeps a member after

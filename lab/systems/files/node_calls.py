@@ -27,13 +27,24 @@ class NodeCalls:
         self._folder = folder
         self._hosts = hosts
         self._nodes: dict[str, Node] = {}
+        self._changed_plans: dict[str, Plan] = {}
         self._threads: dict[str, list[CallThread]] = {}
 
     def node(self, name: str) -> Node:
         """Return a node as the file gets it."""
         if name not in self._nodes:
-            self._nodes[name] = node_of(self._file, self._plan, name, self._hosts.address, self._folder.node(name))
+            plan, folder = self.plan_of(name), self._folder.node(name)
+            self._nodes[name] = node_of(self._file, plan, name, self._hosts.address, folder)
         return self._nodes[name]
+
+    def plan_of(self, name: str) -> Plan:
+        """Return the plan that has a node's present version and settings."""
+        return self._changed_plans.get(name, self._plan)
+
+    def use(self, name: str, plan: Plan) -> None:
+        """Give a node the version and the settings of this plan from now on."""
+        self._changed_plans[name] = plan
+        self._nodes.pop(name, None)
 
     async def call(
         self, name: str, store: Path, method_name: str, timeout_s: float, *arguments: object, partitions: int = 0

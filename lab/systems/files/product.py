@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
+    from nemesis.restarting import Change
 
 
 class FileProduct(Product):
@@ -66,6 +67,11 @@ class FileProduct(Product):
         from lab.systems.files.plan_checks import with_possible_readers
 
         return with_possible_readers(plan)
+
+    def change_refusal(self, plan: Plan, change: Change) -> str:
+        from lab.systems.files.programs import change_refusal
+
+        return change_refusal(self.system_file(plan), plan, change)
 
     def system_file(self, plan: Plan) -> SystemFile:
         from lab.systems.files.system_file import system_file_of

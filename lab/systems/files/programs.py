@@ -4,7 +4,7 @@ import os
 import shlex
 import shutil
 import tempfile
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -16,6 +16,7 @@ from lab.plans.topology import topology_of
 from lab.systems.files.api import Node, Program
 from lab.systems.files.system_file import SystemFile, short
 from nemesis.effects import Need
+from nemesis.restarting import Change
 from nemesis.vocabulary import kinds_with
 
 PING_S: Final = 2.0
@@ -113,29 +114,46 @@ def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
     }
     if plan.load.queues > 1:
         refused = dict.fromkeys(kinds_with(*NEEDED_METHODS), "the topic has several partitions") | refused
+    if missing := [method for method in ("features", "finalize") if not file.has(method)]:
+        refused |= dict.fromkeys(kinds_with(Need.FINAL_STEP), f"{file.name} has no method {missing[0]}()")
+    for node, program in _sample_programs(file, plan):
+        if node.store.is_dir() and any(node.store.iterdir()):
+            raise PlanError(
+                f"{file.place(file.system.program)}: program() writes into node.store, which only the node's own "
+                "processes see; write into node.folder, or prepare the store with Program(before=[command])"
+            )
+        if program.container is not None:
+            reason = "the lab changes the time with a library of this machine, which a container lacks"
+            refused |= dict.fromkeys(kinds_with(Need.OWN_CLOCK), reason)
+            continue
+        executable = str(_executable(program.argv, program, node))
+        if is_go_program(Path(executable)) or static_program([executable]):
+            refused |= dict.fromkeys(
+                kinds_with(Need.OWN_CLOCK),
+                f"{Path(executable).name} is written in Go or linked statically, so it reads the time without the "
+                "C library, where the lab changes it",
+            )
+    return refused
+
+
+def change_refusal(file: SystemFile, plan: Plan, change: Change) -> str:
+    """Return why the file's nodes cannot get a change, or cannot prove it; nothing if they can."""
+    for is_changed, method in ((change.version, "version"), (change.settings, "read_settings")):
+        if is_changed and not file.has(method):
+            return f"{file.name} has no method {method}(), by which a node would prove the change"
+    if any(_user(program) is not None for _, program in _sample_programs(file, plan)):
+        return "program() cannot be called again for a node whose folder belongs to another user"
+    return ""
+
+
+def _sample_programs(file: SystemFile, plan: Plan) -> Iterator[tuple[Node, Program]]:
+    """Yield a node of each role with its program. Its folder is temporary, and exists until the next one is yielded."""
     topology = topology_of(plan)
     addresses = {name: f"192.0.2.{number}" for number, name in enumerate(topology.nodes, 1)}
     for name, *_ in topology.roles.values():
         with tempfile.TemporaryDirectory(prefix="brokerlab-plan-") as folder:
             node = node_of(file, plan, name, addresses.__getitem__, Path(folder))
-            program = program_of(file, node)
-            if node.store.is_dir() and any(node.store.iterdir()):
-                raise PlanError(
-                    f"{file.place(file.system.program)}: program() writes into node.store, which only the node's own "
-                    "processes see; write into node.folder, or prepare the store with Program(before=[command])"
-                )
-            if program.container is not None:
-                reason = "the lab changes the time with a library of this machine, which a container lacks"
-                refused |= dict.fromkeys(kinds_with(Need.OWN_CLOCK), reason)
-                continue
-            executable = str(_executable(program.argv, program, node))
-            if is_go_program(Path(executable)) or static_program([executable]):
-                refused |= dict.fromkeys(
-                    kinds_with(Need.OWN_CLOCK),
-                    f"{Path(executable).name} is written in Go or linked statically, so it reads the time without the "
-                    "C library, where the lab changes it",
-                )
-    return refused
+            yield node, program_of(file, node)
 
 
 def _user(program: Program) -> User | None:

@@ -1,6 +1,7 @@
 """Loads a system file, checks it against the contract, and words its mistakes with the file's name and line."""
 
 import ast
+import contextlib
 import dataclasses
 import graphlib
 import hashlib
@@ -19,8 +20,10 @@ from lab.errors import LabError, PlanError, SetupError
 from lab.plans.plan import BROKER, DIGEST_KEY, SHIPPED_SYSTEMS, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import PROXY, property_text
+from lab.systems.changes import later_plans
 from lab.systems.files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
 from lab.systems.files.call_thread import NoReturnError
+from lab.systems.files.weakest_promise import weakest_promise
 from lab.systems.words import Words
 from nemesis.targets import WORDS as TARGET_WORDS
 
@@ -47,6 +50,10 @@ OPTIONAL_METHODS: Final = {
     "version": ("node",),
     "read_settings": ("node", "topic"),
     "delete_topics": ("node",),
+    "step_down": ("node", "topic"),
+    "why_unsupported": ("version", "next_version"),
+    "features": ("node",),
+    "finalize": ("node",),
     "topics": ("node",),
     "guide": ("nodes",),
     "habits": ("settings", "sent", "received"),
@@ -66,6 +73,7 @@ PIPELINE_METHODS: Final = {"consumed": ("topic", "position"), "progress": ("topi
 PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
 """The methods that take the number of a partition as their last argument, in a system that has several."""
 LATER_NAMES: Final = (
+    "step_down", "why_unsupported", "features", "finalize",
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
     "habits", "transactor",
 )  # fmt: skip
@@ -240,7 +248,15 @@ class SystemFile:
         return settings
 
     def promise(self, plan: Plan) -> Promise:
-        """Return what an acknowledgement promises with the plan's settings. Raises PlanError."""
+        """Return what an acknowledgement promises with the plan's settings, and with those that its rolls give to the
+        nodes. Raises PlanError."""
+        promises = [self._promise(plan)]
+        for later in later_plans(plan):
+            with contextlib.suppress(PlanError):  # the check of that roll reports it
+                promises.append(self._promise(later))
+        return weakest_promise(promises) if promises[1:] else promises[0]
+
+    def _promise(self, plan: Plan) -> Promise:
         settings, nodes = self.settings(plan), plan.cluster.replicas
         promise: object = self.call_now("promise", lambda: self.system.promise(settings, nodes))
         place = f"{self.place(self.system.promise)}: promise()"
@@ -407,7 +423,13 @@ def _role_mistakes(roles: list[Role]) -> list[str]:
     """Return what a list of roles needs and does not have."""
     names = [role.name for role in roles]
     taken = {*TARGET_WORDS, REPLICA, "monitor", "partition", "site"}
-    taken -= {"producer", "producers", "consumer", "consumers"}  # in a fault, a role with such a name comes first
+    taken -= {
+        "producer",
+        "producers",
+        "consumer",
+        "consumers",
+        "cluster",
+    }  # in a fault, a role of that name comes first
     mistakes = []
     for role in roles:
         if not isinstance(role.name, str) or not ROLE_NAME.fullmatch(role.name):

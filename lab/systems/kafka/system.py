@@ -19,7 +19,6 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic  # type:
 
 from lab.systems.files.api import (
     Delivery,
-    Limit,
     NeverComplete,
     Node,
     NoSuchTopic,
@@ -32,9 +31,11 @@ from lab.systems.files.api import (
     Words,
 )
 from lab.systems.kafka import programs
+from lab.systems.kafka.features import FINALIZED, METADATA_VERSION, SUPPORTED, feature_levels, raise_feature
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.java.clients import JavaMember, JavaProducer, JavaTransactor
 from lab.systems.kafka.java.process import java_command
+from lab.systems.kafka.log_limits import limits_of, why_unreadable
 from lab.systems.kafka.protocol import (
     EARLIEST,
     FIRST_IDS,
@@ -85,11 +86,6 @@ ACKS = ("client.producer.acks", "client.acks", "client.request.required.acks", "
 MIN_IN_SYNC = ("topic.min.insync.replicas", "min.insync.replicas")
 UNCLEAN = ("topic.unclean.leader.election.enable", "unclean.leader.election.enable")
 FLUSH = ("topic.flush.messages", "log.flush.interval.messages")
-RETENTION_S = {  # the seconds in one unit of each
-    "topic.retention.ms": 0.001, "log.retention.ms": 0.001, "log.retention.minutes": 60, "log.retention.hours": 3600,
-}  # fmt: skip
-RETENTION_BYTES = ("topic.retention.bytes", "log.retention.bytes")
-BATCH_OVERHEAD = 74  # the most bytes of a batch with one record, beside the record's value
 STANDSTILL_S = 20.0  # so long stored() waits for the high watermark; by default a dead follower holds it for 9 s
 JAVA = "java"
 BATCH = 20  # a consumer takes up to so many waiting messages at once
@@ -102,6 +98,7 @@ class System:
     partitioned = True
     election_s = 30.0  # the controllers elect their own leader, and then wait 9 s for the broker's heartbeat
     start_s = 120.0
+    final_step = f"raising {METADATA_VERSION}"
     consumer_reconnects = True
     other_settings = True
     settings: Mapping[str, str] = {  # those from which the promise follows
@@ -270,7 +267,15 @@ class System:
         return active_controller(node) == node_id(node)
 
     def version(self, node: Node) -> str:
-        return str(re.findall(r"Kafka version: (\S+)", (node.folder / "stderr").read_text(errors="replace"))[0])
+        return str(re.findall(r"Kafka version: (\S+)", (node.folder / "stderr").read_text(errors="replace"))[-1])
+
+    def features(self, node: Node) -> dict[str, int]:
+        return feature_levels(node, FINALIZED)
+
+    def finalize(self, node: Node) -> dict[str, int]:
+        newest = feature_levels(node, SUPPORTED)[METADATA_VERSION]
+        raise_feature(node, METADATA_VERSION, newest)
+        return {METADATA_VERSION: newest}
 
     def read_settings(self, node: Node, topic: str) -> dict[str, str | None]:
         admin, reported = AdminClient(options([node])), dict[str, str | None]()
@@ -471,33 +476,6 @@ def client_settings(settings: Settings) -> dict[str, Any]:
     once = {"enable.idempotence": True} if is_idempotent else {"retries": 0}
     others = {key: value for key, value in given.items() if key not in ACKS}
     return {"linger.ms": 0, **once, **others, "acks": settings[in_force(settings, ACKS)]}
-
-
-def limits_of(settings: Settings) -> list[Limit]:
-    """Return the retention that the plan has set; -1 means none. No run lasts for the default of seven days."""
-    if "delete" not in settings.get("topic.cleanup.policy", settings.get("log.cleanup.policy", "delete")):
-        return []
-    limits = []
-    for names in (RETENTION_S, RETENTION_BYTES):
-        name = next((name for name in names if name in settings), "")
-        if not settings.get(name, "").isdecimal():
-            continue
-        setting, amount = f"{name}={settings[name]}", int(settings[name])
-        if name in RETENTION_S:
-            limits.append(Limit(setting, age_s=amount * RETENTION_S[name]))
-        else:
-            limits.append(Limit(setting, size=amount, overhead=BATCH_OVERHEAD))
-    return limits
-
-
-def why_unreadable(settings: Settings) -> str:
-    """Return why a replica's messages cannot be read without the client library; empty if they can."""
-    if tuple(map(int, re.findall(r"\d+", settings.version or "4.1"))) < (2, 4):
-        return "before Kafka 2.4 a follower answers no consumer"
-    for name, value in settings.items():
-        if name.endswith(("compression.type", "compression.codec")) and value.lower() in ("snappy", "lz4"):
-            return f"the lab cannot read a single replica with {name}={value}"
-    return ""
 
 
 def is_on(settings: Settings, name: str, default: bool) -> bool:

@@ -218,6 +218,11 @@ class System:
     def version(self, node: Node) -> str:
         return str(monitoring(node, "varz")["version"])
 
+    def why_unsupported(self, version: str, next_version: str) -> str:
+        present, following = (tuple(map(int, re.findall(r"\d+", one))) for one in (version, next_version))
+        is_too_old = present >= (2, 10) and following < (2, 9, 22)
+        return "NATS supports going back from 2.10 only to 2.9.22 or later." if is_too_old else ""
+
     def read_settings(self, node: Node, topic: str) -> dict[str, object]:
         """Return what the monitoring pages tell; a value that only has other units is returned as given."""
         server = monitoring(node, "varz")
@@ -226,6 +231,8 @@ class System:
         reported |= {name: server[name] for name in ("max_control_line", "write_deadline", "ping_interval")}
         reported["jetstream.max_file_store"] = jetstream["max_storage"]
         reported["jetstream.max_memory_store"] = jetstream["max_memory"]
+        if "pool_size" in server.get("cluster", {}):
+            reported["cluster.pool_size"] = server["cluster"]["pool_size"]
         if "sync_interval" in jetstream:
             is_always = jetstream.get("sync_always")
             reported["jetstream.sync_interval"] = "always" if is_always else jetstream["sync_interval"]

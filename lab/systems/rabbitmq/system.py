@@ -37,7 +37,7 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
-from lab.systems.rabbitmq import empty_node, erlang
+from lab.systems.rabbitmq import empty_node, erlang, upgrades
 from lab.systems.servers import SERVERS, server_folder
 
 COOKIE = "brokerlab"  # the nodes can be reached only inside the lab's namespaces
@@ -133,6 +133,7 @@ class System:
     words = Words(topic="queue")
     election_s = ELECTION_S
     start_s = 180.0  # after all nodes were down, each waits for the tables of the others in steps of 30 s
+    final_step = "enabling all feature flags"
     positions = False
     other_settings = True
     virtual_host = "/"
@@ -263,6 +264,21 @@ class System:
 
     def version(self, node: Node) -> str:
         return str(self.ask(node, "list_to_binary(rabbit_misc:version())"))
+
+    def why_unsupported(self, version: str, next_version: str) -> str:
+        return upgrades.why_unsupported(version, next_version)
+
+    def step_down(self, node: Node, topic: str) -> None:
+        """Do what `rabbitmq-upgrade drain` does. The node leaves that mode when it starts. A classic queue stays."""
+        if node.settings["topic.x-queue-type"] != "quorum":
+            raise RuntimeError("a classic queue cannot move to another node")
+        self.ask(node, upgrades.DRAIN)
+
+    def features(self, node: Node) -> Any:
+        return self.ask(node, upgrades.FEATURE_FLAGS)
+
+    def finalize(self, node: Node) -> dict[str, str]:
+        return dict.fromkeys(self.ask(node, upgrades.ENABLE_ALL), "enabled")
 
     def read_settings(self, node: Node, topic: str) -> dict[str, str | None]:
         """Return the node's simple values and the queue's arguments. A queue takes an argument that its type does not

@@ -16,6 +16,7 @@ from lab.recording.rundir import RunDir
 from lab.systems.contract import Abilities, Declaration, NodeRole, Startup, View, Views
 from lab.systems.programs import ProgramGuide
 from lab.systems.rocketmq.calls import ReadsStores
+from lab.systems.rocketmq.changes import NodeChanges, weakest_plan
 from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.consumer_group_state import ConsumerGroupState
 from lab.systems.rocketmq.description import description
@@ -56,6 +57,7 @@ class RocketMQ:
 
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> None:
         self._plan = plan
+        self._promising = weakest_plan(plan)
         self._topology = topology
         self._folder = folder
         self._hosts = hosts
@@ -84,6 +86,7 @@ class RocketMQ:
             replicas=logs,
             promotion=self._promotion if is_appointed else None,
             membership=None if is_appointed else nodes,
+            changes=NodeChanges(topology, nodes),
             routes=nodes,
             consumer_groups=ConsumerGroupState(plan, topology, nodes, logs.dumps),
             election_logs=None if is_appointed else self,
@@ -103,7 +106,7 @@ class RocketMQ:
         if node not in self._topology.proxies:
             return self.nodes.prepare(node)
         address = self._hosts.address(node)
-        return prepare_proxy(self._plan, node, self._folder.node(node), address, self.nodes.name_servers)
+        return prepare_proxy(self.nodes.plan_of(node), node, self._folder.node(node), address, self.nodes.name_servers)
 
     async def set_up(self, startup: Startup) -> None:
         """See `System`."""
@@ -132,12 +135,12 @@ class RocketMQ:
 
     def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
         """See `System`."""
-        claims, untested = claims_of(self._plan), untested_text(ROCKETMQ, self._plan.versions.get(ROCKETMQ, ""))
+        claims, untested = claims_of(self._promising), untested_text(ROCKETMQ, self._plan.versions.get(ROCKETMQ, ""))
         return msgspec.structs.replace(claims, caveats=[*claims.caveats, untested]) if untested else claims
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`. Every node of a group is a replica."""
-        return description(self._plan, self._topology, self.nodes)
+        return description(self._promising, self._topology, self.nodes)
 
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:
         """See `System`."""
@@ -176,12 +179,14 @@ class RocketMQ:
         return ";".join(f"{self._hosts.address(node)}:{PROXY_PORT}" for node in self._topology.proxies)
 
     def _guarantee(self, group: Group, node: str, copies_at_most: Mapping[str, int]) -> Guarantee:
-        plan, settings = self._plan, settings_of(self._plan, master=True)
+        plan, settings = self._promising, settings_of(self._promising, master=True)
         if plan.cluster.mode == DLEDGER:
             copies = min(majority(len(group.nodes)), copies_at_most.get(group.name, len(group.nodes)))
             return Guarantee(copies, flush_of(settings, plan.cluster) == "SYNC_FLUSH")
         assigned = self._promotion.old_files.get(node) or self.nodes.assigned(node)
         copies, flush = send_ok_guarantee(plan, settings | {"brokerRole": assigned.role})
+        if plan is not self._plan:  # a roll may give the master a weaker role
+            copies = min(copies, send_ok_guarantee(plan, settings)[0])
         may_answer = assigned.master or plan.cluster.mode == CONTROLLER  # a controller may appoint any of them
         return Guarantee(copies if may_answer else 1, flush == "SYNC_FLUSH")
 

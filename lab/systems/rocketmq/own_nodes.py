@@ -19,9 +19,11 @@ from lab.systems.rocketmq.calls import Assigned, Listing, LogPattern, LogPiece, 
 from lab.systems.rocketmq.dledger import LEADER, elects, listings, member_id, member_settings, raft_view
 from lab.systems.rocketmq.elections import elections
 from lab.systems.rocketmq.log_entries import LogEntry, plain_entries
+from lab.systems.rocketmq.own_releases import CODE_FILE, code_folder, node_command
 from lab.systems.rocketmq.send_ok import flush_of, settings_of
+from lab.version import VERSION
 from nemesis.world import LeverError, ProofTimeouts
-from nodes.client.node_admin import NodeAdmin
+from nodes.client.node_admin import NodeAdmin, read_settings
 from nodes.client.outcomes import LocalCode, refusal
 from nodes.client.results import CommandFailed, Outcome
 from nodes.client.routes import MASTER_ID
@@ -69,6 +71,7 @@ class PythonSystem:
         self._folder = folder
         self._hosts = hosts
         self._assigned: dict[str, Assigned] = {}
+        self._changed_plans: dict[str, Plan] = {}
         self._clients: dict[tuple[str, str], RemotingClient] = {}
         for group in topology.groups:
             role = property_text(plan.master.get("brokerRole", plan.broker.get("brokerRole", "ASYNC_MASTER")))
@@ -99,6 +102,30 @@ class PythonSystem:
         """Change that role; this takes effect with `prepare` and the next start."""
         self._assigned[node] = part
 
+    def plan_of(self, node: str) -> Plan:
+        """Return the plan that has the node's present version and settings."""
+        return self._changed_plans.get(node, self._plan)
+
+    def use(self, node: str, plan: Plan) -> None:
+        """Give the node the version and the settings of this plan; this takes effect with `prepare`."""
+        roles = [settings_of(one, master=True).get("brokerRole", "ASYNC_MASTER") for one in (self.plan_of(node), plan)]
+        if roles[0] != roles[1] and node in self._assigned and self._assigned[node].master:
+            self._assigned[node] = Assigned(roles[1], 0)
+        self._changed_plans[node] = plan
+
+    def version_of(self, node: str) -> str:
+        """Return the version with which the node is prepared."""
+        return self.plan_of(node).cluster.version or VERSION
+
+    def takes(self, node: str, key: str) -> bool:
+        """Return whether the node's plan gives it a setting."""
+        plan = self.plan_of(node)
+        if node in self._topology.namesrvs:
+            return key in plan.namesrv
+        return key in settings_of(plan, master=self._assigned[node].master) and (
+            key != "brokerRole" or self._assigned[node].master
+        )
+
     def prepare(self, node: str) -> NodeSpec:
         """Write the node's property file with its present role; the store is not changed."""
         folder = self._folder.node(node)
@@ -108,7 +135,9 @@ class PythonSystem:
         settings = self._namesrv(node) if kind == "namesrv" else self._broker(node)
         conf.write_text(write_properties(settings), encoding="utf-8")
         log = str(folder / "log.jsonl")
-        argv = tuple(python_command("nodes", kind, "-c", str(conf), "--log", log, "--name", node))
+        argv = node_command(
+            self.plan_of(node).cluster.version, folder, kind, "-c", str(conf), "--log", log, "--name", node
+        )
         return NodeSpec(
             name=node,
             host=node,
@@ -127,7 +156,7 @@ class PythonSystem:
         if group is None:
             raise KeyError(node)
         part = self._assigned[node]
-        settings = settings_of(self._plan, master=part.master)
+        settings = settings_of(self.plan_of(node), master=part.master)
         settings |= {
             "brokerClusterName": CLUSTER,
             "brokerName": group.name,
@@ -148,7 +177,7 @@ class PythonSystem:
         return settings
 
     def _namesrv(self, node: str) -> dict[str, str]:
-        settings = {key: property_text(value) for key, value in self._plan.namesrv.items()}
+        settings = {key: property_text(value) for key, value in self.plan_of(node).namesrv.items()}
         settings |= {
             "listenPort": str(NAMESRV_PORT),
             "bindAddress": "0.0.0.0",  # of its own host; RocketMQ's documents ask localhost:9876 there
@@ -208,6 +237,24 @@ class PythonSystem:
         """Return a broker's answer to LAB_STATUS; None if it does not answer."""
         body = await answer_of(self._admin().lab_status(node))
         return None if body is None else read_status(node, body, self._topology.group_of(node))
+
+    async def reported_version(self, node: str) -> tuple[str, list[str]]:
+        """Return the version that a running node reports, and a sentence if that is not the one of its plan. Raises
+        LeverError if it does not answer. Our nodes tell the folder of their code."""
+        try:
+            folder = (self._folder.node(node) / CODE_FILE).read_text(encoding="utf-8")
+        except OSError:
+            raise LeverError(f"{node} has not told the folder of its code") from None
+        is_meant = folder == str(code_folder(self.plan_of(node).cluster.version))
+        return folder, [] if is_meant else [f"{node} runs the code in {folder}, not {self.version_of(node)}"]
+
+    async def reported_settings(self, node: str) -> Mapping[str, str]:
+        """Return the settings that a running node reports. Raises LeverError if it does not answer."""
+        is_namesrv = node in self._topology.namesrvs
+        question = request(RequestCode.GET_NAMESRV_CONFIG if is_namesrv else RequestCode.GET_BROKER_CONFIG)
+        if (answer := await self._call(node, question, READ_TIMEOUT_S)) is None or answer.code != ResponseCode.SUCCESS:
+            raise LeverError(f"{node} does not report its settings")
+        return read_settings(answer)
 
     async def visit(self, node: str) -> None:
         """Connect, send one request, and disconnect."""

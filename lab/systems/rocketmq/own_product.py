@@ -1,11 +1,13 @@
 """brokerlab's own nodes as a product."""
 
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Final
 
 from lab.plans.mistakes import SYSTEM, Mistake
-from lab.plans.plan import Plan
+from lab.plans.plan import Plan, names_folder
 from lab.systems.product import Review
+from lab.systems.rocketmq.own_releases import code_folder
 from lab.systems.rocketmq.product import RocketMQProduct
 
 
@@ -21,12 +23,16 @@ class OwnNodes(RocketMQProduct):
     def version(self, plan: Plan) -> str:
         from lab.version import VERSION  # under this system's name, a plan has the version of the interpreter
 
-        return VERSION
+        return plan.cluster.version or VERSION
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
-        if plan.cluster.version:
-            mistake = f"cluster.version = {plan.cluster.version!r} is of system rocketmq: --system rocketmq"
-            yield Mistake(mistake, ("cluster", "version"), (SYSTEM,))
+        version, place = plan.cluster.version, ("cluster", "version")
+        if code_folder(version) is None and names_folder(version) and not Path(version, "lib").is_dir():
+            yield Mistake(f"cluster.version = {version!r}: that folder has no package nodes of brokerlab", place)
+        elif code_folder(version) is None:
+            yield Mistake(f"cluster.version = {version!r} is of system rocketmq: --system rocketmq", place, (SYSTEM,))
+        elif version and plan.simulated:
+            yield Mistake(f"cluster.version = {version!r}: a simulated run has no other code than the lab's", place)
         yield from super().mistakes(plan)
 
     def settings_review(self, plan: Plan) -> Review:

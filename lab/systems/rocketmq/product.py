@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE
+from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE, names_folder
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 
 if TYPE_CHECKING:
@@ -102,10 +102,19 @@ class RocketMQProduct(Product):
             return plan
         return replace(plan, cluster=replace(plan.cluster, spares=SPARES))
 
+    def foreign_programs(self, plan: Plan) -> list[str]:
+        from lab.systems.changes import later_plans
+
+        versions = dict.fromkeys(stage.cluster.version for stage in (plan, *later_plans(plan, self.changed)))
+        return [
+            f"the brokers and name servers in the folder {name}" for name in versions if name and names_folder(name)
+        ]
+
     def claims(self, plan: Plan) -> Claims:
+        from lab.systems.rocketmq.changes import weakest_plan
         from lab.systems.rocketmq.claims import claims_of
 
-        return claims_of(plan)
+        return claims_of(weakest_plan(plan))
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         from lab.systems.rocketmq.cluster import RocketMQ

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Final
 
 from lab.infrastructure import NodeSpec
-from lab.interpreter import python_command
 from lab.plans.plan import ROCKETMQ, Plan
 from lab.plans.topology import PROXY_PORT, property_text
 from lab.systems.rocketmq.own_nodes import CLUSTER
+from lab.systems.rocketmq.own_releases import node_command
 from nodes.differences import STRICT_KEY
 
 PROXY_OWN: Final = ("namesrvAddr", "grpcServerPort", "bindAddress", "rocketMQClusterName", "proxyMode")
@@ -49,7 +49,7 @@ def prepare_proxy(plan: Plan, node: str, folder: Path, address: str, name_server
     else:
         settings["bindAddress"] = address
         log = str(file.with_name("log.jsonl"))
-        argv = tuple(python_command("nodes", "proxy", "-c", str(file), "--log", log, "--name", node))
+        argv = node_command(plan.cluster.version, folder, "proxy", "-c", str(file), "--log", log, "--name", node)
         env, ping_s = {"PYTHONDONTWRITEBYTECODE": ""}, 1.0
     file.write_text(json.dumps(settings, indent=2) + "\n", encoding="utf-8")
     return NodeSpec(

@@ -62,6 +62,8 @@ VENDOR_ADVICE = {
 }
 NOT_THE_VENDORS = ("appendonly", "save", "repl-diskless-sync-delay", "down-after-milliseconds", "failover-timeout")
 """The settings for which `System.settings` has another value than the vendor."""
+REDIS = "redis-"  # in front of a version, for Redis in place of Valkey
+PAUSE_MS = 30_000
 UNITS = {"k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30, "b": 1}
 
 
@@ -131,7 +133,10 @@ class System:
 
     def program(self, node: Node) -> Program:
         installed = None if node.version else shutil.which("valkey-server") or shutil.which("redis-server")
-        binary = Path(installed or server_folder("valkey", node.version) / "bin" / "valkey-server")
+        name, version = (
+            ("redis", node.version.removeprefix(REDIS)) if is_redis(node.version) else ("valkey", node.version)
+        )
+        binary = Path(installed or server_folder(name, version) / "bin" / f"{name}-server")
         server, sentinel, _ = tables(node.settings)
         for name in server.keys() - self.settings.keys():
             if f"{name}\0".encode() not in binary.read_bytes():  # the program contains the names of its settings
@@ -219,9 +224,33 @@ class System:
             return messages(server.xrange(topic))
 
     def version(self, node: Node) -> str:
-        with server_of(node) as server:
+        is_sentinel = node.role == "sentinel" and not node.access
+        with connect(node.address, SENTINEL_PORT) if is_sentinel else server_of(node) as server:
             info = server.info("server")
         return str(info.get("valkey_version") or f"(Redis {info['redis_version']})")
+
+    def why_unsupported(self, version: str, next_version: str) -> str:
+        if is_redis(next_version) and not is_redis(version):
+            return "Valkey supports no way back to Redis."
+        is_newer = is_redis(version) and tuple(map(int, re.findall(r"\d+", version))) >= (7, 4)
+        return "Valkey reads the data of Redis only up to 7.2." if is_newer and not is_redis(next_version) else ""
+
+    def step_down(self, node: Node, topic: str) -> None:
+        """Have a Sentinel promote a replica that has everything. Before Valkey 9 it does not stop the master's writes
+        for that, so they are paused here."""
+        link, master_name = self.sentinel_link(node)
+        with link, server_of(node) as server:
+            try:
+                link.execute_command("SENTINEL", "FAILOVER", master_name, "COORDINATED")
+            except redis.ResponseError as error:
+                if "wrong number of arguments" not in str(error):
+                    raise
+                server.client_pause(PAUSE_MS, all=False)
+                link.execute_command("SENTINEL", "FAILOVER", master_name)
+
+    def sentinel_link(self, node: Node) -> tuple[Any, str]:
+        """Return a client of a Sentinel that does not end with this node, and its name for the master."""
+        return connect(next(address for address in sentinels_of(node) if address != node.address), SENTINEL_PORT), "lab"
 
     def read_settings(self, node: Node, topic: str) -> dict[str, str]:
         """Return what the server and a Sentinel report; a value that only has other units is returned as given."""
@@ -379,6 +408,10 @@ def similar(name: str, known: Sequence[str], cutoff: float = 0.6) -> str:
     return "".join(f"; did you mean {one}?" for one in get_close_matches(name, known, 1, cutoff))
 
 
+def is_redis(version: str) -> bool:
+    return version.startswith(REDIS)
+
+
 def may_evict(server: Mapping[str, str]) -> bool:
     """Return whether a server that lacks memory deletes keys without a time to live, and so whole streams."""
     return server.get("maxmemory-policy", "").lower().startswith("allkeys-")
@@ -426,10 +459,22 @@ def means(given: str, reported: str) -> bool:
 
 
 def written(path: Path, lines: Sequence[str]) -> Path:
-    """Write a configuration file unless it exists: Valkey rewrites it at each failover, and it must stay so."""
-    if not path.exists():
-        path.write_text("".join(f"{line}\n" for line in lines))
+    """Write a configuration file. Valkey rewrites it at each failover, and it must stay so; therefore an existing one
+    only gets the settings that have changed since the last call, as from an operator's editor."""
+    given = path.with_name(f"{path.name}.given")
+    before = given.read_text().splitlines() if given.exists() else []
+    changed = {setting_of(line) for line in set(before) ^ set(lines)}
+    if changed:
+        kept = [line for line in path.read_text().splitlines() if setting_of(line) not in changed] if before else []
+        path.write_text("".join(f"{line}\n" for line in (*kept, *(one for one in lines if setting_of(one) in changed))))
+        given.write_text("".join(f"{line}\n" for line in lines))
     return path
+
+
+def setting_of(line: str) -> tuple[str, ...]:
+    """Return the words with which a line of a configuration file names its setting."""
+    words = line.split()
+    return tuple(words[: 2 if words[:1] == ["sentinel"] else 1])
 
 
 def sentinels_of(node: Node) -> list[str]:

@@ -29,6 +29,7 @@ class FakeCluster:
             declaration=SimpleNamespace(fault_refusal=lambda fault: "", takes_settings_literally=False),
             abilities=Abilities(),
         )
+        self.restarts = SimpleNamespace()
         self.waits = asyncio.Event()
         self.busy = False
         self.closed_while_busy = None

@@ -122,6 +122,9 @@ class FakeCluster:
         self.calls.append("revive")
         return True, ""
 
+    def failed(self) -> tuple[str, ...]:
+        return ()
+
     def excluded(self) -> tuple[str, ...]:
         return self.gone
 

@@ -26,6 +26,9 @@ class Processes:
     def state(self, node: str) -> NodeState:
         return self.states[node]
 
+    def incarnation(self, node: str) -> int:
+        return 1
+
     async def kill(self, node: str, fault_id: str) -> str:
         assert fault_id == "D8"
         self.states[node] = NodeState.DEAD

@@ -62,7 +62,7 @@ def test_the_assumptions_say_what_is_not_promised():
     assert envelope_for(claims(1, 1, True, False, "never")).assumptions == (
         "An acknowledged message is on at least 1 node, written and not synced to disk.",
         "No other node takes over from a leader that fails.",
-        "Kills, partitions, pauses, slow links and held connections may hit any number of nodes at once.",
+        "Kills, partitions, pauses, slow links, held connections and rolls may hit any number of nodes at once.",
         (
             "Power cuts, flipped bits, failing disks and wiped disks are not tried: "
             "the only copy of a message may be lost."
@@ -111,12 +111,14 @@ def test_consecutive_seeds_try_every_family_and_each_has_few():
     assert search_plan(base, envelope, 7) == search_plan(base, envelope, 7)
 
 
-def test_holds_join_some_seeds_and_change_no_other_family():
+def test_holds_and_rolls_join_some_seeds_and_change_no_other_family():
     envelope = envelope_of(build_plan(DLEDGER, "test"))
-    without = dataclasses.replace(envelope, reach={kind: one for kind, one in envelope.reach.items() if kind != "hold"})
+    reach = {kind: one for kind, one in envelope.reach.items() if kind not in ("hold", "roll")}
+    without = dataclasses.replace(envelope, reach=reach)
     drawn = [drawn_families(envelope, seed) for seed in range(60)]
     assert 5 < sum("hold" in faults for faults in drawn) <= 20
-    others = [tuple(fault for fault in faults if fault != "hold") for faults in drawn]
+    assert 2 < sum("roll" in faults for faults in drawn) <= 15
+    others = [tuple(fault for fault in faults if fault not in ("hold", "roll")) for faults in drawn]
     assert others == [drawn_families(without, seed) for seed in range(60)]
 
 

@@ -184,6 +184,7 @@ EVERY_FAULT = [
     "line:leader,rate=1mbit,duplicate=5%,delay=10ms,reorder=25%",
     "hold:leader",
     "unplug:leader",
+    "roll:cluster",
     "transfer:follower",
     "add,back=yes",
     "remove:follower,back=yes",
@@ -192,7 +193,7 @@ EVERY_FAULT = [
 
 
 def test_every_kind_of_fault_is_tried_or_refused():
-    assert {fault.split(":")[0].split(",")[0] for fault in EVERY_FAULT} | {"starve", "block"} == set(KINDS)
+    assert {fault.split(":")[0].split(",")[0] for fault in EVERY_FAULT} | {"starve", "finalize", "block"} == set(KINDS)
 
 
 @pytest.mark.thorough

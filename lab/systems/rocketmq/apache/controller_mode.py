@@ -50,8 +50,8 @@ class RocketMQWithControllers(RocketMQSystem):
 
     def _settings(self, node: str) -> dict[str, str]:
         if self._kind(node) == "namesrv":
-            settings = {key: property_text(value) for key, value in self._plan.namesrv.items()}
-            return translated(self.release, "controller", settings) | {
+            settings = {key: property_text(value) for key, value in self.plan_of(node).namesrv.items()}
+            return translated(self.release_on(node), "controller", settings) | {
                 "listenPort": self.address(node).rpartition(":")[2],
                 "enableControllerInNamesrv": "true",
                 "controllerDLegerGroup": QUORUM,
@@ -145,7 +145,7 @@ class RocketMQWithControllers(RocketMQSystem):
             "slaves": list(slaves),
             # A slave does not report how much of its log is confirmed.
             "confirm": min([epochs.end, *acks]) if master else begin,
-            "copies": send_ok_guarantee(self._plan, settings_of(self._plan, master=True))[0] if master else 1,
+            "copies": send_ok_guarantee(self._plan, settings_of(self.plan_of(node), master=True))[0] if master else 1,
             "state": "serving" if epochs.broker_id >= 0 else "fenced",
         }
         return NodeStatus(

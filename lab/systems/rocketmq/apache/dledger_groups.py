@@ -6,6 +6,7 @@ from the store's files. A member serves once the broker has taken over the role 
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
@@ -41,8 +42,16 @@ class RocketMQWithDLedger(RocketMQSystem):
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> None:
         super().__init__(plan, topology, folder, hosts)
         self._log_files: dict[str, LedgerFiles] = {}
+        self._log_sizes: dict[str, list[dict[str, int]]] = {}  # of each node's logs, whenever it got another plan
 
     # --- configuration
+
+    def use(self, node: str, plan: Plan) -> None:
+        """Also note where the node's logs end, since its next release may write to another file."""
+        paths = {name: self._folder.node(node) / name for name in LOG_FILES}
+        sizes = {name: path.stat().st_size for name, path in paths.items() if path.is_file()}
+        self._log_sizes.setdefault(node, []).append(sizes)
+        super().use(node, plan)
 
     def _settings(self, node: str) -> dict[str, str]:
         settings = super()._settings(node)
@@ -141,7 +150,7 @@ class RocketMQWithDLedger(RocketMQSystem):
     def elections(self, node: str, start_ns: int, starts: Sequence[int]) -> Iterator[dict[str, Any]]:
         """Read the elections that DLedger wrote to the broker's logs, which do not use the run's clock."""
         del start_ns, starts
-        return elections_in(self._folder.node(node), node, self._group(node))
+        return elections_in(self._folder.node(node), node, self._group(node), self._log_sizes.get(node, ()))
 
     async def hand_over(self, leader: str, node: str) -> str:
         """Send LEADERSHIP_TRANSFER with the present term."""
@@ -209,20 +218,20 @@ class RocketMQWithDLedger(RocketMQSystem):
         return await self._call(node, question, timeout_s, port=MEMBER_PORT)
 
 
-def elections_in(folder: Path, node: str, group: Group) -> Iterator[dict[str, Any]]:
+def elections_in(
+    folder: Path, node: str, group: Group, sizes: Sequence[Mapping[str, int]] = ()
+) -> Iterator[dict[str, Any]]:
     """Yield the election events in one node's logs in ``folder``, in their order: which node led which term.
 
     The logs have only wall-clock times, so the events have none. Votes are not in the voter's log, but in the member's
-    status. Source: DLedger 0.3.1.2, class DLedgerLeaderElector.
+    status. Source: DLedger 0.3.1.2, class DLedgerLeaderElector. ``sizes`` has those of the files at each change of the
+    node's release, by which the parts of several files are put in order.
     """
-    for name in LOG_FILES:
-        path = folder / name
-        if not path.is_file():
-            continue
-        with path.open(encoding="utf-8", errors="replace") as lines:
-            for line in lines:
-                match = _CHANGE.search(line)
-                if match is not None and match["member"] == member_id(node) and int(match["term"]) >= 0:
+    logs = {name: (folder / name).read_bytes() for name in LOG_FILES if (folder / name).is_file()}
+    for begins, ends in pairwise([{}, *sizes, {name: len(log) for name, log in logs.items()}]):
+        for name, log in logs.items():
+            for match in _CHANGE.finditer(log[begins.get(name, 0) : ends.get(name, 0)].decode(errors="replace")):
+                if match["member"] == member_id(node) and int(match["term"]) >= 0:
                     yield _event(match, node, group)
 
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import MASTER_SLAVE, ROCKETMQ, Plan, names_folder
+from lab.plans.plan import MASTER_SLAVE, ROCKETMQ, Plan
 from lab.systems.known_losses import KnownLoss
 from lab.systems.product import RELEASE_TIME_LIMIT, Choices, Review
 from lab.systems.rocketmq.apache.download import ReleaseDownload
@@ -20,6 +20,7 @@ from lab.systems.rocketmq.product import RocketMQProduct
 if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.file_reading import Reader
+    from nemesis.restarting import Change
 
 
 class ApacheRocketMQ(RocketMQProduct):
@@ -54,9 +55,9 @@ class ApacheRocketMQ(RocketMQProduct):
 
         return Review(*setting_mistakes(self._with_release(plan)))
 
-    def foreign_programs(self, plan: Plan) -> list[str]:
-        folder = plan.cluster.version
-        return [f"the brokers and name servers in the folder {folder}"] if names_folder(folder) else []
+    def changed(self, plan: Plan, change: Change) -> Plan:
+        versions = {name: version for name, version in plan.versions.items() if name != ROCKETMQ}
+        return self._with_release(super().changed(replace(plan, versions=versions), change))
 
     def _release_versions(self, plan: Plan) -> dict[str, str]:
         return {ROCKETMQ: release_of(plan).version}

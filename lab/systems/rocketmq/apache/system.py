@@ -22,7 +22,7 @@ from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology, pro
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.apache.jvm_programs import java_program
 from lab.systems.rocketmq.apache.property_keys import differences, translated
-from lab.systems.rocketmq.apache.release import release_of
+from lab.systems.rocketmq.apache.release import Release, release_of
 from lab.systems.rocketmq.apache.store_files import StoreFiles
 from lab.systems.rocketmq.calls import Assigned, LogPattern, LogPiece, NodeStatus, queue_of
 from lab.systems.rocketmq.own_nodes import CLUSTER, DELAYED, OPEN_TRANSACTIONS, READ_TIMEOUT_S, PythonSystem, answer_of
@@ -84,6 +84,7 @@ class RocketMQSystem(PythonSystem):
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> None:
         self.release = release_of(plan)
         self.name = f"rocketmq {self.release.version}"
+        self._changed_releases: dict[str, Release] = {}
         self._terms = dict.fromkeys((group.name for group in topology.groups), 0)
         self._master_terms = {group.master: 0 for group in topology.groups}  # the term in which each node became master
         self._created: set[tuple[str, str]] = set()
@@ -104,13 +105,26 @@ class RocketMQSystem(PythonSystem):
             self._master_terms[node] = self._terms[group.name]
         super().assign(node, part)
 
+    def release_on(self, node: str) -> Release:
+        """Return the release with which the node is prepared."""
+        return self._changed_releases.get(node, self.release)
+
+    def use(self, node: str, plan: Plan) -> None:
+        """Give the node the release and the settings of this plan. Raises SetupError if that release is missing."""
+        self._changed_releases[node] = release_of(plan)
+        super().use(node, plan)
+
+    def version_of(self, node: str) -> str:
+        """Return the number of the node's release, also if the plan names a folder."""
+        return self.release_on(node).version
+
     def prepare(self, node: str) -> NodeSpec:
         """Write the node's property file with its present role; the store is not changed."""
         folder = self._folder.node(node).resolve()
         folder.mkdir(parents=True, exist_ok=True)
         kind = self._kind(node)
         (folder / f"{kind}.conf").write_text(write_properties(self._settings(node)), encoding="utf-8")
-        program = java_program(self.release, kind, folder, QUICK_START[self.release.line])
+        program = java_program(self.release_on(node), kind, folder, QUICK_START[self.release_on(node).line])
         return NodeSpec(
             name=node,
             host=node,
@@ -126,13 +140,13 @@ class RocketMQSystem(PythonSystem):
 
     def _settings(self, node: str) -> dict[str, str]:
         if self._kind(node) == "namesrv":
-            settings = {key: property_text(value) for key, value in self._plan.namesrv.items()}
-            return translated(self.release, "namesrv", settings) | {"listenPort": str(NAMESRV_PORT)}
+            settings = {key: property_text(value) for key, value in self.plan_of(node).namesrv.items()}
+            return translated(self.release_on(node), "namesrv", settings) | {"listenPort": str(NAMESRV_PORT)}
         group = self._topology.group_of(node)
         if group is None:
             raise KeyError(node)
         part = self._assigned[node]
-        settings = translated(self.release, "broker", settings_of(self._plan, master=part.master))
+        settings = translated(self.release_on(node), "broker", settings_of(self.plan_of(node), master=part.master))
         settings |= {
             "brokerClusterName": CLUSTER,
             "brokerName": group.name,
@@ -170,6 +184,16 @@ class RocketMQSystem(PythonSystem):
         """Return the settings of the broker's file that must not change while it runs."""
         return self._settings(node)
 
+    async def reported_version(self, node: str) -> tuple[str, list[str]]:
+        """Return the version in a broker's runtime information. A name server tells none."""
+        if self._kind(node) == "namesrv":
+            return "", []
+        if (runtime := await self._runtime(node)) is None:
+            raise LeverError(f"{node} does not report its version")
+        version = runtime.get("brokerVersionDesc", "").removeprefix("V").replace("_", ".")
+        is_meant = version.partition(".SNAPSHOT")[0] == self.version_of(node).partition("-")[0]
+        return version, [] if is_meant else [f"{node} reports the version {version}, not {self.version_of(node)}"]
+
     async def visit(self, node: str) -> None:
         """Do nothing: memory that a release leaks for closed connections is no finding, and its JVMs are busy."""
 
@@ -193,11 +217,11 @@ class RocketMQSystem(PythonSystem):
         master = role in ("SYNC_MASTER", "ASYNC_MASTER")
         slaves = await self._slaves(node) if master else ()
         acks = [int(slave["ack"]) for slave in slaves if slave["connected"]]
-        copies = copies_of(settings_of(self._plan, master=True) | {"brokerRole": role}) if master else 1
+        copies = copies_of(settings_of(self.plan_of(node), master=True) | {"brokerRole": role}) if master else 1
         # A master that was replaced but still runs keeps its own, older term.
         term = (self._master_terms.get(node, 0) if master else self._terms[group.name], "")
         begin, end = ends_of(runtime)
-        if slaves and not end and self.release.line == 4:  # with an empty log every slave seems to have caught up
+        if slaves and not end and self.release_on(node).line == 4:  # with an empty log all slaves seem caught up
             reporting = await self._read(reporting_slaves, self._folder.node(node) / "broker-release.log")
             slaves = tuple({**slave, "compared": slave["peer"] in reporting} for slave in slaves)
         queues = await self._read(self._store(node).queues)
@@ -261,7 +285,7 @@ class RocketMQSystem(PythonSystem):
         if half_end := master.queues.get(f"{HALF_TOPIC}@0", {}).get("max", 0):
             unread = half_end - (await self.committed(node, HALF_READER, HALF_TOPIC, 0) or 0)
             reasons += [OPEN_TRANSACTIONS.format(count=f"up to {unread}", node=node)] if unread > 0 else []
-        if self.release.line == 4:
+        if self.release_on(node).line == 4:
             return reasons
         runtime, answer = await self._runtime(node), await self._call(node, request(RequestCode.GET_TIMER_METRICS))
         if runtime is None or answer is None:

@@ -15,6 +15,8 @@ _REJOIN = "; with rejoin=yes a destroyed one starts again empty"
 
 def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> None:
     """Raise PlanError for a fault that RocketMQ does not allow in the plan's mode."""
+    if spec.effects.has(Need.FINAL_STEP):
+        raise PlanError(f"{spec.text}: an upgrade of RocketMQ has no final step")
     if plan.cluster.mode == CONTROLLER:
         _registered_members(spec)
     by_call = spec.effects.has(Need.PROMOTION) and plan.cluster.promote_by != "restart"

@@ -40,6 +40,8 @@ class ValkeyInContainers(shipped.System):
                 login = login_arguments(known[int(facts["sentinel_login"])])
                 self._sentinels[name] = int(facts["sentinel_port"]), login, facts["master_name"]
         self._master = ""  # the last server that has called itself so
+        if not self._sentinels:
+            self.step_down = None  # type: ignore[assignment]
         self._epochs: dict[str, int] = {}  # the last in which a Sentinel has named each server as the master
         self.election_s = shipped.failover_s(self.settings) if self._sentinels else None  # type: ignore[assignment]
 
@@ -112,6 +114,12 @@ class ValkeyInContainers(shipped.System):
             except (redis.RedisError, RuntimeError) as error:
                 failure = error
         raise failure
+
+    def sentinel_link(self, node: Node) -> tuple[Any, str]:
+        """Return a client of a Sentinel, if possible of another service than this node, and its name for the master."""
+        sentinel = min(self._sentinels, key=lambda name: name == node.name)
+        port, login, master_name = self._sentinels[sentinel]
+        return shipped.connect((node.roles.get("sentinel") or node.peers)[sentinel], port, **login), master_name
 
     def _view(self, node: Node, sentinel: str) -> Any:
         port, login, master_name = self._sentinels[sentinel]

@@ -1,0 +1,38 @@
+"""Checks the versions and settings that rolls give to the nodes, in the same way as those that the nodes begin with."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from lab.errors import PlanError
+from lab.plans.fault_tables import Nemesis
+from lab.plans.mistakes import Mistake
+from lab.plans.plan import Plan
+from lab.systems.changes import changes_of
+from lab.systems.registry import product_of
+from nemesis.restarting import Change
+
+
+def roll_mistakes(plan: Plan) -> Iterator[Mistake]:
+    """Yield a mistake for each change with which the nodes cannot run. Raises SetupError if a server is missing."""
+    stage = plan
+    for place, change in changes_of(plan):
+        try:
+            stage = checked_change(stage, change)
+        except PlanError as error:
+            yield Mistake(str(error), place)
+
+
+def checked_change(plan: Plan, change: Change) -> Plan:
+    """Return the plan of the nodes after a change, without faults. Raises PlanError if they cannot run so, and
+    SetupError if their server is missing."""
+    product, calm = product_of(plan), replace(plan, fault=(), nemesis=Nemesis())
+    if outside := [key for key in change.settings if key.startswith(("topic.", "client."))]:
+        raise PlanError(f"roll: {outside[0]} is no setting of the servers, so no restart changes it")
+    if reason := product.change_refusal(calm, change):
+        raise PlanError(f"roll: {reason}")
+    changed = product.changed(calm, change)
+    mistakes = [*product.mistakes(changed), *product.settings_review(changed).mistakes]
+    if mistakes := mistakes or [*product.installed_review(changed).mistakes]:
+        raise PlanError(f"after the roll: {'; '.join(mistake.words for mistake in mistakes)}")
+    return changed

@@ -1,0 +1,241 @@
+"""Restarts of nodes as an operator makes them. Implements `nemesis.restarting.Restarts` through the contract."""
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from checkers.facts.restarts import FAILED_START, FailedStart
+from checkers.report.passwords import masked_line
+from lab.errors import LabError
+from lab.infrastructure import NodeExit
+from lab.plans.plan import Plan
+from lab.recording.rundir import RunDir
+from lab.run.members import Members
+from lab.run.node_watch import USUAL_LOG_FILES
+from lab.run.readiness import reasons_not_level
+from lab.run.roles import Roles
+from lab.run.running_cluster import RunningCluster
+from lab.run.start_logs import cause_since, log_sizes
+from lab.systems import product_of
+from lab.systems.contract import Changes, Features
+from nemesis.effects import Need
+from nemesis.restarting import Change, Reported
+from nemesis.vocabulary import kinds_with
+from nemesis.world import LeverError, NodeState, PortState
+
+DOWN_S: Final = 1.0
+SENDS_WHILE_DOWN: Final = 30
+"""More than the gate attempts_per_fault demands by default."""
+DOWN_MOST_S: Final = 10.0
+HANDOVER_S: Final = 15.0  # until the cluster names another leader
+
+
+class NodeRestarts:
+    """Knows with which version and settings each node runs, and what it had logged before its last start.
+
+    ``record`` writes an event of the lab to the history.
+    """
+
+    def __init__(
+        self,
+        cluster: RunningCluster,
+        roles: Roles,
+        members: Members | None,
+        folder: RunDir,
+        is_supervised: Callable[[str], bool],
+    ) -> None:
+        self._cluster = cluster
+        self._roles = roles
+        self._members = members
+        self._folder = folder
+        self._is_supervised = is_supervised
+        self.record: Callable[[str, object], object] = lambda f, value: None
+        self.newest_plan = cluster.plan  # of the node that was changed last
+        self._plans: dict[str, list[Plan]] = {}  # of each changed node: its plans, the present one last
+        self._untried: dict[str, tuple[str, Change]] = {}  # the former version and the change, until it has run
+        self._log_sizes: dict[tuple[str, int], dict[Path, int]] = {}  # by node and incarnation, before its start
+        self._left_versions: set[str] = set()  # those with which some node has run before a change
+        self._closed_versions: set[str] = set()  # those of them that were left before the upgrade was finalized
+        self._failed: dict[str, int] = {}  # by node: the incarnation that did not come back
+
+    @property
+    def down_s(self) -> float:
+        """See `Restarts`."""
+        return min(max(DOWN_S, SENDS_WHILE_DOWN / self._cluster.plan.load.rate), DOWN_MOST_S)
+
+    @property
+    def recover_s(self) -> float:
+        """See `Restarts`."""
+        return max(self._cluster.system.declaration.recover_s, self._cluster.plan.drain.recover_within.s)
+
+    # --- versions and settings
+
+    def version(self, node: str) -> str:
+        """See `Restarts`."""
+        changes = self._cluster.system.abilities.changes
+        return changes.version_of(node) if changes and node in self._cluster.topology.nodes else ""
+
+    def change(self, node: str, change: Change) -> None:
+        """See `Restarts`."""
+        plans, previous = self._plans.setdefault(node, [self._cluster.plan]), self.version(node)
+        try:
+            plan = product_of(plans[-1]).changed(plans[-1], change)
+            self._declare(node, plan)
+        except LabError as error:
+            self._declare(node, plans[-1])
+            raise LeverError(str(error)) from None
+        plans.append(plan)
+        self._left_versions.add(previous)
+        self._untried[node] = (previous, change)
+
+    def undo(self, node: str) -> None:
+        """See `Restarts`."""
+        failed_version = self.version(node)
+        self._plans[node].pop()
+        self._untried.pop(node, None)
+        try:
+            self._declare(node, self._plans[node][-1])
+        except LabError as error:
+            raise LeverError(f"{node} stays with {failed_version}: {error}") from None
+
+    async def reported(self, node: str, change: Change) -> Reported:
+        """See `Restarts`."""
+        reported = await self._changes().reported(node, change)
+        self._untried.pop(node, None)
+        return reported
+
+    def why_unsupported(self, version: str, next_version: str) -> str:
+        """See `Restarts`."""
+        if next_version in self._closed_versions:
+            return f"The way back to {next_version} ended with {self.final_step}."
+        return self._changes().why_unsupported(version, next_version)
+
+    @property
+    def final_step(self) -> str:
+        """See `Restarts`."""
+        features = self._cluster.system.abilities.features
+        return "" if features is None else features.final_step
+
+    async def features(self, node: str) -> Mapping[str, str]:
+        """See `Restarts`."""
+        return await self._features().levels(node)
+
+    async def finalize(self, node: str) -> Mapping[str, str]:
+        """See `Restarts`."""
+        before, raised = await self.features(node), await self._features().finalize(node)
+        if not raised.items() <= before.items():
+            self._closed_versions = self._left_versions - set(map(self.version, self._cluster.topology.nodes))
+        return raised
+
+    def _features(self) -> Features:
+        if (features := self._cluster.system.abilities.features) is None:
+            raise LeverError("an upgrade of this system has no final step")
+        return features
+
+    def _declare(self, node: str, plan: Plan) -> None:
+        self._changes().use(node, plan)
+        self.newest_plan = plan
+        self._cluster.supervisor.declare(self._cluster.system.prepare(node))
+
+    def _changes(self) -> Changes:
+        if (changes := self._cluster.system.abilities.changes) is None:
+            raise LeverError("the nodes of this system cannot get another version or other settings")
+        return changes
+
+    # --- health and handover
+
+    async def obstacles(self, goals: dict[str, int]) -> list[str]:
+        """See `Restarts`."""
+        cluster, roles = self._cluster, self._roles
+        topology, declaration = cluster.topology, cluster.system.declaration
+        others = [node for node in topology.nodes if node not in (*topology.brokers, *topology.spares)]
+        views, routed, ports = await asyncio.gather(
+            roles.ask_all(),
+            roles.routed_leaders(),
+            asyncio.gather(*(cluster.supervisor.port(node, cluster.supervisor.spec(node).ping_s) for node in others)),
+        )
+        reasons = [
+            f"{node} does not answer" for node, port in zip(others, ports, strict=True) if port is not PortState.ANSWERS
+        ]
+        for group in topology.groups:
+            reasons += reasons_not_level(
+                group, roles.members(group), views[group.name], routed, goals, declaration.words,
+                has_leaders=cluster.system.has_leaders,
+            )  # fmt: skip
+        return list(dict.fromkeys(reasons))
+
+    async def hand_over(self, node: str, successors: Sequence[str]) -> str:
+        """See `Restarts`."""
+        cluster, group = self._cluster, self._cluster.topology.group_of(node)
+        is_refused = any(kind in cluster.system.declaration.refused_faults for kind in kinds_with(Need.HAND_OVER))
+        members, step_down = None if is_refused else self._members, cluster.system.abilities.step_down
+        if group is None or (members is None and step_down is None) or not await self._leads(node):
+            return ""
+        others = [other for other in self._roles.members(group) if other != node]
+        if not (running := [other for other in others if cluster.supervisor.state(other) is NodeState.RUNNING]):
+            return ""
+        if step_down is not None:
+            asked = await step_down(node)
+        elif members is not None:
+            asked = await members.transfer(min(running, key=lambda other: other not in successors))
+        deadline = cluster.clock.monotonic() + HANDOVER_S
+        while not any([await self._leads(other) for other in running]):
+            if cluster.clock.monotonic() >= deadline:
+                raise LeverError(f"{asked}, and no other node took over within {HANDOVER_S:g} s")
+            await asyncio.sleep(cluster.system.declaration.poll_s)
+        return asked
+
+    async def _leads(self, node: str) -> bool:
+        return any(view.leads for view in (await self._roles.ask(node) or {}).values())
+
+    # --- nodes that do not come back
+
+    def is_supervised(self, node: str) -> bool:
+        """See `Restarts`."""
+        return self._is_supervised(node)
+
+    def note_exit(self, ended: NodeExit) -> None:
+        """Take note of where the log of the node's next incarnation will begin."""
+        self._log_sizes.pop((ended.node, ended.incarnation - 1), None)
+        self._log_sizes[ended.node, ended.incarnation + 1] = log_sizes(self._folder.node(ended.node), self._log_files())
+
+    def complaint(self, node: str) -> str:
+        """See `Restarts`."""
+        sizes = self._log_sizes.get((node, self._cluster.supervisor.incarnation(node)), {})
+        return masked_line(cause_since(self._folder.node(node), self._log_files(), sizes))
+
+    def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
+        """See `Restarts`."""
+        cluster, supervisor = self._cluster, self._cluster.supervisor
+        if node not in cluster.topology.nodes:
+            return f"{node} does not answer"
+        previous, change = self._untried.get(node, ("", Change()))
+        version = self.version(node)
+        failure = FailedStart(
+            node=node,
+            pid=supervisor.pid(node),
+            fault=fault_id,
+            version=version,
+            previous="" if previous == version else previous,
+            settings=dict(change.settings),
+            ending=supervisor.ending(node),
+            waited_s=round((cluster.clock.monotonic_ns() - supervisor.starts[node][-1]) / 1e9, 1),
+            is_final=is_final,
+            line=self.complaint(node),
+        )
+        if self._failed.get(node) != supervisor.incarnation(node):
+            self._failed[node] = supervisor.incarnation(node)
+            self.record(FAILED_START, msgspec.to_builtins(failure))
+        return f"{failure.sentence} {failure.quotation}"
+
+    def has_failed(self, node: str) -> bool:
+        """Return whether the node has ended after its last start, and nothing will start it again."""
+        supervisor = self._cluster.supervisor
+        is_dead = supervisor.state(node) is NodeState.DEAD and not self._is_supervised(node)
+        return is_dead and self._failed.get(node) == supervisor.incarnation(node)
+
+    def _log_files(self) -> Sequence[str]:
+        return self._cluster.system.declaration.log_files or USUAL_LOG_FILES

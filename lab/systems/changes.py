@@ -1,0 +1,42 @@
+"""The versions and settings that the nodes of a run have over time, if its plan has rolls that change them."""
+
+from collections.abc import Callable, Iterator
+
+from msgspec.structs import replace
+
+from lab.plans.fault_tables import Nemesis, spec_of
+from lab.plans.mistakes import Place
+from lab.plans.plan import Plan
+from nemesis.catalogue import CatalogueError, effects_of, parse
+from nemesis.effects import Effect
+from nemesis.restarting import Change
+
+
+def changes_of(plan: Plan) -> Iterator[tuple[Place, Change]]:
+    """Yield what each roll of a plan changes, with its place in the plan. Rolls with mistakes are left out."""
+    texts: dict[Place, str] = {("fault", number, "kind"): spec_of(step) for number, step in enumerate(plan.fault)}
+    texts |= {("nemesis", "faults", number): text for number, text in enumerate(plan.nemesis.faults)}
+    for place, text in texts.items():
+        if effects_of(text).has(Effect.RESTARTS_PROCESS):
+            try:
+                if change := parse(text).change:
+                    yield place, change
+            except CatalogueError:
+                continue
+
+
+def changed_plan(plan: Plan, change: Change, table_of_setting: Callable[[str], str] = lambda key: "broker") -> Plan:
+    """Return the plan with the version and the settings of a change. A setting stays in the tables that have it."""
+    tables = {name: dict(getattr(plan, name)) for name in ("broker", "master", "slave", "namesrv", "proxy")}
+    for key, value in change.settings.items():
+        for name in [name for name in tables if key in tables[name]] or [table_of_setting(key)]:
+            tables[name][key] = value
+    return replace(plan, cluster=replace(plan.cluster, version=change.version or plan.cluster.version), **tables)
+
+
+def later_plans(plan: Plan, changed: Callable[[Plan, Change], Plan] = changed_plan) -> list[Plan]:
+    """Return, for each roll with a change, the plan of a cluster that runs as the nodes do after it, without faults."""
+    plans = [replace(plan, fault=(), nemesis=Nemesis())]
+    for _, change in changes_of(plan):
+        plans.append(changed(plans[-1], change))
+    return plans[1:]

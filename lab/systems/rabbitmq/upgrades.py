@@ -1,0 +1,22 @@
+"""What RabbitMQ's guide to upgrades allows, and the Erlang expressions for its steps."""
+
+import re
+from typing import Final
+
+DRAIN: Final = "ok = rabbit_maintenance:drain(), true"
+FEATURE_FLAGS: Final = """
+maps:map(fun(Name, _) -> rabbit_feature_flags:get_state(Name) end, rabbit_feature_flags:list(all, stable))"""
+ENABLE_ALL: Final = """
+Names = maps:keys(rabbit_feature_flags:list(disabled, stable)),
+[ok = rabbit_feature_flags:enable(Name) || Name <- Names], Names"""
+LAST_OF_3: Final = (3, 13)
+
+
+def why_unsupported(version: str, next_version: str) -> str:
+    """Return a sentence if RabbitMQ does not support a rolling change from one release to the other; else nothing."""
+    present, following = (tuple(map(int, re.findall(r"\d+", one))) for one in (version, next_version))
+    if following < present:
+        return "RabbitMQ supports no way back to an earlier release."
+    if present[:1] == (3,) and present[1:] and present[:2] < LAST_OF_3 and following[:2] > (3, present[1] + 1):
+        return f"RabbitMQ supports an upgrade from 3.{present[1]} only to 3.{present[1] + 1}."
+    return ""

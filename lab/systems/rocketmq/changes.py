@@ -1,0 +1,59 @@
+"""Other releases and settings for single nodes of RocketMQ, and the plan by whose promise such a run is judged."""
+
+from msgspec.structs import replace
+
+from lab.plans.plan import Plan
+from lab.plans.topology import Topology
+from lab.systems.changes import later_plans
+from lab.systems.registry import product_of
+from lab.systems.rocketmq.claims import claims_of
+from lab.systems.rocketmq.own_nodes import PythonSystem
+from nemesis.restarting import Change, Reported
+
+
+def weakest_plan(plan: Plan) -> Plan:
+    """Return the plan with those of the releases and settings of its rolls with which SEND_OK promises least."""
+
+    def strength(stage: Plan) -> tuple[int, bool, bool]:
+        claims = claims_of(stage)
+        return claims.copies, claims.leader_synced, claims.written
+
+    later = later_plans(plan, product_of(plan).changed)
+    weakest = min([plan, *later], key=strength) if later else plan
+    return plan if weakest is plan else replace(weakest, fault=plan.fault, nemesis=plan.nemesis)
+
+
+class NodeChanges:
+    """Implements `lab.systems.contract.Changes`."""
+
+    def __init__(self, topology: Topology, nodes: PythonSystem) -> None:
+        self._topology = topology
+        self._nodes = nodes
+
+    def use(self, node: str, plan: Plan) -> None:
+        """See `Changes`."""
+        self._nodes.use(node, plan)
+
+    def version_of(self, node: str) -> str:
+        """See `Changes`."""
+        return self._nodes.version_of(node)
+
+    async def reported(self, node: str, change: Change) -> Reported:
+        """See `Changes`. A proxy answers no question about itself."""
+        if node in self._topology.proxies:
+            return Reported(untold=("version",) if change.version else ())
+        version, differences = await self._nodes.reported_version(node) if change.version else ("", [])
+        untold = ["version"] if change.version and not version else []
+        if wanted := {key: value for key, value in change.settings.items() if self._nodes.takes(node, key)}:
+            values = await self._nodes.reported_settings(node)
+            untold += [key for key in wanted if key not in values]
+            differences += [
+                f"{node} runs with {key}={values[key]}"
+                for key, value in wanted.items()
+                if key in values and values[key].casefold() != value.casefold()
+            ]
+        return Reported(version, tuple(differences), tuple(untold))
+
+    def why_unsupported(self, version: str, next_version: str) -> str:
+        """Return nothing: RocketMQ's manual says nothing against any pair of releases."""
+        return ""

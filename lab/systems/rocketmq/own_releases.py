@@ -1,0 +1,27 @@
+"""The code that brokerlab's own nodes run if a plan names a version: this release, or the folder of another one."""
+
+import sys
+from pathlib import Path
+from typing import Final
+
+from lab.interpreter import ROOT, python_command
+from lab.version import VERSION
+
+CODE_FILE: Final = "code"
+"""In the folder of a node whose plan names a version: the folder from which its process has imported its code."""
+
+
+def code_folder(version: str) -> Path | None:
+    """Return the folder that has the package ``nodes`` of a version; None if the version names no such folder."""
+    if version in ("", VERSION):
+        return Path(ROOT)
+    return Path(version).resolve() if Path(version, "nodes", "__main__.py").is_file() else None
+
+
+def node_command(version: str, folder: Path, *arguments: str) -> tuple[str, ...]:
+    """Return the command that runs a node of a version in its folder, with the arguments of ``python -m nodes``."""
+    if not version:
+        return tuple(python_command("nodes", *arguments))
+    (file := folder.resolve() / CODE_FILE).unlink(missing_ok=True)
+    launcher = Path(__file__).with_name("release_launcher.py")
+    return (sys.executable, "-P", str(launcher), str(code_folder(version)), str(file), *arguments)

@@ -1,0 +1,65 @@
+"""The fault finalize: the last step of an upgrade, after which the earlier version cannot run any more."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from nemesis.fault import Done, MissedError, Proof, UnsupportedError
+from nemesis.targets import BROKER_ROLES
+from nemesis.waiting import poll
+from nemesis.world import LeverError, World
+
+
+class Finalize:
+    """Has the cluster use all features of its version, such as Kafka's newest metadata.version. Lasts."""
+
+    kind = "finalize"
+    permanent = True
+
+    def __init__(self, asked: str) -> None:
+        self.asked = asked
+        self._wanted: Mapping[str, str] = {}
+        self._brokers: tuple[str, ...] = ()
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """Ask one broker to raise the features. Raises FaultError if the cluster has all of them already."""
+        del fault_id
+        if world.restarts is None:
+            raise UnsupportedError("finalize: this cluster has no features that could be raised")
+        roles = await world.roles.roles()
+        self._brokers = tuple(node for node, report in roles.items() if report.role in BROKER_ROLES and report.alive)
+        if not self._brokers:
+            raise MissedError("no broker answers")
+        before, begun_ns = await world.restarts.features(self._brokers[0]), world.now_ns()
+        raised = await world.restarts.finalize(self._brokers[0])
+        self._wanted = {name: level for name, level in raised.items() if before.get(name) != level}
+        if not self._wanted:
+            raise MissedError("the cluster already uses all features of its version")
+        changes = (f"{name} from {before.get(name, 'nothing')} to {level}" for name, level in self._wanted.items())
+        return Done(self._brokers, f"changed {', '.join(changes)}", world.now_ns(), t_begun_ns=begun_ns)
+
+    async def prove_injected(self, world: World) -> Proof:
+        """Every broker that answered before reports the new levels."""
+        restarts, seen = world.restarts, dict[str, object]()
+        assert restarts is not None
+
+        async def shows() -> bool:
+            for node in (node for node in self._brokers if node not in seen):
+                try:
+                    features = await restarts.features(node)
+                except LeverError:
+                    continue
+                if self._wanted.items() <= features.items():
+                    seen[node] = dict(self._wanted)
+            return len(seen) == len(self._brokers)
+
+        return Proof.of(await poll(world, shows, world.patience.member_s), **seen)
+
+    async def heal(self, world: World) -> Done:
+        """Nothing to heal: there is no way back."""
+        return Done((), "nothing to heal: it is meant to last", world.now_ns())
+
+    async def prove_healed(self, world: World) -> Proof:
+        """Nothing was to be healed."""
+        del world
+        return Proof.of(True)

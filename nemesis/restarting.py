@@ -1,0 +1,98 @@
+"""What a planned restart needs of a cluster beyond its processes: other versions and settings, and its health."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Protocol
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """What is different when a node starts again. It is false if nothing is."""
+
+    version: str = ""
+    settings: Mapping[str, str] = field(default_factory=dict, hash=False)
+
+    def __bool__(self) -> bool:
+        return bool(self.version or self.settings)
+
+
+@dataclass(frozen=True, slots=True)
+class Reported:
+    """What a running node reports of itself, compared with what it was started with."""
+
+    version: str = ""
+    differences: tuple[str, ...] = ()  # a sentence for each thing that it reports otherwise
+    untold: tuple[str, ...] = ()  # the names of what it cannot report: settings, or "version"
+
+
+class Restarts(Protocol):
+    """An operator's means for restarts. Levers raise LeverError."""
+
+    @property
+    def down_s(self) -> float:
+        """How long a node must stay down so that enough sends meet its absence."""
+        ...
+
+    @property
+    def recover_s(self) -> float:
+        """How long the cluster may take to be healthy again."""
+        ...
+
+    def version(self, node: str) -> str:
+        """Return the version with which the node is started, as results name it; empty if it has none."""
+        ...
+
+    def change(self, node: str, change: Change) -> None:
+        """Let the node start with this change from now on. It must not be running."""
+        ...
+
+    def undo(self, node: str) -> None:
+        """Take the node's last change back. It must not be running."""
+        ...
+
+    async def reported(self, node: str, change: Change) -> Reported:
+        """Ask the node about what a change has set. Raises LeverError if it does not answer."""
+        ...
+
+    def why_unsupported(self, version: str, next_version: str) -> str:
+        """Return a sentence if the vendor does not support going from one version to the other; else nothing."""
+        ...
+
+    @property
+    def final_step(self) -> str:
+        """What `finalize` does in this system, such as "raising metadata.version"; empty if it has no such step."""
+        ...
+
+    async def features(self, node: str) -> Mapping[str, str]:
+        """Return the level of each feature that the cluster uses, as this broker reports it."""
+        ...
+
+    async def finalize(self, node: str) -> Mapping[str, str]:
+        """Have a broker raise the features to those of its version; return the levels that they shall have."""
+        ...
+
+    async def obstacles(self, goals: dict[str, int]) -> Sequence[str]:
+        """Return why no node should be stopped now; nothing if all nodes answer and all replicas have caught up.
+
+        ``goals`` is empty at the first call of a wait, and then keeps the end that the replicas of each group must
+        reach, since their leader goes on under load.
+        """
+        ...
+
+    async def hand_over(self, node: str, successors: Sequence[str]) -> str:
+        """Have other nodes take over what this one leads, if possible one of ``successors``. Return what was done;
+        nothing if the node leads nothing, or if the system hands over by itself or not at all."""
+        ...
+
+    def is_supervised(self, node: str) -> bool:
+        """Return whether the node is started again whenever it exits."""
+        ...
+
+    def complaint(self, node: str) -> str:
+        """Return the line since the node's last start that best tells what is wrong; empty if none tells."""
+        ...
+
+    def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
+        """Record that the node has ended after its last start, or does not answer; return sentences that say so.
+        ``is_final`` says that nothing else was broken, so that further starts by a supervisor will not help."""
+        ...
