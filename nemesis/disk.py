@@ -70,8 +70,15 @@ class Disk(ResourceFault):
         """A file beside those of the node cannot be written and synced, or not in time."""
         silence = self._how.trouble is DiskFailure.HUNG  # all others answer, and a busy machine may take its time
         patience_s = world.patience.silent_s if silence else world.patience.resume_s + self._how.delay_s
-        look = await _disks(world).look(target.node, patience_s)
-        return self._how.shows(look), look.told()
+        looks: list[DiskProbe] = []
+
+        async def shows() -> bool:
+            looks[:] = [await _disks(world).look(target.node, patience_s)]
+            return self._how.shows(looks[0])
+
+        # A node that finds its disk full may delete files just before a look, and each look fills the disk again.
+        is_shown = await poll(world, shows, world.patience.resume_s if self._how.trouble is DiskFailure.FULL else 0.0)
+        return is_shown, looks[0].told()
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """One can, or meets what other faults do to the disk; and the node answers."""

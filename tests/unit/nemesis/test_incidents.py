@@ -11,7 +11,7 @@ from nemesis.fault import Action, FaultRun, Record, UnsupportedError, Verified
 from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, LeverFlaw, with_flawed_levers
 from nemesis.impairment import Impairment, ProbeResult
 from nemesis.vocabulary import TROUBLES
-from nemesis.world import LeverError, Matrix, NodeState, Pair, ProofTimeouts, Role, Share, WrongTime
+from nemesis.world import DiskProbe, LeverError, Matrix, NodeState, Pair, ProofTimeouts, Role, Share, WrongTime
 from tests.unit.nemesis.fake_world import HOSTS, FakeWorld
 
 CLOCKS = ("clock:master", "clock:master,step=-30s", "clock:all,drift=-5%", "clock:slave,skew=2s")
@@ -277,6 +277,19 @@ def test_a_node_that_gave_up_over_its_disk_is_started_anew_unless_another_fault_
 
     assert asyncio.run(story(FakeWorld(), held=False)) == (NodeState.RUNNING, 2)
     assert asyncio.run(story(FakeWorld(), held=True)) == (NodeState.DEAD, 1)
+
+
+def test_a_full_disk_is_proven_although_its_node_has_just_made_room():
+    fake = FakeWorld()
+    disks = fake.world.failing
+    look, after_deletions = disks.look, [DiskProbe(answered=True)]
+
+    async def look_after_deletion(node, timeout_s):
+        return after_deletions.pop() if after_deletions else await look(node, timeout_s)
+
+    disks.look = look_after_deletion
+    injected = asyncio.run(fault_run(fake, "disk:broker-a-0,how=full").inject())
+    assert (injected.verified, after_deletions) == (Verified.TRUE, [])
 
 
 def test_a_node_that_gave_up_is_started_anew_though_it_says_so_late():
