@@ -28,6 +28,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
+from checkers.facts.processor_waits import processor_wait_text
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import DRAIN, History
 from checkers.history.meta import APPLICATION, Meta
@@ -104,6 +105,7 @@ def explain(
         _planted_flaws_text(facts),
         overload,
         _machine_pause_text(facts),
+        _processor_wait_text(records),
         folded_sentence,
     ]
     if valid is Validity.UNKNOWN:
@@ -169,6 +171,15 @@ def _machine_pause_text(facts: Facts) -> str:
     if not stood_s:
         return ""
     return f"This machine was paused for {stood_s:.1f} s, the lab included. Latencies and recovery times include that."
+
+
+def _processor_wait_text(records: Sequence[Record]) -> str:
+    """Return a sentence about the longest time for which a node waited for a processor during an outage."""
+    outages = (
+        row for record in records if record.checker == "C14" for row in record.details.get("service", {}).values()
+    )
+    waits = [row["processor_wait"] for row in outages if "processor_wait" in row]
+    return processor_wait_text(max(waits, key=lambda wait: wait["s"])) if waits else ""
 
 
 def _has_stalled_group(records: Sequence[Record]) -> bool:

@@ -14,7 +14,7 @@ from checkers.safe_files import replace_file
 from lab.assessment.advice import AdviceSearch, Trial
 from lab.assessment.events import Event, NotApplicableError, events_of
 from lab.assessment.result import Candidate, Change, Row
-from lab.assessment.rows import lost_in, row_of, stalls_with_fault, untried_row, what_got_worse
+from lab.assessment.rows import lost_in, new_copies_text, row_of, stalls_with_fault, untried_row, what_got_worse
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell, worst_run
@@ -150,7 +150,7 @@ class CandidateRuns:
             tuple(advised_rows),
             {event: text for event, text in worse.items() if text},
             self.latency_cost,
-            (*users.claims.caveats, *self._notes),
+            (*users.claims.caveats, *self._notes, *filter(None, [new_copies_text(rows, advised_rows)])),
             product_of(plan).server_system(plan),
         )
 

@@ -95,6 +95,7 @@ class Row:
     advice: Advice | None = None  # only of a row that lost messages, and only if advice was asked for
     report: Path | None = None  # the page of its run
     command: str = ""  # repeats its run
+    processor_wait_s: float = 0.0  # so much of the standstill a node waited for a processor of this machine, if much
 
     @property
     def gate(self) -> str:
@@ -120,6 +121,7 @@ class Row:
             "producers_down_s": _bounds(self.producers_down_s),
             "consumers_down_s": _bounds(self.consumers_down_s),
             "waited_for_healing": list(self.waited_for_healing),
+            "processor_wait_s": self.processor_wait_s or None,
             "promised": self.is_promised,
             "promise": self.promise or None,
             "operator": self.operator or None,

@@ -1,7 +1,7 @@
 """Makes the row of an event from the outcome of its run, and tells which rows got worse with the advice."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, cast
@@ -9,6 +9,7 @@ from typing import Any, Final, cast
 import msgspec
 
 from checkers.claims import Claims
+from checkers.facts.processor_waits import processor_wait_text
 from checkers.safe_files import read_regular
 from checkers.summary import Interval, outage_text
 from lab.assessment.events import ALL_BROKERS, BACKLOG, CONSUMER, DISK, LAG, LEADER, OPERATOR, Event, promise_text
@@ -26,7 +27,7 @@ AFTER_HEAL: Final = "after heal"
 NO_OUTAGE: Final = (None, "none visible", "no data")
 PRODUCERS: Final = "producers"
 CONSUMERS: Final = "consumers"
-_ASIDES: Final = re.compile(r"For the same messages |[\d,]+ messages? came again ")
+_ASIDES: Final = re.compile(r"For the same messages |[\d,]+ messages? came again |This machine had no processor ")
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
 
 Faults = Mapping[str, Mapping[str, Any]]
@@ -59,6 +60,7 @@ def _kept(fault: Mapping[str, Any]) -> dict[str, Any]:
         "reaction": (evidence.get("heal") or {}).get("reaction") or {},
         "producers": (fault["rto"] or {}).get("state"),
         "consumers": (fault["consumer rto"] or {}).get("state"),
+        "processor_wait": (fault["rto"] or {}).get("processor_wait"),
     }
 
 
@@ -119,6 +121,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         notes=tuple(_notes(outcome, faults, claims)),
         report=None if outcome.report is None else Path(outcome.report),
         command=command,
+        processor_wait_s=_longest_processor_wait(faults).get("s", 0.0),
     )
     if unsupported := outcome.examined.get("unsupported"):
         row = replace(row, is_promised=False, promise=unsupported) if is_valid else row
@@ -129,9 +132,19 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
 def _reason(outcome: Outcome) -> str:
     """Return the first sentences of a verdict, without those that say what the row's figures say."""
     if not lost_in(outcome) or not (causes := [text for text in outcome.why[1:] if not _ASIDES.match(text)]):
-        return " ".join(outcome.why[:REASONS])
-    text = re.sub(r"^It was ", "The lost message was ", " ".join(causes[:REASONS]))
+        return _paragraph([text for text in outcome.why if not _ASIDES.match(text)])
+    text = re.sub(r"^It was ", "The lost message was ", _paragraph(causes))
     return re.sub(r"^They were ", "The lost messages were ", text)
+
+
+def _paragraph(reasons: Sequence[str]) -> str:
+    """Join the first reasons. That of a check is a line without a full stop."""
+    return " ".join(text if text.endswith((".", ":", "?")) else f"{text}." for text in reasons[:REASONS])
+
+
+def _longest_processor_wait(faults: Faults) -> Mapping[str, Any]:
+    waits = (fault.get("processor_wait") or {} for fault in faults.values())
+    return max(waits, key=lambda wait: wait.get("s", 0.0), default={})
 
 
 def _waited_for_healing(faults: Faults) -> tuple[str, ...]:
@@ -175,6 +188,8 @@ def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
             yield f"What a dead consumer held may wait for up to {claims.redelivery_s:.0f} s."
         if fault[PRODUCERS] == AFTER_HEAL and reaction.get(PRODUCERS):
             yield "Sends worked again during the fault, but some failed until its end; the figure counts those."
+    if wait := _longest_processor_wait(faults):
+        yield processor_wait_text(wait)
     if during := sum(cause.during_fault for cause in outcome.causes if cause.outcome == "lost"):
         yield f"{during:,} of the lost messages were acknowledged after the fault began; a longer one may lose more."
     before = max((fault["before"]["acknowledged"] for fault in faults.values() if fault["before"]), default=0)
@@ -227,12 +242,20 @@ def what_got_worse(before: Row, after: Row, *, newly_stalls: bool) -> str:
         ("producers", before.producers_down_s, after.producers_down_s),
         ("consumers", before.consumers_down_s, after.consumers_down_s),
     ):
-        if first is not None and second is not None and _is_much_longer(second, first):
+        if first is not None and second is not None and _is_much_longer(second[0] - after.processor_wait_s, first):
             return (
                 f"With the advice, {who} stood still for {outage_text(second, 1)} instead of {outage_text(first, 1)}."
             )
     return ""
 
 
-def _is_much_longer(standstill: Interval, other: Interval) -> bool:
-    return other[1] is not None and standstill[0] > WORSE_FACTOR * other[1] + WORSE_MARGIN_S
+def _is_much_longer(standstill_s: float, other: Interval) -> bool:
+    return other[1] is not None and standstill_s > WORSE_FACTOR * other[1] + WORSE_MARGIN_S
+
+
+def new_copies_text(rows: Sequence[Row], advised_rows: Sequence[Row]) -> str:
+    """Return a sentence if messages were stored twice only with the advice. A single row has too few to tell."""
+    before, after = (sum(row.second_copies or 0 for row in table) for table in (rows, advised_rows))
+    if before or not after:
+        return ""
+    return f"Only with the advice were messages stored twice, {after:,} in all events. Consumers must tolerate that."

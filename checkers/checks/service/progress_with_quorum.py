@@ -27,6 +27,7 @@ from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import machine_pauses, subtract_spans, total_seconds
+from checkers.facts.processor_waits import starved
 from checkers.facts.send_answers import groups_without_promises, has_slave
 from checkers.facts.serving_conditions import (
     MAX_VOTERS,
@@ -397,23 +398,6 @@ def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findin
         Anomaly("stall", severity, text, stall.group, ops=ops, core=ops,
                 fault=window.id if window is not None else None)
     )  # fmt: skip
-
-
-def starved(facts: Facts, group: str, begin: int, end: int) -> dict[str, float]:
-    """Return for each node the share of a span in which it had no CPU although it was ready to run, where the lab
-    knows it."""
-    marks: dict[tuple[str, str | None], list[tuple[int, int]]] = {}
-    for status in (*facts.observed.statuses, *facts.observed.appointed):
-        if status.group == group and status.starved is not None:
-            marks.setdefault((status.node, status.incarnation), []).append((status.time, status.starved))
-    shares: dict[str, float] = {}
-    for (node, _), samples in marks.items():
-        before = [mark for mark in samples if mark[0] <= begin]
-        after = [mark for mark in samples if mark[0] >= end]
-        if before and after:
-            (first, low), (last, high) = before[-1], after[0]
-            shares[node] = (high - low) / max(1, last - first)
-    return shares
 
 
 def _starvation_excuse(facts: Facts, stall: Stall) -> str:

@@ -19,6 +19,7 @@ from checkers.checks.service.deregistration_time import deregistrations, longest
 from checkers.facts.client_absences import absences
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
@@ -33,6 +34,7 @@ from checkers.facts.outages import (
     outages,
     outages_of,
 )
+from checkers.facts.processor_waits import longest_processor_wait
 from checkers.facts.send_answers import (
     REFUSED,
     UNANSWERED,
@@ -58,6 +60,10 @@ RECOVERED: Final = "recovered"
 AFTER_HEAL: Final = "after heal"
 NEVER_BACK: Final = "never"
 NO_DATA: Final = "no data"
+
+NOTABLE_WAIT_S: Final = 3.0
+NOTABLE_WAIT_SHARE: Final = 0.25
+"""A node's wait for a processor is told with an outage if it is that long, and that share of the outage."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -338,6 +344,7 @@ def check_recovery_time(facts: Facts) -> Record:
         if service is not None:
             findings.metrics[f"RTO {window.id} s"] = _metric(service)
             service_rows[window.id] = service.to_json() | {"shared_with": _sharing_faults(service, services.values())}
+            service_rows[window.id] |= _processor_wait(facts, service)
             if spread := _spread_of_queues(rows):
                 findings.details.setdefault("queues", {})[window.id] = spread
             _bounded(findings, service, bounds.rto_s, "service", pauses)
@@ -377,6 +384,16 @@ def _spread_of_queues(rows: Sequence[Recovery]) -> dict[str, Any]:
     if not queues:
         return {}
     return {"first": queues[0].to_json(), "median": queues[len(queues) // 2].to_json(), "last": queues[-1].to_json()}
+
+
+def _processor_wait(facts: Facts, row: Recovery) -> dict[str, Any]:
+    """Return the node that this machine kept waiting for much of an outage, as JSON; empty if there is none, or if a
+    fault may have taken the processor away."""
+    if row.lower < NOTABLE_WAIT_S or any(window.has(Effect.LIMITS_RESOURCES) for window in facts.windows):
+        return {}
+    node, waited_s = longest_processor_wait(facts, *row.certain)
+    is_notable = waited_s >= max(NOTABLE_WAIT_S, NOTABLE_WAIT_SHARE * row.lower)
+    return {"processor_wait": {"node": node, "s": round(waited_s, 1)}} if is_notable else {}
 
 
 def _sharing_faults(row: Recovery, rows: Iterable[Recovery | None]) -> list[str]:

@@ -7,7 +7,7 @@ import pytest
 from checkers.claims import Claims
 from checkers.summary import Cause
 from lab.assessment.events import EVENTS, Target
-from lab.assessment.rows import row_of, why_nothing_at_risk
+from lab.assessment.rows import new_copies_text, row_of, what_got_worse, why_nothing_at_risk
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
@@ -42,6 +42,25 @@ def test_consumers_that_waited_for_the_healing_get_no_second_figure():
 @pytest.mark.parametrize(("fault_id", "exceeds"), [("leader", True), ("disk", True), ("all", False)])
 def test_a_standstill_that_no_failover_ends_exceeds_every_downtime(fault_id, exceeds):
     assert row(fault_id, producers="after heal", downtime_s=3600).exceeds_downtime is exceeds
+
+
+def test_a_standstill_that_this_machine_prolonged_is_not_blamed_on_the_advice():
+    slow = replace(SURVIVED, rto_s=(55.0, 55.3))
+    waited = row(outcome=slow, processor_wait={"node": "broker-a-1", "s": 46.0})
+    assert "had no processor for broker-a-1 for 46 s" in waited.notes[0]
+    assert not what_got_worse(row(), waited, newly_stalls=False)
+    assert "instead of 4.0–4.2 s" in what_got_worse(row(), row(outcome=slow), newly_stalls=False)
+
+
+def test_second_copies_are_named_if_only_the_advice_brings_them():
+    doubled = replace(row(), second_copies=2)
+    assert "twice, 4 in all events" in new_copies_text([row(), row()], [doubled, doubled])
+    assert not new_copies_text([doubled, row()], [doubled, doubled])
+
+
+def test_the_finding_of_a_check_ends_as_a_sentence():
+    why = ("One check fails.", "replicas-agree: 2 × different-content", "faults-proven could not be decided.")
+    assert "different-content. faults" in row(outcome=replace(SURVIVED, verdict="invalid", why=why)).reason
 
 
 def test_a_loss_without_a_cause_is_not_called_old():

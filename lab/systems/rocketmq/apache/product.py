@@ -28,6 +28,9 @@ class ApacheRocketMQ(RocketMQProduct):
 
     default_mode = MASTER_SLAVE  # as most users run releases
 
+    def title(self, plan: Plan) -> str:
+        return "Apache RocketMQ"
+
     def download(self) -> ReleaseDownload:
         return ReleaseDownload()
 
