@@ -29,6 +29,8 @@ PRODUCERS: Final = "producers"
 CONSUMERS: Final = "consumers"
 _ASIDES: Final = re.compile(r"For the same messages |[\d,]+ messages? came again |This machine had no processor ")
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
+_SHARED_REASON: Final = ("The cluster ", "The brokers ")
+"""Begins the sentence that follows the losses of several partitions and names the setting behind them."""
 
 Faults = Mapping[str, Mapping[str, Any]]
 """By the id of each fault: what `examined` keeps of it."""
@@ -133,7 +135,8 @@ def _reason(outcome: Outcome) -> str:
     """Return the first sentences of a verdict, without those that say what the row's figures say."""
     if not lost_in(outcome) or not (causes := [text for text in outcome.why[1:] if not _ASIDES.match(text)]):
         return _paragraph([text for text in outcome.why if not _ASIDES.match(text)])
-    text = re.sub(r"^It was ", "The lost message was ", _paragraph(causes))
+    shared_reasons = [text for text in causes[REASONS:] if text.startswith(_SHARED_REASON)]
+    text = re.sub(r"^It was ", "The lost message was ", " ".join([_paragraph(causes), *shared_reasons]))
     return re.sub(r"^They were ", "The lost messages were ", text)
 
 

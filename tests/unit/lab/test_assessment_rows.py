@@ -63,6 +63,12 @@ def test_the_finding_of_a_check_ends_as_a_sentence():
     assert "different-content. faults" in row(outcome=replace(SURVIVED, verdict="invalid", why=why)).reason
 
 
+def test_the_setting_behind_the_losses_of_many_partitions_is_named():
+    losses = tuple(f"7 of partition-{number} were not yet synced." for number in range(3))
+    why = ("21 are lost.", *losses, "The cluster acknowledged early because flush=never.", "Overloaded.")
+    assert row(outcome=replace(SURVIVED, verdict="invalid", lost=21, why=why)).reason.endswith("flush=never.")
+
+
 def test_a_loss_without_a_cause_is_not_called_old():
     causes = (Cause("unknown", "lost", 500),)
     why = ("500 are lost.", "They were sent 9–19 s.", "For the same messages read-as-written fails, too.")
