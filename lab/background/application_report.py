@@ -37,9 +37,10 @@ THE_TEST: Final = "the test"  # stands for a program in the report
 
 
 class ApplicationRecording:
-    """What one test saw of the user's programs. ``answer`` is that of the cluster to the command ``record``."""
+    """What one test saw of the user's programs. ``answer`` is that of the cluster to the command ``record``.
+    ``has_topics`` says whether the lab has created topics for them."""
 
-    def __init__(self, answer: Mapping[str, Any]) -> None:
+    def __init__(self, answer: Mapping[str, Any], *, has_topics: bool = True) -> None:
         self._start_ns = int(answer["start_ns"])
         self.guide = ProgramGuide(**answer["guide"])
         self.readings: list[Reading] = []
@@ -48,7 +49,8 @@ class ApplicationRecording:
         self.recovery_s: float = claims.get("recovery_s", 0.0)
         self.caveats: list[str] = claims.get("caveats", [])
         """What a reader of any result must know about the cluster."""
-        if changed := ", ".join(f"{key}={shlex.quote(value)}" for key, value in self.guide.changed_settings.items()):
+        settings = {k: v for k, v in self.guide.changed_settings.items() if has_topics or not k.startswith("topic.")}
+        if changed := ", ".join(f"{key}={shlex.quote(value)}" for key, value in settings.items()):
             self.caveats = [*self.caveats, f"The servers differ from their vendor's defaults: {changed}."]
         self._cluster_meta: Mapping[str, Any] = {**answer["meta"], "claims": {**claims, "caveats": self.caveats}}
 

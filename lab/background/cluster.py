@@ -40,6 +40,7 @@ from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plans.plan import Plan
 from lab.recording.rundir import LATEST, RunDir
 from lab.show import Plain
+from lab.systems.programs import HABIT_KINDS
 from lab.systems.registry import product_of
 from nodes.client.results import CommandFailed
 from nodes.terminal import visible
@@ -147,7 +148,7 @@ class Cluster:
     def _begin_recording(self) -> None:
         answer = ask(self._folder, {"do": "record"})
         self.began_ns = int(answer["start_ns"])  # times in `story` and on the report page are counted from here
-        self._recording = ApplicationRecording(answer)
+        self._recording = ApplicationRecording(answer, has_topics=bool(self.topics))
         self.resume_s = max(RESUME_MIN_S, self._recording.recovery_s)  # for a program to go on after a healing
         self._followed = ""  # the topic of `follow`
         self._findings_reported = 0
@@ -254,7 +255,9 @@ class Cluster:
     def messages(self, topic: str, *, key: str | None = None) -> Messages:
         """Return the messages of a topic. ``key`` is a regular expression that finds the key in a message's body."""
         record = self._recording.readings.append
-        return Messages(topic, key, None, self._ask, self._explain, record, self._handled_keys, self._standstill)
+        return Messages(
+            topic, key, None, self._ask, self._explain, record, self._handled_keys, self._standstill, self.habits
+        )
 
     def unhandled(
         self, keys: Iterable[object], *programs: Program, timeout_s: float = HANDLED_S, timeout: float | None = None
@@ -349,15 +352,15 @@ class Cluster:
 
     # --- for explanations
 
-    def habits(self) -> dict[str, list[str]]:
-        """Return sentences about what the programs' connections show: how a program "sends" or "receives" so that
-        messages can get lost, and why a topic that it "creates" was refused. Nothing if the cluster is gone."""
+    def habits(self, *topics: str) -> dict[str, list[str]]:
+        """Return, by the kinds of `Habit`, what the programs' connections show about these topics, or about all of
+        the test. Nothing if the cluster is gone."""
         keys = [key[:200] for program in self._programs for key in list(program.times)[:SAMPLE_KEYS]]
-        topics = [*self.topics, self._followed, *(reading.topic for reading in self._recording.readings)]
+        topics = topics or (*self.topics, self._followed, *(reading.topic for reading in self._recording.readings))
         try:
             return self._ask({"do": "habits", "topics": topics, "keys": keys[: 2 * SAMPLE_KEYS]})
         except LabError:
-            return {"sends": [], "receives": [], "creates": []}
+            return {kind: [] for kind in HABIT_KINDS}
 
     def handling_advice(self, programs: Sequence[Program]) -> list[str]:
         """Return sentences about why these consumers may have left messages unhandled."""

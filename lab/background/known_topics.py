@@ -49,8 +49,11 @@ class KnownTopics:
             self._incomplete |= {name: reason for name, reason in topics.items() if reason}
 
     async def read(self, topic: str, open_faults: Sequence[str], *, whole: bool) -> dict[str, Any]:
-        """Return the result of `read_topic`, with what is known from earlier times."""
+        """Return the result of `read_topic`, with what is known from earlier times. ``removes_unseen`` is set if
+        consumers remove messages, and the system cannot tell whether any has."""
         answer = await read_topic(self._cluster, {*self.created, *self._seen}, topic, open_faults, whole=whole)
+        abilities = self._cluster.system.abilities
+        answer["removes_unseen"] = abilities.consuming_removes and abilities.describe_topics is None
         await self.look()  # after the read, since a consumer may have begun during it
         return answer | {"final": self._incomplete[topic]} if topic in self._incomplete else answer
 

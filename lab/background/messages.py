@@ -78,7 +78,8 @@ class Messages:
     """The messages of one topic. They are read again at each use. ``wires`` is not used.
 
     ``handled`` returns the keys that consumers have handled. ``standstill`` takes the name of a program, and says why
-    it is not shown to go on after a fault, or returns an empty string.
+    it is not shown to go on after a fault, or returns an empty string. ``habits`` takes a topic, and returns what the
+    programs' connections show about it.
     """
 
     def __init__(
@@ -91,10 +92,12 @@ class Messages:
         record: Callable[[Reading], None] = lambda reading: None,
         handled: Callable[[], Container[str]] = frozenset,
         standstill: Callable[[str], str] = lambda program: "",
+        habits: Callable[[str], Mapping[str, Sequence[str]]] = lambda topic: {},
     ) -> None:
         self._key = compiled("key", key)
         self._handled = handled
         self._standstill = standstill
+        self._habits = habits
         self._last = MessagesByKey(topic, (), None)
         self.is_never_complete = False
         """Whether the last call of `lost` has found that no read can show all messages that the topic has had."""
@@ -138,11 +141,18 @@ class Messages:
             )
         begun_ns = time.monotonic_ns()
         stored, final = self._look_up(acknowledged)
+        bypass = ""
+        if not final and stored.missing(acknowledged):
+            habits = self._habits(self.topic)
+            bypass = "" if stored.messages else next(iter(habits.get("bypasses", ())), "")
+            final = bypass or next(iter(habits.get("removes", ())), "")
         self._last, self.is_never_complete, count = stored, bool(final), len(acknowledged)
         removed = self._removed(stored, acknowledged) if final else set()
         acknowledged = Counter({key: times for key, times in acknowledged.items() if key not in removed})
         missing, incomplete = stored.missing(acknowledged), stored.acknowledged_more_often(acknowledged)
         if missing:
+            if bypass and (place_text := self._elsewhere(missing, acknowledged)):
+                raise UnprovenError(place_text)
             if final:
                 unseen = f"{len(missing)} of {count} keys ({missing[0]}, …) were not found in {self.topic}"
                 raise UnprovenError(f"{unseen}, and need not be lost: {final}. {WITH_CONSUMERS}")
@@ -200,6 +210,9 @@ class Messages:
         """Read until all keys are found, or until complete reads have lacked the same keys for long enough. Returns the
         last read, and the reason if no read can become complete."""
         stored, answer = self._read_once(self.topic, whole=False)  # a proof of completeness may be slow
+        handled = self._handled() if answer.get("removes_unseen") else ()
+        if any(is_among(key, handled) for key in acknowledged):
+            return stored, "consumers have removed messages from it"
         if not stored.unconfirmed(acknowledged) or answer.get("final"):
             return stored, answer.get("final", "")
         began = missing_since = time.monotonic()

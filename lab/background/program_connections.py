@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from lab.cluster.netns import inside
-from lab.systems.programs import Habit
+from lab.systems.programs import HABIT_KINDS, Habit
 
 KEPT_BYTES: Final = 32_768  # of each direction
 CONNECTIONS_MAX: Final = 512
@@ -121,10 +121,12 @@ def relevant_texts(habits: Iterable[Habit], topics: Collection[str], keys: Seque
     """Return, by their kind, the sentences of those habits that concern these topics and acknowledged keys. A framework
     also sends messages of its own, such as heartbeats, whose loss nobody asks about."""
     any_key = re.compile(rb"(?<![0-9])(?:%s)(?![0-9])" % b"|".join(re.escape(key.encode()) for key in keys))
-    texts: dict[str, list[str]] = {"sends": [], "receives": [], "creates": []}
+    texts: dict[str, list[str]] = {kind: [] for kind in HABIT_KINDS}
     for habit in habits:
         if habit.text in texts[habit.kind] or habit.topic not in ("", *topics):
             continue
         if not habit.message or (keys and any_key.search(habit.message)):
             texts[habit.kind].append(habit.text)
+    if texts.pop("reaches"):
+        texts["bypasses"] = []
     return texts

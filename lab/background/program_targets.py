@@ -4,8 +4,11 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from lab.background.program import Program
 from lab.errors import PlanError
+from lab.plans.plan import Plan
 
 PROCESS_SPECS: Final = ("kill", "kill,signal=TERM", "pause")
 """What can be done to a program's process."""
@@ -13,6 +16,23 @@ PARTITION: Final = "partition"
 _CLIENTS: Final = r"(?:client|producer|consumer)s?"
 _PROCESS_FAULT: Final = re.compile(rf"(kill|pause):({_CLIENTS}|client-\d+(?:\+client-\d+)*)(,.*)?")
 _ISOLATION: Final = re.compile(rf"partition:isolate[-:]({_CLIENTS}|client-\d+)")
+_PROGRAM_WORD: Final = re.compile(r"(?:(isolate)-|(?<![^:\[+, ]))(producer|consumer)s?(?![^\]+,])")
+
+
+def with_hosts(spec: str, producer_host: str, consumer_host: str) -> str:
+    """Return a fault or a target with the names of these hosts in place of the words producer and consumer, which
+    would otherwise mean the hosts of the lab's own load."""
+    hosts = {"producer": producer_host, "consumer": consumer_host}
+    return _PROGRAM_WORD.sub(lambda match: ("isolate:" if match[1] else "") + hosts[match[2]], spec)
+
+
+def aimed_at_hosts(plan: Plan, *, has_consumers: bool) -> Plan:
+    """Return the plan with faults that can be checked although the lab's own load does not run. The producer runs on
+    the first client host, and consumers run on the last."""
+    hosts = "client-1", f"client-{plan.load.hosts if has_consumers else 1}"
+    steps = [replace(s, kind=with_hosts(s.kind, *hosts), target=with_hosts(s.target, *hosts)) for s in plan.fault]
+    drawn = tuple(with_hosts(word, *hosts) for word in plan.nemesis.faults)
+    return replace(plan, fault=tuple(steps), nemesis=replace(plan.nemesis, faults=drawn))
 
 
 def split_client_fault(spec: str) -> tuple[str, list[str]] | None:
@@ -33,7 +53,7 @@ def program_fault(spec: str, producer: Program, consumers: Sequence[Program]) ->
     named = dict.fromkeys(("client", "producer", "producers"), everyone[:1])
     named |= {"clients": everyone, "consumer": consumers[:1], "consumers": consumers}
     hit = [program for word in words for program in everyone if word == program.host or program in named.get(word, ())]
-    return (action, hit) if hit else (spec, [])
+    return (action, hit) if hit else (with_hosts(spec, producer.host, consumers[0].host), [])
 
 
 def checked_action(spec: str) -> str:

@@ -1,12 +1,13 @@
 """`lab try`: runs a producer and its consumers on a cluster with the faults of a plan, and checks that every message
 which the producer regards as stored is there or was handled."""
 
+import contextlib
 import os
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -19,10 +20,14 @@ from lab.background.loss_explanation import keys_text
 from lab.background.messages import Messages
 from lab.background.program import Program, command_of
 from lab.background.program_output import compiled
+from lab.background.program_targets import aimed_at_hosts
+from lab.background.startup import with_spare_hosts
 from lab.background.trial_faults import TOLD_AFTER_S, FaultedPrograms, doubt
 from lab.errors import ProgramError, UnprovenError
-from lab.plan_checks.checked_plan import CheckedPlan
+from lab.plan_checks.checked_plan import CheckedPlan, check_tables
+from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
+from lab.plans.plan_from_tables import plan_from_tables
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Live, Plain, Show
 
@@ -68,11 +73,27 @@ def with_topic(plan: Plan, topic: str) -> Plan:
     return replace(plan, load=replace(plan.load, topic=topic))
 
 
-def try_program(checked: CheckedPlan, application: Application, out: Path, show: Show) -> Trial:
+def checked_trial(tables: Mapping[str, Any], source: Source, application: Application) -> tuple[CheckedPlan, Plan]:
+    """Return the plan of the cluster, whose faults name hosts, and the same plan with its faults as the user has
+    written them, which may name programs. Raises PlanError, SetupError."""
+
+    def prepared(plan: Plan) -> Plan:
+        plan = aimed_at_hosts(plan, has_consumers=bool(application.consumers))
+        return with_spare_hosts(with_topic(plan, application.topic))
+
+    checked, (written, _) = check_tables(tables, source, prepared), plan_from_tables(tables)
+    nemesis = replace(checked.plan.nemesis, faults=written.nemesis.faults or checked.plan.nemesis.faults)
+    return checked, replace(checked.plan, fault=written.fault, nemesis=nemesis)
+
+
+def try_program(
+    checked: CheckedPlan, application: Application, out: Path, show: Show, written: Plan | None = None
+) -> Trial:
     """Start the plan's cluster and the programs, inject the plan's faults at their times, and judge the result.
 
     Times are counted from the first acknowledged key, or the first handled one. If the lab's topic keeps a program from
-    creating its own, everything starts again without it. Raises PlanError, SetupError.
+    creating its own, everything starts again without it. ``written`` is the second result of `checked_trial`. Raises
+    PlanError, SetupError.
     """
     for command in (application.command, *application.consumers):  # mistakes are refused before the cluster starts
         command_of(command[0], command[1:], Path.cwd(), os.environ.get("PATH"))
@@ -83,19 +104,21 @@ def try_program(checked: CheckedPlan, application: Application, out: Path, show:
     if not application.creates_topic:
         with Cluster(checked, [application.topic], out) as cluster:
             try:
-                return _trial(cluster, application, show)
+                return _trial(cluster, written or checked.plan, application, show)
             except _TopicRefusedError as refusal:
                 show.line(f"the program creates {application.topic} itself, and the lab had done so ({refusal})")
                 show.line("starting again as with --no-create-topic")
     with Cluster(with_topic(checked.plan, PROBE_TOPIC), [], out) as cluster:
-        return _trial(cluster, application, show)
+        return _trial(cluster, written or checked.plan, application, show)
 
 
-def _trial(cluster: Cluster, application: Application, show: Show) -> Trial:
+def _trial(cluster: Cluster, plan: Plan, application: Application, show: Show) -> Trial:
     if isinstance(show, Plain | Live):
         show.count_from(cluster.began_ns / 1e9)  # times on the screen then match those of the cluster's report
     roles = ", ".join(f"{node} {role}" for node, role in cluster.nodes(own_words=True).items())
     show.line(f"cluster up, seed {cluster.plan.seed}: {roles}")
+    if cluster.topics:
+        show.line(f"the lab has created {application.topic}; with --no-create-topic the programs do that")
     host, handled = cluster.clients[-1], application.handled
     consumers = [cluster.spawn(*command, handled=handled, host=host) for command in application.consumers]
     producer = cluster.spawn(
@@ -108,7 +131,7 @@ def _trial(cluster: Cluster, application: Application, show: Show) -> Trial:
     lost, summary = False, ""
     try:
         _await_first_keys(programs, application.topic)
-        findings += programs.play(cluster.plan)
+        findings += programs.play(plan)
         lost, summary = _judge(programs, application, findings)
     except (ProgramError, UnprovenError) as error:
         findings.append(doubt(str(error)))
@@ -140,20 +163,25 @@ def _judge(programs: FaultedPrograms, application: Application, findings: list[F
         findings += _stop(producer)
     keys = producer.acknowledged
     unhandled = await_handling(keys, consumers, min(TOLD_AFTER_S, programs.handle_s)) if consumers else []
+    messages, lost = cluster.messages(application.topic, key=application.key), set[str]()
     if unhandled:
-        waiting = f"waiting for {many(len(unhandled), 'key')} to be handled"
+        with contextlib.suppress(UnprovenError):  # the read after the wait tells it
+            lost = set(messages.lost(keys))
+    awaited = [key for key in unhandled if key not in lost]
+    if not programs.hang_of_consumers and (awaited := await_handling(awaited, consumers, 0)):
+        waiting = f"waiting for {many(len(awaited), 'key')} to be handled"
         programs.show.line(f"{waiting}, until none is for {programs.handle_s:g} s (--resume-within)")
-        unhandled = await_handling(unhandled, consumers, programs.handle_s, renews=True)
+        await_handling(awaited, consumers, programs.handle_s, renews=True)
     for consumer in consumers:
         findings += _stop(consumer)
     unhandled = await_handling(unhandled, consumers, 0)  # a consumer may finish its work when it is stopped
-    messages, lost = cluster.messages(application.topic, key=application.key), set[str]()
     try:
-        lost = set(messages.lost(keys))
+        lost = lost or set(messages.lost(keys))
     except UnprovenError as error:
         if not (unhandled and messages.is_never_complete):  # else the finding about those keys says what is known
             findings.append(doubt(str(error)))
     if unhandled := [key for key in unhandled if key not in lost]:
+        findings[:] = [finding for finding in findings if finding is not programs.hang_of_consumers]
         findings.append(_unhandled(programs, messages, unhandled, [key for key in keys if key not in lost]))
     if consumers and (standstill := programs.late_consumers()):
         findings.append(standstill)
@@ -161,6 +189,8 @@ def _judge(programs: FaultedPrograms, application: Application, findings: list[F
     if not lost and all(finding.severity is Severity.NOTE for finding in findings):
         findings += map(doubt, cluster.store_doubts())
     state = "were handled" if consumers else f"are in {application.topic}"
+    if later := len(producer.acknowledged) - len(keys):  # it is a consumer too, and so was stopped only afterwards
+        state += f"; {later:,} more came after the end, and were not checked"
     return bool(lost), f"all {len(keys):,} acknowledged keys {state}"
 
 

@@ -1,5 +1,6 @@
 """Injects the faults of a plan while the programs of `lab try` run, and waits for the programs to go on after them."""
 
+import math
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -21,6 +22,10 @@ from lab.show import Show
 POLL_S: Final = 0.02
 TOLD_AFTER_S: Final = 3.0
 """A wait for a program is announced when it has lasted so long."""
+SERIES_GAP_NS: Final = 1_000_000_000
+"""Faults with less time between them in the plan are one series, after which the programs must go on."""
+LATE_ANSWER_NS: Final = 1_000_000_000
+"""A key that comes so soon after a healing may be the answer to an earlier send."""
 LONGER: Final = "if it needs longer, set --resume-within"
 
 
@@ -41,10 +46,15 @@ class FaultedPrograms:
     handle_s: float
     show: Show
     faults: list[FaultTimes] = field(default_factory=list)
+    hang_of_consumers: Finding | None = None  # if it has ended the faults early
 
     def play(self, plan: Plan) -> list[Finding]:
         """Inject and heal the faults at their times, until the producer ends or the time limit is reached. Returns the
-        reasons for which the absence of a loss would prove nothing."""
+        reasons for which the absence of a loss would prove nothing.
+
+        A fault waits until the programs have gone on after the earlier ones, since a new connection or a new process
+        would hide their hang. All later times move with it.
+        """
         began, schedule = time.monotonic(), fault_schedule(plan, plan.seed or 0)
         steps = [(fault.at_ns, fault.id, fault.spec) for fault in schedule]
         steps += [(fault.heal_ns, fault.id, "") for fault in schedule if fault.heal_ns is not None]
@@ -59,10 +69,11 @@ class FaultedPrograms:
             try:
                 if spec:
                     action, programs = program_fault(spec, self.producer, self.consumers)
-                    waited_from = time.monotonic()
-                    if action.startswith("kill") and (standstill := self._before_kill(programs)):
+                    is_apart = number > 0 and at_ns - steps[number - 1][0] >= SERIES_GAP_NS
+                    must_wait = (programs and action.startswith("kill")) or (is_apart and not self._have_gone_on())
+                    if must_wait and (standstill := self._standstill()):
                         return [*doubts, standstill]
-                    began += time.monotonic() - waited_from
+                    began = max(began, time.monotonic() - at_ns / 1e9)
                     broken[name] = self.cluster.fault(action, *programs)
                     self.faults.append(broken[name].times)
                     self.show.line(f"{broken[name].times.spec}: {broken[name].times.done}")
@@ -88,22 +99,32 @@ class FaultedPrograms:
                 return doubt(standstill_text(self.consumers[0].name, fault, silence), "standstill")
         return None
 
-    def _before_kill(self, programs: Sequence[Program]) -> Finding | None:
-        """Wait until programs have gone on after the earlier faults, since a new process would hide their hang."""
+    def _have_gone_on(self) -> bool:
+        """Return whether a key was acknowledged, and one handled, well after the last healing."""
+        since_ns = max(map(end_of, self.faults), default=0) + LATE_ANSWER_NS
+        handled_ns = [t_ns for consumer in self.consumers for t_ns in consumer.handled_ns[-1:]]
+        return min(self.producer.acknowledged_ns[-1], max(handled_ns, default=math.inf)) > since_ns
+
+    def _standstill(self) -> Finding | None:
+        """Wait until all programs have gone on, if all faults are healed."""
         if not self.faults or any(fault.healed_ns is None and not fault.lasts for fault in self.faults):
             return None
-        if self.producer in programs:
-            return self._producer_standstill()
-        if programs:
-            since_ns, newest = time.monotonic_ns(), self.producer.acknowledged[-1:]
-            deadline = time.monotonic() + self.handle_s
-            while await_handling(newest, self.consumers, POLL_S):
-                if any(t_ns > since_ns for consumer in self.consumers for t_ns in consumer.handled_ns[-1:]):
-                    break
-                if time.monotonic() >= deadline or all(consumer.ended for consumer in self.consumers):
-                    keys = list(self.producer.acknowledged)
-                    missing = await_handling(keys, self.consumers, 0)
-                    return unhandled_finding(missing, keys, self.consumers, self.faults) if missing else None
+        if standstill := self._producer_standstill():
+            return standstill
+        self.hang_of_consumers = self._consumer_standstill()
+        return self.hang_of_consumers
+
+    def _consumer_standstill(self) -> Finding | None:
+        """Wait until the consumers handle a further key, or have nothing to do."""
+        since_ns, newest = time.monotonic_ns(), self.producer.acknowledged[-1:]
+        deadline = time.monotonic() + self.handle_s
+        while self.consumers and await_handling(newest, self.consumers, POLL_S):
+            if any(t_ns > since_ns for consumer in self.consumers for t_ns in consumer.handled_ns[-1:]):
+                break
+            if time.monotonic() >= deadline or all(consumer.ended for consumer in self.consumers):
+                keys = list(self.producer.acknowledged)
+                missing = await_handling(keys, self.consumers, 0)
+                return unhandled_finding(missing, keys, self.consumers, self.faults) if missing else None
         return None
 
     def _producer_standstill(self) -> Finding | None:

@@ -89,11 +89,9 @@ def try_(
     pause:consumer and partition:isolate-consumer then hit the first consumer.
     """
     from lab.background.cluster_arguments import with_proxy
-    from lab.background.startup import with_spare_hosts
-    from lab.background.trial import Application, try_program, with_topic
+    from lab.background.trial import Application, checked_trial, try_program
     from lab.commands.options import RunOptions
     from lab.commands.run_and_judge import tables_to_run
-    from lab.plan_checks.checked_plan import check_tables
     from lab.show import show_for
 
     if handled is None and (consumers or "handled" in once):
@@ -105,8 +103,8 @@ def try_(
         system=system, version=version, mode=mode, settings=settings, nemesis=nemesis, time_limit=time_limit, seed=seed
     )
     tables, source = tables_to_run(plan, options)
-    checked = check_tables(with_proxy(tables), source, lambda plan: with_spare_hosts(with_topic(plan, topic)))
-    trial = try_program(checked, application, out, show_for())
+    checked, written = checked_trial(with_proxy(tables), source, application)
+    trial = try_program(checked, application, out, show_for(), written)
     end(VERDICT_EXIT[trial.verdict], f"{trial.verdict}: {trial.explanation}")
 
 

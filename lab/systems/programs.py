@@ -2,7 +2,10 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Final, Literal, get_args
+
+HabitKind = Literal["sends", "receives", "creates", "removes", "bypasses", "reaches"]
+HABIT_KINDS: Final = get_args(HabitKind)
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,9 +30,13 @@ class Habit:
 
     It explains lost messages ("sends") or messages that nobody handled ("receives"). With "creates", the program tried
     to create `topic`, and the server refused that because of a topic that exists.
+
+    Three kinds decide whether a key that the lab does not find is lost. With "removes", the program has taken messages
+    out of `topic`. With "bypasses", it has sent them to a place that need not lead to any topic; that counts for an
+    empty topic, unless another habit shows that a program "reaches" it. Their texts are clauses, without a full stop.
     """
 
-    kind: Literal["sends", "receives", "creates"]
+    kind: HabitKind
     text: str  # a sentence that says what the program did, and what to do instead
     topic: str = ""  # it counts only in a test of this topic
     message: bytes = b""  # it counts only if these bytes have a key that a program has acknowledged

@@ -9,6 +9,8 @@ from lab.systems.programs import Habit, ProgramGuide
 
 CREATE_STREAM: Final = re.compile(r"\$JS\.API\.STREAM\.(?:CREATE|UPDATE)\.(.+)")
 CREATE_CONSUMER: Final = re.compile(r"\$JS\.API\.CONSUMER\.(?:DURABLE\.)?CREATE\.([^.]+)")
+LOOK_UP: Final = re.compile(rb"PUB \$JS\.API\.STREAM\.(?:INFO\.|NAMES |LIST )")
+NO_RESPONDER: Final = b"NATS/1.0 503"
 NAME_IN_USE: Final = re.compile(rb'"err_code": ?10058\b')
 SUBJECTS_OVERLAP: Final = re.compile(rb'"err_code": ?10065\b')
 NO_ACKS: Final = re.compile(rb'"ack_policy": ?"none"')
@@ -24,10 +26,15 @@ def guide(addresses: Sequence[str], login: Mapping[str, str], changed_settings: 
     return ProgramGuide(environment, waits_for, LATE, changed_settings=changed_settings)
 
 
-def habits(sent: bytes, received: bytes, topic: str) -> Iterator[Habit]:
-    """Yield what the beginning of a connection shows. ``topic`` is the stream that the lab has created."""
+def habits(sent: bytes, received: bytes, topic: str, *, has_subjects: bool = False) -> Iterator[Habit]:
+    """Yield what the beginning of a connection shows. ``topic`` is the stream that the lab has created. Its only
+    subject is its name, unless the user has chosen others (``has_subjects``)."""
     if not sent.startswith(b"CONNECT "):
         return
+    if has_subjects:
+        yield Habit("reaches", "topic.subjects")
+    else:
+        yield from _places(sent, received, topic)
     for verb, words, payload in _operations(sent):
         subject = words[0]
         if verb == "SUB":
@@ -41,11 +48,33 @@ def habits(sent: bytes, received: bytes, topic: str) -> Iterator[Habit]:
                 yield Habit("creates", f"NATS refused its stream {stream[1]}, since the subjects overlap", topic)
             if re.search(rb'"storage": ?"memory"', payload):
                 yield Habit("sends", f"A program created the stream {stream[1]} in memory.", stream[1])
+            if b'"replicas"' not in received and re.search(rb'"cluster": ?{"name"', received):
+                text = f"A program created the stream {stream[1]} with one replica: set its replicas to 3."
+                yield Habit("sends", text, stream[1])
         elif (stream := CREATE_CONSUMER.match(subject)) and NO_ACKS.search(payload):
             yield Habit("receives", f"A program consumed {stream[1]} with the ack policy none.", stream[1])
         elif len(words) == (2 if verb == "PUB" else 3) and not subject.startswith(("$", "_INBOX.")):
             text = "A program published with core NATS, which no server acknowledges: use a JetStream publish."
             yield Habit("sends", text, message=subject.encode() + b" " + payload)
+
+
+def _places(sent: bytes, received: bytes, topic: str) -> Iterator[Habit]:
+    """Yield where messages went. A program that creates its stream only if it finds none takes the lab's for its own,
+    and then publishes to subjects that no stream has."""
+    published = [(words[0], payload) for verb, words, payload in _operations(sent) if verb != "SUB"]
+    created = {stream[1] for subject, _ in published if (stream := CREATE_STREAM.fullmatch(subject))}
+    messages = [(subject, payload) for subject, payload in published if not subject.startswith(("$", "_INBOX."))]
+    reached = created | {subject for subject, _ in messages}
+    yield from (Habit("reaches", "PUB", name) for name in sorted(reached))
+    is_misled = topic not in reached and LOOK_UP.search(sent)
+    for subject, payload in messages:
+        did, message = f"published to the subject {subject}", subject.encode() + b" " + payload
+        way_out = "let it create its stream, or set topic.subjects"
+        yield Habit("bypasses", f"a program {did}, which the lab's stream does not take; {way_out}", message=message)
+        if is_misled and NO_RESPONDER in received:
+            yield Habit("creates", f"it found the lab's stream, and {did}, which no stream takes", topic)
+        elif is_misled and not created:
+            yield Habit("creates", f"it found the lab's stream, and {did}", topic, message)
 
 
 def _operations(sent: bytes) -> Iterator[tuple[str, list[str], bytes]]:

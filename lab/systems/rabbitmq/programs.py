@@ -14,9 +14,14 @@ GREETING: Final = b"AMQP\x00\x00\x09\x01"
 FRAME_HEAD: Final = struct.Struct(">BHI")  # type, channel, size
 METHOD, PROPERTIES, BODY = 1, 2, 3
 DECLARE, CONSUME, PUBLISH, GET, CONFIRM, TRANSACTION = (50, 10), (60, 20), (60, 40), (60, 70), (85, 10), (90, 10)
+BIND, PURGE, DELETE = (50, 20), (50, 30), (50, 40)
 PASSIVE, DURABLE = 1, 2
 PERSISTENT: Final = 2
-REFUSAL: Final = re.compile(rb"PRECONDITION_FAILED - (inequivalent arg '[^']*') for queue '(.*?)' in vhost")
+REFUSAL: Final = re.compile(
+    rb"(?:PRECONDITION_FAILED|RESOURCE_LOCKED) - (inequivalent arg '[^']*'|cannot obtain exclusive access) "
+    rb"(?:for|to locked) queue '(.*?)' in vhost"
+)
+UNROUTED: Final = "and none was seen to route that to this queue; RabbitMQ drops what it cannot route"
 LATE: Final = "acknowledge each message after its handling (in Celery, set task_acks_late=True)"
 
 
@@ -45,6 +50,7 @@ def habits(sent: bytes, received: bytes, *, is_classic: bool) -> Iterator[Habit]
         yield Habit("creates", f"RabbitMQ refused its declaration: {_text(argument)}", _text(name))
     confirming: set[int] = set()
     publishing: dict[int, tuple[str, bytes]] = {}  # by channel: where its next message goes, and its properties
+    yield from _places(sent)
     with contextlib.suppress(IndexError, struct.error):  # a frame that is not well formed
         for kind, channel, payload in _frames(sent):
             method = struct.unpack_from(">HH", payload) if kind == METHOD else None
@@ -53,7 +59,7 @@ def habits(sent: bytes, received: bytes, *, is_classic: bool) -> Iterator[Habit]
                 confirming.add(channel)
             elif method == PUBLISH:
                 exchange, routing_key = _short_text(fields), _short_text(fields)
-                publishing[channel] = exchange or routing_key, b""
+                publishing[channel] = f"the exchange {exchange}" if exchange else routing_key, b""
             elif method in (CONSUME, GET):
                 queue, _ = _short_text(fields), method == CONSUME and _short_text(fields)
                 if fields.read(1)[0] & (2 if method == CONSUME else 1):
@@ -69,11 +75,30 @@ def habits(sent: bytes, received: bytes, *, is_classic: bool) -> Iterator[Habit]
             elif kind == BODY and channel in publishing:
                 place, properties = publishing.pop(channel)
                 did, message = f"A program published to {place}", properties + b" " + payload
+                yield Habit("bypasses", f"a program published to {place}, {UNROUTED}", message=message)
                 if channel not in confirming:
                     yield Habit("sends", f"{did} without publisher confirms: switch them on.", message=message)
                 if is_classic and _delivery_mode(properties) != PERSISTENT:
                     text = f"{did} without delivery_mode=2, so a classic queue forgets the messages at a restart."
                     yield Habit("sends", text, message=message)
+
+
+def _places(sent: bytes) -> Iterator[Habit]:
+    """Yield the queues that get messages, and those that were emptied."""
+    emptied: set[str] = set()  # a program that publishes afterwards has only cleaned up before its work
+    with contextlib.suppress(IndexError, struct.error):
+        for payload in (payload for kind, _, payload in _frames(sent) if kind == METHOD):
+            method, fields = struct.unpack_from(">HH", payload), io.BytesIO(payload[6:])
+            if method == PUBLISH:
+                emptied.clear()
+                if not _short_text(fields) and (queue := _short_text(fields)):  # through the default exchange
+                    yield Habit("reaches", "basic.publish", queue)
+            elif method == BIND and (queue := _short_text(fields)):
+                yield Habit("reaches", "queue.bind", queue)
+            elif method in (PURGE, DELETE) and (queue := _short_text(fields)):
+                emptied.add(queue)
+    for queue in sorted(emptied):
+        yield Habit("removes", "a program has purged or deleted the queue", queue)
 
 
 def _frames(sent: bytes) -> Iterator[tuple[int, int, bytes]]:

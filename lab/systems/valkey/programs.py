@@ -9,7 +9,8 @@ from lab.systems.programs import Habit, ProgramGuide
 
 LENGTH: Final = re.compile(rb"[*$]([0-9]{1,10})\r\n")
 WRITES: Final = (b"XADD", b"LPUSH", b"RPUSH", b"ZADD", b"EVAL", b"EVALSHA", b"FCALL")
-POPS: Final = (b"LPOP", b"RPOP", b"BLPOP", b"BRPOP")
+OTHER_WRITES: Final = (*WRITES[1:], b"SET", b"HSET", b"SADD", b"PUBLISH", b"SPUBLISH")
+POPS: Final = (b"LPOP", b"RPOP", b"BLPOP", b"BRPOP", b"LMPOP", b"BLMPOP", b"ZPOPMIN", b"BZPOPMIN", b"SPOP")
 LATE: Final = "read with XREADGROUP, call XACK after the handling, and claim pending entries with XAUTOCLAIM"
 
 
@@ -20,7 +21,7 @@ def guide(
     user, password = login.get("username", ""), login.get("password", "")
     secret = f"{quote(user, safe='')}:{quote(password, safe='')}@" if password else ""
     host, _, port = master.rpartition(":")
-    environment = {"REDIS_URL": f"redis://{secret}{master}"}
+    environment = dict.fromkeys(("REDIS_URL", "CELERY_BROKER_URL"), f"redis://{secret}{master}")
     for name, value in {"HOST": host, "PORT": port, "USERNAME": user, "PASSWORD": password}.items():
         environment |= {f"REDIS_{name}": value, f"SPRING_DATA_REDIS_{name}": value}
     if sentinels:
@@ -37,13 +38,29 @@ def habits(sent: bytes, *, has_replicas: bool) -> Iterator[Habit]:
     if has_replicas and len(writes) > 1 and not any(name in (b"WAIT", b"WAITAOF") for name, _ in commands):
         text = "A program wrote without WAIT, so the master answered before any replica had the messages."
         yield Habit("sends", text, message=b" ".join(writes))
+    yield from _places(commands)
     for name, words in commands:
-        if name == b"PUBLISH":
+        if name in (b"PUBLISH", b"SPUBLISH"):
             yield Habit("sends", "A program sent with PUBLISH, which stores nothing.", message=b" ".join(words))
         elif name in POPS:
             yield Habit("receives", f"A program took messages with {name.decode()}, which removes them at once.")
         elif name == b"XREADGROUP" and b"NOACK" in map(bytes.upper, words):
             yield Habit("receives", "A program read with NOACK, so no message is delivered a second time.")
+
+
+def _places(commands: Sequence[tuple[bytes, list[bytes]]]) -> Iterator[Habit]:
+    """Yield where messages went. A list that was emptied, and a stream that was deleted, leave no trace on a server."""
+    deleted: set[bytes] = set()  # a program that writes to a stream afterwards has only cleaned up before its work
+    for name, words in commands:
+        if name == b"XADD" and words:
+            deleted.discard(words[0])
+            yield Habit("reaches", "XADD", words[0].decode(errors="replace"))
+        elif name in OTHER_WRITES:
+            yield Habit("bypasses", f"the lab reads only streams, and a program wrote with {name.decode()}")
+        elif name in (b"DEL", b"UNLINK"):
+            deleted.update(words)
+    for key in sorted(deleted - {b""}):
+        yield Habit("removes", "a program has deleted the stream", key.decode(errors="replace"))
 
 
 def _commands(sent: bytes) -> Iterator[list[bytes]]:

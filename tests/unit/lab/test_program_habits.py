@@ -12,10 +12,10 @@ from lab.systems.rabbitmq import programs as rabbitmq
 from lab.systems.valkey import programs as valkey
 
 
-def amqp(*methods, delivery_mode=2, received=b"", text=b"order-1"):
+def amqp(*methods, delivery_mode=2, received=b"", text=b"order-1", exchange="", then=()):
     properties = commands.Basic.Properties(content_type="text/plain", headers={"a": 1}, delivery_mode=delivery_mode)
-    message = (commands.Basic.Publish(routing_key="orders"), header.ContentHeader(0, 7, properties))
-    frames = (*methods, *message, body.ContentBody(text))
+    message = (commands.Basic.Publish(exchange=exchange, routing_key="orders"), header.ContentHeader(0, 7, properties))
+    frames = (*methods, *message, body.ContentBody(text), *then)
     return rabbitmq.GREETING + b"".join(frame.marshal(one, 1) for one in frames), received
 
 
@@ -47,7 +47,23 @@ READERS = {
 }
 CONFIRM, DURABLE = commands.Confirm.Select(), commands.Queue.Declare(queue="orders", durable=True)
 REFUSED = b"PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue 'orders' in vhost '/'"
+PURGE, LOOK_UP = commands.Queue.Purge(queue="orders"), b"PUB $JS.API.STREAM.INFO.orders r 0\r\n\r\n"
+CREATE, TO_NEW = b"PUB $JS.API.STREAM.CREATE.orders r 2\r\n{}\r\n", b"PUB orders.new r 7\r\norder-1\r\n"
 CASES = [
+    ("rabbitmq", amqp(CONFIRM, exchange="shop"), "bypasses", "to the exchange shop"),
+    ("rabbitmq", amqp(CONFIRM, commands.Queue.Bind(queue="orders", exchange="shop"), exchange="shop"), "", ""),
+    ("rabbitmq", amqp(CONFIRM, then=[PURGE]), "removes", "purged"),
+    ("rabbitmq", amqp(CONFIRM, PURGE), "", ""),
+    ("nats", core(TO_NEW), "bypasses", "the subject orders.new"),
+    ("nats", core(CREATE + TO_NEW), "", ""),
+    ("nats", core(LOOK_UP + b"PUB orders.new r 1\r\nx\r\n", b"NATS/1.0 503"), "creates", "which no stream takes"),
+    ("nats", core(LOOK_UP + b"PUB orders r 1\r\nx\r\n", b"NATS/1.0 503"), "", ""),
+    ("nats", core(CREATE, b'"cluster":{"name":"lab","leader":"a"}'), "sends", "one replica"),
+    ("nats", core(CREATE, b'"cluster":{"name":"lab","leader":"a","replicas":[]}'), "", ""),
+    ("valkey", resp("LPUSH jobs b3JkZXItMQ=="), "bypasses", "wrote with LPUSH"),
+    ("valkey", resp("SET last order-1", "XADD orders * o order-1"), "", ""),
+    ("valkey", resp("XADD orders * o order-1", "DEL orders"), "removes", "deleted"),
+    ("valkey", resp("DEL orders", "XADD orders * o order-1"), "", ""),
     ("rabbitmq", amqp(), "sends", "to orders without publisher confirms"),
     ("rabbitmq", amqp(text=b"a heartbeat at 17"), "", ""),
     ("rabbitmq", amqp(CONFIRM, DURABLE), "", ""),

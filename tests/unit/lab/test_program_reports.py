@@ -68,6 +68,8 @@ def test_only_settings_of_the_servers_are_advised_for_a_program():
 
 def test_every_result_names_the_settings_that_the_lab_has_changed():
     answer = {"start_ns": 0, "meta": CLUSTER, "guide": {"changed_settings": {"appendonly": "yes", "save": ""}}}
-    assert ApplicationRecording(answer).caveats == [
+    answer["guide"]["changed_settings"]["topic.num_replicas"] = "3"
+    assert "topic.num_replicas=3" in ApplicationRecording(answer).caveats[0]
+    assert ApplicationRecording(answer, has_topics=False).caveats == [
         "The servers differ from their vendor's defaults: appendonly=yes, save=''."
     ]

@@ -42,6 +42,7 @@ class Cluster:
         self.supervisor.state = lambda node: None
         self.roles = SimpleNamespace(excluded=lambda: self.gone, left=[], topic="orders")
         self.known, self.others, self.handled = KnownTopics(self), {}, set()
+        self.habits = {}
         self.topology = SimpleNamespace(
             roles={"broker": BROKERS, "controller": ("controller-1",)},
             brokers=BROKERS,
@@ -87,8 +88,8 @@ class Cluster:
                 return asyncio.run(other_topics(self, (), command["topic"]))
             return asyncio.run(self.known.read(command["topic"], self.faults, whole=command["whole"]))
 
-        handled = self.handled.copy
-        return Messages(topic, None, None, ask, lambda topic, missing, _: Lost(missing), handled=handled).lost(keys)
+        programs = {"handled": self.handled.copy, "habits": lambda topic: self.habits}
+        return Messages(topic, None, None, ask, lambda topic, missing, _: Lost(missing), **programs).lost(keys)
 
 
 def show_all(cluster):
@@ -167,6 +168,34 @@ def test_what_consumers_have_removed_is_not_lost_after_the_nodes_have_forgotten_
         cluster.lost()
     cluster.handled.add("order-3")
     assert (cluster.lost(), cluster.now) == ([], 0)
+
+
+def test_handled_keys_are_not_lost_on_a_system_that_cannot_tell_what_was_consumed(monkeypatch):
+    cluster = Cluster(monkeypatch)
+    cluster.consuming_removes = True
+    assert cluster.lost() == ["order-3"]
+    cluster.handled.add("order-3")
+    assert cluster.lost() == []
+
+
+@pytest.mark.parametrize(
+    ("kind", "visible", "queues", "words"),
+    [
+        ("bypasses", 0, {}, "need not be lost: as a connection shows"),
+        ("bypasses", 0, {"billing": KEYS}, "3 are in billing"),
+        ("bypasses", 2, {}, ""),  # so the messages do reach the topic
+        ("removes", 2, {}, "need not be lost: as a connection shows"),
+    ],
+)
+def test_keys_that_a_program_sent_past_the_topic_or_removed_are_not_lost(monkeypatch, kind, visible, queues, words):
+    cluster = Cluster(monkeypatch, visible=visible)
+    cluster.has_queues(**queues)
+    cluster.habits[kind] = ["as a connection shows"]
+    if words:
+        with pytest.raises(UnprovenError, match=words):
+            cluster.lost()
+    cluster.handled.update(KEYS)
+    assert cluster.lost() == ([] if words else ["order-3"])
 
 
 def test_faults_go_by_a_programs_topic_once_a_broker_has_it_and_its_end_is_a_loss(monkeypatch):

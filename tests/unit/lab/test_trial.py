@@ -4,6 +4,7 @@ is simulated."""
 import io
 from collections import Counter
 from contextlib import nullcontext
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -181,11 +182,12 @@ def test_a_later_fault_that_wakes_a_program_up_excuses_no_standstill(tried, resu
     assert tried(Cluster(Program([0, 1, 2, *range(resumes, NEVER)])), second_at=60).startswith(beginning)
 
 
+@pytest.mark.parametrize("second", [RESTART, "kill:{}"])
 @pytest.mark.parametrize("target", ["producer", "consumer"])
-def test_a_program_that_hangs_is_not_killed_and_started_again(tried, target):
+def test_no_further_fault_can_wake_up_a_program_that_hangs(tried, target, second):
     programs = [Program(range(3))] if target == "producer" else [Program(), Program(range(3))]
     cluster = Cluster(*programs)
-    assert "stood still after pause:leader (f1)" in tried(cluster, ("pause:leader", f"kill:{target}"))
+    assert tried(cluster, ("pause:leader", second.format(target))).count("stood still after pause:leader (f1)") == 1
     assert cluster.hit == [("pause:leader",)]
 
 
@@ -198,6 +200,8 @@ def test_a_program_that_hangs_is_not_killed_and_started_again(tried, target):
         ("pause:client-1", 1, ("pause", "true")),
         ("partition:isolate-consumer", 1, ("partition", "env")),
         ("partition:isolate-client", 1, ("partition", "true")),
+        ("partition:[[consumer],[leader]]", 1, ("partition:[[client-2],[leader]]",)),
+        ("hold:consumer", 0, ("hold:client-1",)),
     ],
 )
 def test_faults_of_clients_hit_the_programs(tried, fault, consumers, hit):
@@ -230,6 +234,12 @@ def test_consumers_must_handle_every_key(tried, consumer, others, once, beginnin
     assert cluster.failed is is_kept
 
 
+def test_consumers_are_not_waited_for_with_keys_that_the_cluster_has_lost(tried):
+    cluster = Cluster(Program(), Program(WITHOUT_5), lost=["5"])
+    assert tried(cluster).startswith("invalid")
+    assert cluster.clock.now < trial.HANDLE_MIN_S
+
+
 def test_a_program_that_could_not_create_its_topic_gets_a_cluster_without_it(tried):
     cluster = Cluster(Program(), creates=["it exists"])
     assert tried(cluster).startswith("valid")
@@ -248,6 +258,14 @@ def test_a_grpc_program_finds_a_proxy_if_the_extra_is_installed(monkeypatch, ins
     monkeypatch.setattr(proxy, "is_installed", lambda: installed)
     result, calls = command_line(monkeypatch)
     assert [checked.plan.cluster.proxies for checked, *_ in calls] == [proxies], result.output
+
+
+@pytest.mark.parametrize("fault", ["kill:consumer", "partition:isolate-consumer"])
+def test_a_fault_may_name_the_consumer_on_a_system_whose_own_load_has_none(monkeypatch, fault):
+    system = str(Path(__file__).parents[2] / "live" / "consuming_system.py")
+    options = ["--system", system, "--nemesis", fault, "--consumer", "true", "--handled", "x"]
+    result, calls = command_line(monkeypatch, *options)
+    assert [list(written.nemesis.faults) for *_, written in calls] == [[fault]], result.output
 
 
 @pytest.mark.parametrize(
