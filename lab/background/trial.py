@@ -117,8 +117,6 @@ def _trial(cluster: Cluster, plan: Plan, application: Application, show: Show) -
         show.count_from(cluster.began_ns / 1e9)  # times on the screen then match those of the cluster's report
     roles = ", ".join(f"{node} {role}" for node, role in cluster.nodes(own_words=True).items())
     show.line(f"cluster up, seed {cluster.plan.seed}: {roles}")
-    if cluster.topics:
-        show.line(f"the lab has created {application.topic}; with --no-create-topic the programs do that")
     host, handled = cluster.clients[-1], application.handled
     consumers = [cluster.spawn(*command, handled=handled, host=host) for command in application.consumers]
     producer = cluster.spawn(

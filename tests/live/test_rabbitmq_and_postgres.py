@@ -69,7 +69,8 @@ def test_the_messages_of_an_ordinary_publisher_are_found_and_stay(version, queue
         keys = [f"order-{number}" for number in range(21)]
         assert [cluster.messages("orders").lost(keys) for _ in range(2)] == [["order-20"]] * 2
         assert cluster.spawn(sys.executable, "-c", PUBLISHER, queue_type, "consume").wait() == 0
-        with pytest.raises(brokerlab.LabError, match="consumers have removed 1 message"):
+        cluster.fault("kill:leader,signal=TERM").heal()  # the node forgets what it has counted
+        with pytest.raises(brokerlab.LabError, match="need not be lost: the queue has had consumers"):
             cluster.messages("orders").lost(keys)
 
 

@@ -161,10 +161,11 @@ class System:
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         addresses = [f"{node.address}:{node.access.get('port', 4222)}" for node in nodes]
         changed = {} if "max_file_store" in nodes[0].settings else {"jetstream.max_file_store": FILE_STORE}
+        changed |= {"topic.num_replicas": str(min(len(nodes), 5))} if len(nodes) > 1 else {}
         return programs.guide(addresses, nodes[0].access.get("login", {}), changed)
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
-        return programs.habits(sent, received, settings.topic)
+        return programs.habits(sent, received, settings.topic, has_subjects="topic.subjects" in settings)
 
     def status(self, node: Node, topic: str) -> Status:
         report = monitoring(node, "jsz?streams=true&raft=true&config=true")

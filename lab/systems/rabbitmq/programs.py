@@ -21,6 +21,8 @@ REFUSAL: Final = re.compile(
     rb"(?:PRECONDITION_FAILED|RESOURCE_LOCKED) - (inequivalent arg '[^']*'|cannot obtain exclusive access) "
     rb"(?:for|to locked) queue '(.*?)' in vhost"
 )
+READER_TAG: Final = "brokerlab-reader-"  # begins the tags of the lab's own readers, which remove nothing
+CONSUMED: Final = "the queue has had consumers, which remove its messages"
 UNROUTED: Final = "and none was seen to route that to this queue; RabbitMQ drops what it cannot route"
 LATE: Final = "acknowledge each message after its handling (in Celery, set task_acks_late=True)"
 
@@ -84,7 +86,7 @@ def habits(sent: bytes, received: bytes, *, is_classic: bool) -> Iterator[Habit]
 
 
 def _places(sent: bytes) -> Iterator[Habit]:
-    """Yield the queues that get messages, and those that were emptied."""
+    """Yield the queues that get messages, and those that lose some. A node without statistics does not count those."""
     emptied: set[str] = set()  # a program that publishes afterwards has only cleaned up before its work
     with contextlib.suppress(IndexError, struct.error):
         for payload in (payload for kind, _, payload in _frames(sent) if kind == METHOD):
@@ -95,6 +97,9 @@ def _places(sent: bytes) -> Iterator[Habit]:
                     yield Habit("reaches", "basic.publish", queue)
             elif method == BIND and (queue := _short_text(fields)):
                 yield Habit("reaches", "queue.bind", queue)
+            elif method in (CONSUME, GET) and (queue := _short_text(fields)):
+                if method == GET or not _short_text(fields).startswith(READER_TAG):
+                    yield Habit("removes", CONSUMED, queue)
             elif method in (PURGE, DELETE) and (queue := _short_text(fields)):
                 emptied.add(queue)
     for queue in sorted(emptied):

@@ -12,8 +12,9 @@ import json
 import math
 import os
 import re
+import secrets
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -37,12 +38,13 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
-from lab.systems.rabbitmq import empty_node, erlang, upgrades
+from lab.systems.programs import Habit, ProgramGuide
+from lab.systems.rabbitmq import empty_node, erlang, programs, upgrades
 from lab.systems.servers import SERVERS, server_folder
 
 COOKIE = "brokerlab"  # the nodes can be reached only inside the lab's namespaces
 ERLANG_FLAGS = f"-setcookie {COOKIE} -start_epmd false +S 1:1 +SDcpu 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
-KEEP_STATISTICS = "-rabbit core_metrics_gc_interval 2000000000"  # also those of closed channels, for CONSUMED
+KEEP_STATISTICS = "-rabbit core_metrics_gc_interval 2000000000"  # also those of closed channels, for TOPICS
 PING = b"AMQP\x09\x09\x09\x09"  # a node answers the header of an unknown protocol version with its own
 ELECTION_S = 20.0
 EVALUATE_S = 5.0
@@ -89,10 +91,20 @@ Limit = maps:get(delivery_limit, Config, undefined),
 CLASSIC_COUNTS = """
 Counts = rabbit_amqqueue:info(Queue, [messages_ready, messages_unacknowledged, consumers]),
 [Count || {_, Count} <- Counts, is_integer(Count)] ++ [false]"""
-CONSUMED = """
-lists:sum([element(3, Row) + element(5, Row) + element(7, Row) % gets and deliveries without ack, and acks
-  || Rows <- element(1, rpc:multicall(ets, tab2list, [channel_queue_metrics], 2000)), is_list(Rows),
-     Row <- Rows, element(2, element(1, Row)) == Resource])"""
+TOPICS = f"""
+Taken = [element(2, element(1, Row)) || Row <- ets:tab2list(channel_queue_metrics),
+  element(3, Row) + element(5, Row) + element(7, Row) > 0], % gets and deliveries without ack, and acks
+Subscribed = [Name || Row <- ets:tab2list(consumer_created), {{Name, _, Tag}} <- [element(1, Row)],
+  string:prefix(Tag, "{programs.READER_TAG}") == nomatch],
+[[element(4, Name), amqqueue:get_type(Queue) == rabbit_stream_queue, amqqueue:get_exclusive_owner(Queue) =/= none,
+  lists:member(Name, Taken ++ Subscribed)]
+ || Queue <- rabbit_amqqueue:list(Host), Name <- [amqqueue:get_name(Queue)]]"""
+WHY_INCOMPLETE = (  # for each of the three answers about a queue
+    "the lab does not read RabbitMQ's streams",
+    "the queue is exclusive to one connection",
+    programs.CONSUMED,
+)
+CHANGED_SETTINGS = {"loopback_users": "none", "collect_statistics": "fine"}
 LIMITS = """
 Policy = rabbit_policy:effective_definition(Queue),
 Given = [{Key, Value} || {<<"x-", Key/binary>>, _, Value} <- amqqueue:get_arguments(Queue)]
@@ -104,6 +116,7 @@ maps:from_list(lists:reverse(lists:sort([Pair || {Key, _} = Pair <- Given, % of 
     lists:member(Key, [<<"max-length">>, <<"max-length-bytes">>, <<"message-ttl">>, <<"overflow">>])]))
   ++ [{<<"maxlen">>, Dropped(messages_dead_lettered_maxlen_total)},
       {<<"expired">>, Dropped(messages_dead_lettered_expired_total)},
+      {<<"rejected">>, Dropped(messages_dead_lettered_rejected_total)},
       {<<"uptime">>, element(1, statistics(wall_clock))}])"""
 LOADED = time.monotonic()  # no queue of a cluster that this process has started is older
 DELETE_ALL = """
@@ -182,8 +195,7 @@ class System:
     def program(self, node: Node) -> Program:
         libraries = server_folder("rabbitmq", node.version) / "lib"
         configuration = {
-            "loopback_users": "none",
-            "collect_statistics": "fine",
+            **CHANGED_SETTINGS,
             "log.console": "true",
             "log.console.use_colors": "off",
             "log.file": "false",
@@ -237,6 +249,18 @@ class System:
     def delete_topics(self, node: Node) -> None:
         """Delete the queues, the exchanges of applications, and the counts of consumed messages."""
         self.ask(node, DELETE_ALL)
+
+    def topics(self, node: Node) -> dict[str, str]:
+        """A node counts only what its own channels have consumed, and only since its start."""
+        queues = self.ask(node, f"Host = list_to_binary({list(self.virtual_host.encode())}), {TOPICS}")
+        return {name: WHY_INCOMPLETE[facts.index(True)] if any(facts) else "" for name, *facts in queues}
+
+    def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
+        of_queue = {f"topic.{key}": str(value) for key, value in self.queue_arguments(nodes[0]).items()}
+        return programs.guide([self.url(node) for node in nodes], CHANGED_SETTINGS | of_queue)
+
+    def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
+        return programs.habits(sent, received, is_classic=settings["topic.x-queue-type"] == "classic")
 
     def status(self, node: Node, topic: str) -> Status:
         if has_stopped_raft(node):
@@ -418,11 +442,9 @@ class Client:
         return [(position + number, message.body) for number, message in enumerate(messages)]
 
     async def stored(self, topic: str) -> list[Stored]:
-        """Return what waits in the queue. Messages that were consumed or dropped by a limit have left it, and would be
-        taken for lost; the nodes have counted those since their last start."""
+        """Return what waits in the queue. Messages that a limit has dropped would be taken for lost; of those that were
+        consumed, `System.topics` tells."""
         messages: list[Any] = []
-        if consumed := self.system.about_queue(self.node, topic, CONSUMED, CONSUMED):
-            raise NeverComplete(f"consumers have removed {consumed} message(s) from the queue")
         _, end = self.ends(topic)
         while len(messages) < end:
             messages += await self.take(topic, min(PREFETCH_MAX, end - len(messages)))
@@ -434,8 +456,9 @@ class Client:
     async def take(self, topic: str, count: int) -> list[Any]:
         """Return the next messages through a new consumer, whose prefetch limit then keeps it from getting more."""
         delivered: asyncio.Queue[Any] = asyncio.Queue()
+        tag = f"{programs.READER_TAG}{secrets.token_hex(8)}"
         await self.channel.set_qos(prefetch_count=count)
-        await (await self.channel.get_queue(topic, ensure=False)).consume(delivered.put)
+        await (await self.channel.get_queue(topic, ensure=False)).consume(delivered.put, consumer_tag=tag)
         messages = []
         for _ in range(count):
             async with asyncio.timeout(10):
@@ -536,6 +559,8 @@ def reached_limit(limits: Mapping[str, Any], bodies: Sequence[bytes]) -> str:
         return f"max-length-bytes={room}"
     if max(time.monotonic() - LOADED, limits["uptime"] / 1000) >= limits.get("message-ttl", math.inf) / 1000:
         return f"message-ttl={limits['message-ttl']}"
+    if limits.get("rejected"):
+        return "a consumer's rejection"
     return "the expiration of messages" if limits["expired"] else ""
 
 

@@ -49,6 +49,7 @@ CONFIRM, DURABLE = commands.Confirm.Select(), commands.Queue.Declare(queue="orde
 REFUSED = b"PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue 'orders' in vhost '/'"
 PURGE, LOOK_UP = commands.Queue.Purge(queue="orders"), b"PUB $JS.API.STREAM.INFO.orders r 0\r\n\r\n"
 CREATE, TO_NEW = b"PUB $JS.API.STREAM.CREATE.orders r 2\r\n{}\r\n", b"PUB orders.new r 7\r\norder-1\r\n"
+OWN = f"{rabbitmq.READER_TAG}1"
 CASES = [
     ("rabbitmq", amqp(CONFIRM, exchange="shop"), "bypasses", "to the exchange shop"),
     ("rabbitmq", amqp(CONFIRM, commands.Queue.Bind(queue="orders", exchange="shop"), exchange="shop"), "", ""),
@@ -71,9 +72,15 @@ CASES = [
     ("rabbitmq", amqp(CONFIRM, DURABLE, delivery_mode=1), "sends", "without delivery_mode=2"),
     ("rabbitmq", amqp(CONFIRM, commands.Queue.Declare(queue="orders")), "sends", "as not durable"),
     ("rabbitmq", amqp(CONFIRM, commands.Queue.Declare(queue="replies")), "", ""),
-    ("rabbitmq", amqp(CONFIRM, commands.Basic.Consume(queue="orders", no_ack=True)), "receives", "automatic"),
-    ("rabbitmq", amqp(CONFIRM, commands.Basic.Get(queue="orders", no_ack=True)), "receives", "automatic"),
-    ("rabbitmq", amqp(CONFIRM, commands.Basic.Consume(queue="orders", exclusive=True)), "", ""),
+    (
+        "rabbitmq",
+        amqp(CONFIRM, commands.Basic.Consume(queue="orders", no_ack=True, consumer_tag=OWN)),
+        "receives",
+        "auto",
+    ),
+    ("rabbitmq", amqp(CONFIRM, commands.Basic.Get(queue="orders")), "removes", "has had consumers"),
+    ("rabbitmq", amqp(CONFIRM, commands.Basic.Consume(queue="orders", exclusive=True)), "removes", "has had consumers"),
+    ("rabbitmq", amqp(CONFIRM, commands.Basic.Consume(queue="orders", consumer_tag=OWN)), "", ""),
     ("rabbitmq", amqp(CONFIRM, received=REFUSED), "creates", "x-queue-type"),
     ("nats", core(b"PUB orders 7\r\norder-1\r\n"), "sends", "core NATS"),
     ("nats", core(b"HPUB orders 2 9\r\n\r\norder-1\r\n"), "sends", "core NATS"),

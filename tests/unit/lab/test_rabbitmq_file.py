@@ -1,6 +1,5 @@
 """The system file of RabbitMQ without a server: its promise, where settings go, and when a queue may be read."""
 
-import asyncio
 import subprocess
 from pathlib import Path
 
@@ -170,9 +169,9 @@ def test_a_queue_is_not_read_if_that_could_miss_or_drop_a_message(counts, words)
         rabbitmq.Client(Answering([counts]), node(), None, None).ends("t")
 
 
-def test_a_queue_that_was_consumed_from_is_never_complete():
-    with pytest.raises(NeverComplete, match="removed 7 message"):
-        asyncio.run(rabbitmq.Client(Answering([7]), node(), None, None).stored("t"))
+def test_a_node_says_which_queues_have_had_consumers():
+    topics = Answering([["jobs", False, False, True], ["orders", False, False, False]]).topics(node())
+    assert topics == {"jobs": "the queue has had consumers, which remove its messages", "orders": ""}
 
 
 @pytest.mark.parametrize(
