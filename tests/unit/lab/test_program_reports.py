@@ -1,5 +1,7 @@
 """The page about users' programs has what `lab try` has found, and quotes no promise of the lab's own client."""
 
+from types import SimpleNamespace
+
 import msgspec
 import pytest
 
@@ -17,6 +19,7 @@ from lab.background.application_history import (
 )
 from lab.background.application_report import ApplicationRecording
 from lab.recording.event import NEMESIS
+from lab.systems.files.application_topics import FilePrograms
 from lab.systems.programs import ProgramGuide
 
 S = 1_000_000_000
@@ -64,6 +67,13 @@ def test_only_settings_of_the_servers_are_advised_for_a_program():
     summary = judged(is_lost=True, kind="destroy").summary
     assert list(summary.advice) == ["pytest --brokerlab-set min.insync.replicas=2"]
     assert "only for a program that waits for acks=all" in " ".join(summary.why)
+
+
+def test_the_promise_of_a_system_file_without_a_guide_is_not_quoted_for_a_program():
+    guide = FilePrograms(
+        SimpleNamespace(name="nsq.py", system=None, has=lambda method: False), None, None, list
+    ).guide()
+    assert with_other_client(CLUSTER, guide, [])["promise"].endswith("as the client of nsq.py does")
 
 
 def test_every_result_names_the_settings_that_the_lab_has_changed():
