@@ -32,15 +32,18 @@ def ways_of(facts: Facts, records: Sequence[Record], valid: Validity) -> tuple[W
     if not changes:
         return ()
     begins = [min((w.inject_begin for w in facts.windows if w.id in roll.steps), default=roll.time) for roll in changes]
+    ended = {roll.id for roll in rolls(facts.history)}
+    unended = [window.inject_begin for window in facts.windows if window.roll and window.roll not in ended]
     problems = list(_problems(facts, records)) if valid is not Validity.VALID else []
     ways: list[Way] = []
     for number, roll in enumerate(changes):
-        begin, end = begins[number] if number else 0, begins[number + 1] if number + 1 < len(begins) else int(NEVER)
+        begin = begins[number] if number else 0
+        end = min([*begins[number + 1 :], *(time for time in unended if time > begins[number])], default=int(NEVER))
         if valid is Validity.VALID:
             verdict: Validity = valid
         elif any(is_violation and begin <= low and high < end for (low, high), is_violation in problems):
             verdict = Validity.INVALID
-        elif roll is changes[-1]:
+        elif end == int(NEVER):
             has_failed_before = any(way.verdict == Validity.INVALID.word for way in ways)
             verdict = Validity.UNKNOWN if has_failed_before else valid
         else:

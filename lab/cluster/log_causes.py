@@ -13,6 +13,7 @@ _FRAME: Final = re.compile(
 )
 _HARMLESS: Final = re.compile(r"\b(WARN|WARNING|WRN|INFO|INF|DEBUG|DBG|TRACE)\b|\[(warning|info|notice|debug)\]")
 _HEADING_ENDS: Final = (":", "***", "BOOT FAILED")
+_EXCEPTION: Final = re.compile(r"[\w$]+(\.[\w$]+)+(Exception|Error): \S")
 _ROOT_CAUSE: Final = re.compile(r"\s*Caused by: ")
 _SIGNS: Final = (
     re.compile(
@@ -40,14 +41,16 @@ def cause_text(output: str, name: str) -> str:
 
 
 def cause_line(output: str) -> str:
-    """Return the one line of an output that tells a cause; empty if none does. Of a heading, that is what follows."""
+    """Return the one line of an output that tells a cause; empty if none does. Of a heading, and of an error that
+    is logged with a Java exception, that is what follows."""
     lines = _telling_lines(output)
     if (number := _cause_number(lines)) is None:
         return ""
     if lines[number].endswith(_HEADING_ENDS) and (below := lines[number + 1 : number + LINES_SHOWN]):
         inner = _cause_number(below)
         return _joined(below if inner is None else below[max(0, inner - 1) : inner + 1])
-    return _joined([lines[number]])
+    has_exception = number + 1 < len(lines) and _EXCEPTION.match(lines[number + 1])
+    return _joined([lines[number + 1 if has_exception else number]])
 
 
 def _telling_lines(output: str) -> list[str]:
