@@ -8,7 +8,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, Final
 
-from lab.errors import PlanError, SetupError
+from lab.errors import NotSurveyedError, PlanError, SetupError
 from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plans.fault_tables import FAILOVER, SERVING
 from lab.plans.mistakes import Source
@@ -57,7 +57,7 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
             del load["consumers"], load["handling"]
         if (claims := product.claims(plan)).fails_over:
             failover_s = max(claims.election_s, claims.recovery_s) + plan.load.route_poll.s + 2 * SERVING.s
-    except SetupError:  # the check of the whole plan reports it, or surveys the compose file
+    except (SetupError, NotSurveyedError):  # the check of the whole plan reports it, or surveys the compose file
         failover_s = FAILOVER_S
     if given.get("load", {}).get("consumers") == 0 or plan.load.workload != "queue":
         load = {key: value for key, value in load.items() if key not in ("consumers", "handling")}

@@ -9,6 +9,7 @@ hold passwords, and thus reach no run folder even if the lab is killed. Use this
 
 import contextlib
 import os
+import shutil
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -34,6 +35,7 @@ class Storage:
         self._store = store
         self._sync = sync
         self._mounted: list[Path] = []
+        self._image_id = ""  # of the last start
 
     @property
     def is_mounted(self) -> bool:
@@ -50,6 +52,9 @@ class Storage:
             if not os.path.ismount(place):
                 mount("brokerlab", place, 0, "tmpfs", options)
                 self._mounted.append(place)
+        if self._image_id not in ("", container.image.id):
+            self._remove_layer()
+        self._image_id = container.image.id
         is_new = not (self._store / "layer").exists()
         for folder in (self._store / "layer", self._store / "work", self._store / "volumes", self.root):
             _make_folder(folder)
@@ -95,6 +100,13 @@ class Storage:
             with contextlib.suppress(OSError):  # the mounts disappear with the lab
                 detach(place := self._mounted.pop())
                 place.rmdir()
+
+    def _remove_layer(self) -> None:
+        """Drop what the container has written outside of its volumes, as an engine does for another image."""
+        self.release()
+        for folder in (self._store / "layer", self._store / "work"):
+            if folder.exists():
+                shutil.rmtree(folder)
 
     def _source(self, container: Container, mounted: Mount, left: Path | None) -> Path:
         if mounted.kind is MountKind.CONTENT:

@@ -11,6 +11,7 @@ from lab.plans.plan import HELPER, Plan
 from lab.plans.topology import property_text
 from lab.systems.compose.findings import SILENT, Findings, cached_findings
 from lab.systems.compose.needed_services import TO_EXCLUDE, is_needed
+from lab.systems.compose.other_images import container_in
 from lab.systems.compose.own_system import OwnDriver, drivers_of
 from lab.systems.compose.passwords import masked
 from lab.systems.compose.project import Project, read_project
@@ -43,6 +44,7 @@ class ServicesSystem:
     def __init__(self, system: Any, project: Project, findings: Findings) -> None:
         self._system = system
         self._project = project
+        self._findings = findings
         self._members = findings.survey.members
         declared = {role.name: role for role in getattr(system, "roles", ()) if isinstance(role, Role)}
         nodes = findings.roles(project)
@@ -61,7 +63,8 @@ class ServicesSystem:
     def program(self, node: Node) -> Program:
         """Return the container of a node."""
         member = self._members[node.name]
-        return Program((), member.port, member.ping, container=self._project.container(node.name))
+        container = container_in(self._project, self._findings, node.name, node.version)
+        return Program((), member.port, member.ping, container=container)
 
 
 class ComposeFile(SystemFile):

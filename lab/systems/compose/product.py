@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from lab.plans.plan import DIGEST_KEY, PLAN_NAME
+from lab.errors import SetupError
+from lab.plans.plan import BROKER, DIGEST_KEY, PLAN_NAME
 from lab.plans.system_names import ENTRIES
 from lab.systems.compose.plan_checks import IMAGE_KEY, service_mistakes, with_services
 from lab.systems.files.product import FileProduct
@@ -83,11 +84,33 @@ class ComposeProduct(FileProduct):
         surveyed = {key: text for key, text in plan.versions.items() if key == DIGEST_KEY or key.startswith(IMAGE_KEY)}
         return replace(plan, versions=surveyed)
 
+    def version_to_return_to(self, plan: Plan) -> str:
+        """Before the survey it is not known which services are the brokers."""
+        from lab.systems.compose.other_images import ORIGINAL
+
+        if not plan.cluster.services:
+            return ORIGINAL
+        services = self._compose_file(plan).project.services
+        first, *others = {services[name].image for name in plan.cluster.services[BROKER]}
+        return ORIGINAL if others else first
+
     def change_refusal(self, plan: Plan, change: Change) -> str:
-        return "the servers run with the images and the settings of the compose file"
+        from lab.cluster.containers.images import MissingImageError
+
+        if change.settings:
+            return "the servers run with the settings of the compose file; only their image can change"
+        try:
+            return super().change_refusal(self.changed(plan, change), change)
+        except MissingImageError as error:
+            raise SetupError(f"roll: {error}") from None
 
     def foreign_programs(self, plan: Plan) -> list[str]:
-        return [f"the containers of {plan.cluster.system}"]
+        from lab.systems.changes import changes_of
+        from lab.systems.compose.other_images import ORIGINAL
+
+        versions = dict.fromkeys(change.version for _, change in changes_of(plan))
+        images = [f"the image {version} in a roll" for version in versions if version not in ("", ORIGINAL)]
+        return [f"the containers of {plan.cluster.system}", *images]
 
     def claims(self, plan: Plan) -> Claims:
         """Advice for the servers needs an edit of the compose file."""

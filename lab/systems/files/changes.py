@@ -16,7 +16,7 @@ ASK_S: Final = 20.0
 
 class FileChanges:
     """Implements `Changes` and `Features` of the contract. ``call`` calls a method of the file about a node, and
-    ``first_version`` returns the version with which the cluster began."""
+    ``version_of`` returns the version with which a node is prepared: in a compose file, the name of its image."""
 
     def __init__(
         self,
@@ -24,13 +24,13 @@ class FileChanges:
         topology: Topology,
         calls: NodeCalls,
         call: Callable[..., Awaitable[Any]],
-        first_version: Callable[[], str],
+        version_of: Callable[[str], str],
     ) -> None:
         self._file = file
         self._topology = topology
         self._calls = calls
         self._call = call
-        self._first_version = first_version
+        self._version_of = version_of
 
     def use(self, node: str, plan: Plan) -> None:
         """See `Changes`."""
@@ -38,7 +38,7 @@ class FileChanges:
 
     def version_of(self, node: str) -> str:
         """See `Changes`."""
-        return self._calls.plan_of(node).cluster.version or self._first_version()
+        return self._version_of(node)
 
     async def reported(self, node: str, change: Change) -> Reported:
         """See `Changes`. A file's version() and read_settings() may be made for its brokers only."""
@@ -70,7 +70,7 @@ class FileChanges:
         if not self._file.has("why_unsupported"):
             return ""
         method = getattr(self._file.system, "why_unsupported")  # noqa: B009 - it is optional
-        return str(self._file.call_now("why_unsupported", lambda: method(version, next_version)) or "")
+        return str(self._file.call_now("why_unsupported", lambda: method(_tag(version), _tag(next_version))) or "")
 
     @property
     def final_step(self) -> str:
@@ -102,8 +102,18 @@ class FileChanges:
             raise LeverError(str(failure)) from None
 
 
+def _tag(version: str) -> str:
+    """Return the tag if the version is the name of an image, and else the version."""
+    return version.partition("@")[0].rpartition(":")[2]
+
+
 def names_version(reported: str, wanted: str) -> bool:
     """Return whether a node's answer names a version. It may say more: "(Redis 7.2.11)" names redis-7.2.11, and 4.1.0
-    names 4.1; but 2.1.0 does not name 1.0."""
+    names 4.1; but 2.1.0 does not name 1.0. Of an image the tag counts, and one without a number, such as latest, fits
+    any answer."""
+    if wanted != _tag(wanted):
+        if not (found := re.search(r"\d+(\.\d+)*", _tag(wanted))):
+            return True
+        wanted = found[0]
     numbers = re.search(r"\d+(\.\d+)+", wanted)
     return re.search(rf"(?<![\d.]){re.escape(numbers[0] if numbers else wanted)}(?!\d)", reported) is not None
