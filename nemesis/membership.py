@@ -5,10 +5,10 @@ None of these hurts by itself; what they try is whether a group stays whole whil
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
-from nemesis.fault import Done, FaultError, Proof, UnsupportedError
-from nemesis.targets import resolve
+from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified
+from nemesis.targets import in_each_group, resolve
 from nemesis.waiting import election_evidence, moment_of, poll, roles_for
 from nemesis.world import Configuration, Members, Moment, Role, RoleReport, World
 
@@ -24,7 +24,7 @@ class Transfer:
 
     def __init__(self, asked: str) -> None:
         self.asked = asked
-        self._before: dict[str, int] = {}  # node to the term of the leader before it
+        self._before: dict[str, dict[str, int]] = {}  # by node: the term of each group in which it followed
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Ask each target's group to be led by it. Raises FaultError if one is not a living follower."""
@@ -34,24 +34,32 @@ class Transfer:
         nodes = resolve(self.asked, roles, world.rng)
         for node in nodes:
             report = roles[node]
-            if report.role is not Role.SLAVE or not report.alive:
+            if not _followed_groups(report) or not report.alive:
                 raise FaultError(f"{node} is {'a ' if report.alive else 'a dead '}{report.role.value}, no follower")
-        self._before = {node: _term_of(roles, roles[node].group) for node in nodes}
+        self._before = {
+            node: {group: _term_of(roles, group) for group in _followed_groups(roles[node])} for node in nodes
+        }
         begun_ns = world.now_ns()
         said = [await members.transfer(node) for node in nodes]
-        evidence: dict[str, object] = {"terms_before": dict(self._before)}
+        evidence: dict[str, object] = {
+            "terms_before": {node: max(terms.values()) for node, terms in self._before.items()}
+        }
         return Done(nodes, "; ".join(said), world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every target was seen to lead a term above the one before."""
+        """Every target was seen to lead a term above the one before, in each group in which it followed."""
         seen: dict[str, object] = {}
 
         async def shows() -> bool:
             roles = await world.roles.roles()
             for node, before in self._before.items():
                 report = roles.get(node)
-                if report is not None and report.alive and _leads_anew(report, before):
-                    seen[node] = {"leads_term": report.epoch}
+                parts = in_each_group([report]) if report is not None and report.alive else []
+                led = {
+                    one.group: one.epoch for one in parts if one.group in before and _leads_anew(one, before[one.group])
+                }
+                if led.keys() == before.keys():
+                    seen[node] = {"leads_term": max(term or 0 for term in led.values())}
             return all(node in seen for node in self._before)
 
         holds = await poll(world, shows, world.patience.promote_s)
@@ -75,25 +83,26 @@ class Add:
     def __init__(self, asked: str, *, back: bool = False) -> None:
         self.asked = asked
         self.permanent = not back
-        self._group = ""
+        self._groups: Sequence[str] = ()
         self._node = ""
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Start a spare and add it. Raises FaultError if the group has none left."""
         del fault_id
         members = _members(world)
-        groups = list(dict.fromkeys(report.group for report in (await world.roles.roles()).values() if report.group))
-        self._group = self.asked or world.rng.choice(groups)
-        node = await members.spare(self._group)
+        roles = await world.roles.roles()
+        groups = list(dict.fromkeys(report.group for report in roles.values() if report.group))
+        self._groups = _groups_on_nodes_of(roles, self.asked or world.rng.choice(groups))
+        node = await members.spare(self._groups[0])
         if node is None:
-            raise FaultError(f"{self._group} has no spare node left to add")
+            raise FaultError(f"{self._groups[0]} has no spare node left to add")
         self._node = node
         what = await members.join(node)
         return Done((node,), what, world.now_ns())
 
     async def prove_injected(self, world: World) -> Proof:
         """Every member that answers reports a committed configuration in which the node votes, the node too."""
-        return await _prove(world, self._group, self._node, votes=True)
+        return await _prove(world, self._groups, self._node, votes=True)
 
     async def heal(self, world: World) -> Done:
         """Take the node out again; its process runs on and must not disturb the group."""
@@ -104,7 +113,7 @@ class Add:
 
     async def prove_healed(self, world: World) -> Proof:
         """Every other member that answers reports a committed configuration without the node."""
-        return await _prove(world, self._group, self._node, votes=self.permanent)
+        return await _prove(world, self._groups, self._node, votes=self.permanent)
 
 
 class Remove:
@@ -124,7 +133,7 @@ class Remove:
         self.permanent = not back
         self._stop = stop
         self._by_elected = by_elected
-        self._group = ""
+        self._groups: Sequence[str] = ()
         self._node = ""
 
     async def inject(self, world: World, fault_id: str) -> Done:
@@ -136,18 +145,18 @@ class Remove:
         if len(nodes) != 1:
             raise FaultError(f"{self._word} means {len(nodes)} nodes, and members are removed one at a time")
         self._node = nodes[0]
-        self._group = roles[self._node].group
-        known = await members.configurations(self._group)
-        if not any(self._node in configuration.voters for configuration in known.values()):
-            raise FaultError(f"{self._node} is not a voter of {self._group}")
-        seen = [await moment_of(world, Moment.ELECTED, self._group)] if self._by_elected else []
+        self._groups = _groups_on_nodes_of(roles, group := roles[self._node].group)
+        known = [one for name in self._groups for one in (await members.configurations(name)).values()]
+        if not any(self._node in configuration.voters for configuration in known):
+            raise FaultError(f"{self._node} is not a voter of {group}")
+        seen = [await moment_of(world, Moment.ELECTED, self._groups[0])] if self._by_elected else []
         begun_ns = world.now_ns()
         what = await members.leave(self._node, stop=self._stop, by=seen[0].node if seen else "")
         return Done(nodes, what, world.now_ns(), election_evidence(*seen) if seen else {}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Every other member that answers reports a committed configuration without the node."""
-        return await _prove(world, self._group, self._node, votes=False)
+        return await _prove(world, self._groups, self._node, votes=False)
 
     async def heal(self, world: World) -> Done:
         """Add the node again if it shall come back; it keeps its disk."""
@@ -158,10 +167,30 @@ class Remove:
 
     async def prove_healed(self, world: World) -> Proof:
         """The configuration is again one in which it votes; or, if it is meant to last, still one without it."""
-        return await _prove(world, self._group, self._node, votes=not self.permanent)
+        return await _prove(world, self._groups, self._node, votes=not self.permanent)
 
 
-async def _prove(world: World, group: str, node: str, *, votes: bool) -> Proof:
+def _followed_groups(report: RoleReport) -> list[str]:
+    return [part.group for part in in_each_group([report]) if part.role is Role.SLAVE]
+
+
+def _groups_on_nodes_of(roles: Mapping[str, RoleReport], name: str) -> list[str]:
+    """Return the group with this name; or all partitions, which share their nodes, if it names one or their role."""
+    sharing = {report.group for report in roles.values() if any(part.group == name for part in report.parts)} or {name}
+    parts = in_each_group(report for report in roles.values() if report.group in sharing)
+    return sorted({part.group for part in parts if part.role is not Role.UNKNOWN}) or [name]
+
+
+async def _prove(world: World, groups: Sequence[str], node: str, *, votes: bool) -> Proof:
+    """Return the proof of the first group that does not show the change, or else that of the last one."""
+    proof = Proof.of(False)
+    for group in groups:
+        if (proof := await _prove_in(world, group, node, votes=votes)).verified is not Verified.TRUE:
+            break
+    return proof
+
+
+async def _prove_in(world: World, group: str, node: str, *, votes: bool) -> Proof:
     """Look until all members that answer agree; a majority of the voters must be among those who say so."""
     members = _members(world)
     last: dict[str, Configuration] = {}
@@ -202,4 +231,4 @@ def _leads_anew(report: RoleReport, before: int) -> bool:
 
 
 def _term_of(roles: Mapping[str, RoleReport], group: str) -> int:
-    return max((report.epoch or 0 for report in roles.values() if report.group == group), default=0)
+    return max((report.epoch or 0 for report in in_each_group(roles.values()) if report.group == group), default=0)

@@ -13,7 +13,7 @@ from nemesis.moments import AtMoment
 from nemesis.partition import Partition
 from nemesis.power import Power
 from nemesis.process import Destroy, Kill, Pause, ProcessFault, Terminate
-from nemesis.targets import BROKER_ROLES, resolve
+from nemesis.targets import BROKER_ROLES, in_each_group, resolve
 from nemesis.vocabulary import effects_of
 from nemesis.world import Role, RoleReport
 
@@ -66,7 +66,7 @@ def _check_targets(fault: Fault, effects: Effects, word: str, targets: Sequence[
             raise FaultError(_NO_PROCESS.format(fault.kind))
         if effects.has(*FOR_BROKERS) and target.role not in BROKER_ROLES:
             raise FaultError(f"{fault.kind} acts on brokers, and {target.node} is none")
-        if effects.has(*FOR_FOLLOWERS) and target.role is Role.MASTER:
+        if effects.has(*FOR_FOLLOWERS) and all(part.role is Role.MASTER for part in in_each_group([target])):
             raise FaultError(f"{word} includes the leader; name the follower that is to lead")
     if effects.has(*FOR_FOLLOWERS) and len({target.group for target in targets}) < len(targets):
         raise FaultError(f"{word} means several nodes of one group, and only one can lead")

@@ -330,7 +330,12 @@ KINDS: Final = (
         "roll:cluster",
         target="cluster",
         options=(
-            Option("version", "the nodes start with this version", "roll:cluster,version=9.1.0"),
+            Option(
+                "version",
+                "the nodes start with this version. In a compose file it is the tag or the name of an image for the "
+                "brokers, or original; as in an engine, a container with another image keeps only its volumes",
+                "roll:cluster,version=9.1.0",
+            ),
             Option("set", "the nodes start with these settings, joined by +", "roll:brokers,set=appendfsync=always"),
             Option(
                 "wait",
@@ -368,7 +373,8 @@ KINDS: Final = (
     ),
     Kind(
         "transfer",
-        "the leader is asked to hand over to the target",
+        "the leader is asked to hand over to the target, in every partition of which that has a replica. On Kafka the "
+        "target becomes the preferred replica, and a preferred election follows",
         "",
         "the target leads a newer term",
         "transfer:follower",
@@ -379,7 +385,8 @@ KINDS: Final = (
     ),
     Kind(
         "add",
-        "an empty spare node becomes a learner, then a voter, of the group that is named",
+        "an empty spare node becomes a learner, then a voter, of the group that is named. On NATS, RabbitMQ and Kafka "
+        "it joins the cluster and gets a further replica of the stream, the queue or every partition",
         "",
         "a majority reports it as committed, and no member that answers reports otherwise",
         "add:broker-a",
@@ -390,7 +397,7 @@ KINDS: Final = (
     ),
     Kind(
         "remove",
-        "a voter leaves its group and is stopped a moment later",
+        "a voter leaves its group and is stopped a moment later. No other node gets its replicas, so add one first",
         "",
         "a majority reports it as committed, and no member that answers reports otherwise",
         "remove:follower",

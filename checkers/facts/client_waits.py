@@ -66,7 +66,9 @@ class ClientWaits:
             return 0
         # A load that waits for its faults goes on beyond its time limit.
         load_end = max(self.load_end, int(self._begun.max(initial=0)))
-        spans = subtract_spans(self._pauses, window.inject_end, max(window.inject_end, min(window.heal_begin, load_end)))
+        spans = subtract_spans(
+            self._pauses, window.inject_end, max(window.inject_end, min(window.heal_begin, load_end))
+        )
         return int(self.rate * sum(self._mean_wait_ns(self._sending, span) for span in spans) / SECOND)
 
     def busy_share(self, span: Span) -> float:

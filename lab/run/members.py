@@ -46,8 +46,15 @@ class Members:
             for node in (*broker_group.nodes, *broker_group.spares)
             if node in running and node not in self._roles.left
         ]
+        # Where nodes only claim who leads, a new member is listed before it has caught up, and names no leader.
+        needs_leader = self._cluster.system.declaration.leaders_are_claimed
         return {
-            view.node: Configuration(view.node, frozenset(view.voters), frozenset(view.learners), view.is_settled)
+            view.node: Configuration(
+                view.node,
+                frozenset(view.voters),
+                frozenset(view.learners),
+                view.is_settled and (bool(view.leader) or not needs_leader),
+            )
             for view in await self._views(broker_group, nodes)
             if view.voters is not None
         }
@@ -79,9 +86,10 @@ class Members:
         As long as the removed node runs, it must not disturb the group. If ``by`` names a node, that node is asked
         first to remove it.
         """
-        group = self._group(node)
+        self._group(node)
         self._may_be_out.add(node)
-        self._guarantees.weaken(group, majority(self._voters(group)))  # before the change takes effect
+        for group in (group for group in self._cluster.topology.groups if node in (*group.nodes, *group.spares)):
+            self._guarantees.weaken(group, majority(self._voters(group)))  # before the change takes effect
         done = await self._ask_leader(node, self._calls.remove_member, _is_removed, first=by)
         if node not in self._roles.left:
             self._roles.left.append(node)
@@ -105,7 +113,7 @@ class Members:
     def _voters(self, group: Group) -> int:
         """Return the smallest possible number of voters of the group; a node whose disk is lost stays a voter until it
         is removed."""
-        voters = [node for node in (*group.nodes, *group.spares) if node in group.nodes or node in self._added]
+        voters = [*self._roles.replicas(group), *(node for node in group.spares if node in self._added)]
         return max(1, sum(node not in self._may_be_out for node in voters))
 
     def _group(self, node: str) -> Group:
@@ -154,9 +162,11 @@ class Members:
         return [views[group.name] for views in answers if views is not None]
 
     async def _answers(self, node: str) -> None:
-        deadline = self._cluster.clock.monotonic() + START_S
+        declaration = self._cluster.system.declaration
+        deadline = self._cluster.clock.monotonic() + max(START_S, declaration.start_s)
         while await self._roles.ask(node) is None:
-            if self._cluster.clock.monotonic() >= deadline:
+            has_ended = self._cluster.supervisor.state(node) is NodeState.DEAD
+            if has_ended or self._cluster.clock.monotonic() >= deadline:
                 raise LeverError(f"{node} was started but does not answer")
             await asyncio.sleep(PAUSE_S)
 

@@ -105,6 +105,10 @@ class NodeRestarts:
         """See `Restarts`."""
         reported = await self._changes().reported(node, change)
         self._untried.pop(node, None)
+        group, state = self._cluster.topology.group_of(node), self._cluster.supervisor.state
+        for spare in (spare for spare in (group.spares if group else ()) if state(spare) is NodeState.ABSENT):
+            self._plans[spare] = self._plans[node][-1:]  # a node that is added later runs as the others do
+            self._changes().use(spare, self._plans[node][-1])
         return reported
 
     def why_unsupported(self, version: str, next_version: str) -> str:
@@ -170,6 +174,8 @@ class NodeRestarts:
     async def hand_over(self, node: str, successors: Sequence[str]) -> str:
         """See `Restarts`."""
         cluster, group = self._cluster, self._cluster.topology.group_of(node)
+        if cluster.system.declaration.hands_over_at_exit:
+            return ""
         is_refused = any(kind in cluster.system.declaration.refused_faults for kind in kinds_with(Need.HAND_OVER))
         members, step_down = None if is_refused else self._members, cluster.system.abilities.step_down
         if group is None or (members is None and step_down is None) or not await self._leads(node):
@@ -182,11 +188,16 @@ class NodeRestarts:
         elif members is not None:
             asked = await members.transfer(min(running, key=lambda other: other not in successors))
         deadline = cluster.clock.monotonic() + HANDOVER_S
-        while not any([await self._leads(other) for other in running]):
+        while not await self._is_replaced(node, running):
             if cluster.clock.monotonic() >= deadline:
                 raise LeverError(f"{asked}, and no other node took over within {HANDOVER_S:g} s")
             await asyncio.sleep(cluster.system.declaration.poll_s)
         return asked
+
+    async def _is_replaced(self, node: str, others: Sequence[str]) -> bool:
+        """Return whether other nodes lead. With several partitions they did so before, so this one must lead none."""
+        is_led = any([await self._leads(other) for other in others])
+        return is_led and not (len(await self._roles.ask(node) or ()) > 1 and await self._leads(node))
 
     async def _leads(self, node: str) -> bool:
         return any(view.leads for view in (await self._roles.ask(node) or {}).values())

@@ -65,6 +65,7 @@ class Declaration:
     log_files: tuple[str, ...] = ()  # the files to search for them: path patterns in a node's folder
     refused_faults: Mapping[str, str] = field(default_factory=dict)  # kinds of faults, each with the reason
     restarted: frozenset[str] = frozenset()  # single nodes and helpers that are started again whenever they exit
+    hands_over_at_exit: bool = False  # a leader that is asked to end hands over by itself
 
     def restarts(self, node: str, role: str) -> bool:
         """Return whether a supervisor starts a node again whenever it exits."""

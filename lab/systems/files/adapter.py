@@ -91,7 +91,7 @@ class SystemOfFile:
         self._is_leaderless = not file.has_leaders
         self.declaration = self._declaration()
         programs = FilePrograms(file, plan, self._call, self.brokers)
-        changes = FileChanges(file, topology, self._calls, self._call, lambda: self._version)
+        changes = FileChanges(file, topology, self._calls, self._call, self._version_of)
         self.abilities = Abilities(
             replicas=self if file.has("replica") and not self.promise.why_no_replica else None,
             promotion=self if file.has("promote") else None,
@@ -366,6 +366,9 @@ class SystemOfFile:
         queues = self._topology.queues
         return GroupProgress(self._plan.load, queues, members, len(threads), redelivery_s, folder.journals)
 
+    def _version_of(self, node: str) -> str:
+        return self._calls.plan_of(node).cluster.version or self._version
+
     def _title(self) -> str:
         system = self._plan.cluster.system
         return self.file.title or (system if system in SHIPPED_SYSTEMS else self.file.name)
@@ -390,6 +393,7 @@ class SystemOfFile:
             takes_settings_literally=True,
             fault_refusal=partial(fault_refusal, refused=refused, topology=self._topology),
             refused_faults=refused,
+            hands_over_at_exit=getattr(file.system, "hands_over_at_exit", False) is True,
         )
 
     async def _write_inputs(self, startup: Startup) -> None:

@@ -35,6 +35,7 @@ class Settings(dict[str, str]):
     group: str = ""  # the consumer group of the load; empty if the plan has no consumers
     library: str = "python"  # the plan's load.client; only a shipped system can have another one
     workload: str = "queue"  # the plan's load.workload
+    members_change: bool = False  # the plan has spare nodes, or may remove a node
 
     def below(self, prefix: str) -> dict[str, str]:
         """Return the settings whose names begin with this word and a dot, without that beginning."""
@@ -68,6 +69,8 @@ class Node:
     partitions: int = 1  # how many `MessageSystem.create` shall make
     access: Mapping[str, Any] = field(default_factory=dict, repr=False)
     """Its ports, ids and passwords, if a compose file has set it up and not `MessageSystem.program`."""
+    spares: Mapping[str, str] = field(default_factory=dict)
+    """The address of every broker that may be added later, by name. Such a node is among no `peers` but its own."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -301,16 +304,18 @@ class MessageSystem(Protocol):
     damage).
 
     Optional methods: ``replica(node, topic)`` returns position and body of all messages that this node itself holds;
-    ``hand_over``, ``add_member`` and ``remove_member`` take ``(leader, node, topic)``; ``promote(node, topic)`` makes a
-    follower the leader; ``leads(node)`` says whether a node of another role leads that role; ``version(node)`` and
+    ``hand_over``, ``add_member`` and ``remove_member`` take ``(leader, node, topic)``, act on all partitions, and get
+    the leader of the first one; ``promote(node, topic)`` makes a follower the leader;
+    ``leads(node)`` says whether a node of another role leads that role; ``version(node)`` and
     ``read_settings(node, topic)`` ask a running node for its version and its settings. ``delete_topics(node)`` gets a
     leader, and deletes all topics with their messages and consumer groups; without it, or after an exception, the next
     test gets new nodes.
 
     For a roll with another version or other settings, `program` is called again with the changed `Node`, and
     ``version`` and ``read_settings`` prove the change. ``step_down(node, topic)`` has a leader hand over to any node
-    before its restart. ``why_unsupported(version, next_version)`` returns a sentence if the vendor does not support
-    that change. ``finalize(node)`` takes the step that ends the way back, which the attribute ``final_step`` names, and
+    before its restart; with the attribute ``hands_over_at_exit = True`` a roll leaves that to the node.
+    ``why_unsupported(version, next_version)`` returns a sentence if the vendor does not support that change.
+    ``finalize(node)`` takes the step that ends the way back, which the attribute ``final_step`` names, and
     returns the level that each feature shall have; ``features(node)`` returns the levels that a broker reports.
 
     With the optional method ``consumer(nodes, topic, group, name)`` the system has consumer groups: it joins the group

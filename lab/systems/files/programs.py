@@ -37,6 +37,7 @@ def node_of(file: SystemFile, plan: Plan, name: str, address: Callable[[str], st
     return Node(
         name, address(name), folder, folder / "store", roles[role], file.settings(plan), plan.cluster.version, role,
         roles, plan.load.queues, getattr(file.system, "access_by_node", {}).get(name, {}),
+        {spare: address(spare) for spare in topology.spares},
     )  # fmt: skip
 
 
@@ -113,7 +114,7 @@ def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
         for kind in kinds_with(need)
     }
     if plan.load.queues > 1:
-        refused = dict.fromkeys(kinds_with(*NEEDED_METHODS), "the topic has several partitions") | refused
+        refused = dict.fromkeys(kinds_with(Need.PROMOTION), "the topic has several partitions") | refused
     if missing := [method for method in ("features", "finalize") if not file.has(method)]:
         refused |= dict.fromkeys(kinds_with(Need.FINAL_STEP), f"{file.name} has no method {missing[0]}()")
     for node, program in _sample_programs(file, plan):

@@ -19,12 +19,13 @@ from checkers.report.passwords import masked_text, secrets_in
 from lab.errors import LabError, PlanError, SetupError
 from lab.plans.plan import BROKER, DIGEST_KEY, SHIPPED_SYSTEMS, Plan
 from lab.plans.synonyms import nearest
-from lab.plans.topology import PROXY, property_text
+from lab.plans.topology import PROXY, has_effect, property_text
 from lab.systems.changes import later_plans
 from lab.systems.files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
 from lab.systems.files.call_thread import NoReturnError
 from lab.systems.files.weakest_promise import weakest_promise
 from lab.systems.words import Words
+from nemesis.effects import Need
 from nemesis.targets import WORDS as TARGET_WORDS
 
 Result = TypeVar("Result")
@@ -245,6 +246,7 @@ class SystemFile:
         settings.partitions, settings.given = plan.load.queues, frozenset(given)
         settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""
         settings.library, settings.workload = plan.load.client, plan.load.workload
+        settings.members_change = plan.cluster.spares > 0 or has_effect(plan, Need.MEMBERSHIP, Need.SPARE_NODE)
         return settings
 
     def promise(self, plan: Plan) -> Promise:

@@ -6,6 +6,7 @@ import gzip
 import socket
 import struct
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from io import BytesIO
 from typing import NamedTuple
 
@@ -26,7 +27,12 @@ COMMIT = bytes((0, 0, 0, 1))  # the key of a marker: its version and its type
 
 
 def node_id(node: Node) -> int:
-    return int(node.access["id"] if node.access else FIRST_IDS[node.role] + list(node.peers).index(node.name))
+    return int(node.access["id"] if node.access else FIRST_IDS[node.role] + names_by_id(node).index(node.name))
+
+
+def names_by_id(node: Node) -> list[str]:
+    """Return the names of the nodes of this one's role in the order of their ids; spare brokers come last."""
+    return [*(name for name in node.peers if name not in node.spares), *node.spares]
 
 
 class Partition(NamedTuple):
@@ -47,10 +53,7 @@ class Answer(BytesIO):
         return self.read(max(0, self.numbers("h")[0]))
 
     def varint(self) -> int:
-        value = shift = 0
-        while (byte := self.read(1)[0]) & 0x80:
-            value, shift = value | (byte & 0x7F) << shift, shift + 7
-        value |= byte << shift
+        value = unsigned(self)
         return (value >> 1) ^ -(value & 1)
 
 
@@ -70,6 +73,20 @@ def ask(node: Node, key: int, version: int, body: bytes) -> Answer:
     if not answer:
         raise ConnectionError(f"{node.name} closed the connection")
     return Answer(answer[4:])
+
+
+def compact(text: str) -> bytes:
+    """Return a string as requests with tagged fields have it."""
+    length = len(text.encode()) + 1
+    return bytes([length] if length < 0x80 else [length & 0x7F | 0x80, length >> 7]) + text.encode()
+
+
+def unsigned(answer: Answer) -> int:
+    """Read a number of variable length without a sign."""
+    value = shift = 0
+    while (byte := answer.read(1)[0]) & 0x80:
+        value, shift = value | (byte & 0x7F) << shift, shift + 7
+    return value | byte << shift
 
 
 def only_topic(topic: str) -> bytes:
@@ -178,7 +195,8 @@ def active_controller(node: Node) -> int | None:
 def log_ends(nodes: Sequence[Node], topic: str) -> list[int]:
     """Return the end of each partition's log on its leader. Raises an exception unless it is certain who leads: a
     broker that is cut off takes itself for the leader long after it was replaced."""
-    brokers, views = {node_id(node): node for node in nodes}, {}
+    spares = (replace(nodes[0], name=name, address=address) for name, address in nodes[0].spares.items())
+    brokers, views = {node_id(node): node for node in (*nodes, *spares)}, {}
     for broker, node in brokers.items():
         with contextlib.suppress(OSError, NoSuchTopic):
             views[broker] = metadata(node, topic)

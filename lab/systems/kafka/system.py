@@ -30,7 +30,7 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
-from lab.systems.kafka import programs
+from lab.systems.kafka import programs, reassignment
 from lab.systems.kafka.features import FINALIZED, METADATA_VERSION, SUPPORTED, feature_levels, raise_feature
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.java.clients import JavaMember, JavaProducer, JavaTransactor
@@ -46,6 +46,7 @@ from lab.systems.kafka.protocol import (
     fetch_own,
     log_ends,
     metadata,
+    names_by_id,
     node_id,
     own_offsets,
     request,
@@ -99,6 +100,7 @@ class System:
     election_s = 30.0  # the controllers elect their own leader, and then wait 9 s for the broker's heartbeat
     start_s = 120.0
     final_step = f"raising {METADATA_VERSION}"
+    hands_over_at_exit = True  # the controlled shutdown
     consumer_reconnects = True
     other_settings = True
     settings: Mapping[str, str] = {  # those from which the promise follows
@@ -174,10 +176,11 @@ class System:
     def program(self, node: Node) -> Program:
         check_settings(node.settings)
         voter_role = "controller" if node.roles["controller"] else "broker"
-        voters = enumerate(node.roles[voter_role].values(), FIRST_IDS[voter_role])
-        roles = [node.role, "controller"] if voter_role == "broker" else [node.role]
+        addresses = [address for name, address in node.roles[voter_role].items() if name not in node.spares]
+        voters = enumerate(addresses, FIRST_IDS[voter_role])
+        roles = [node.role, "controller"] if voter_role == "broker" and node.name not in node.spares else [node.role]
         listeners = {"broker": "PLAINTEXT", "controller": "CONTROLLER"}
-        brokers = len(node.roles["broker"])
+        brokers = node.settings.roles["broker"]
         properties = {
             "process.roles": ",".join(roles),
             "node.id": node_id(node),
@@ -233,8 +236,7 @@ class System:
                 time.sleep(0.05)
 
     def topics(self, node: Node) -> dict[str, str]:
-        names = AdminClient(options([node])).list_topics(timeout=4).topics
-        return {name: "" for name in names if not name.startswith("__")}
+        return {name: "" for name in all_topics(node) if not name.startswith("__")}
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         return programs.guide(options(nodes), SMALL_CLUSTER | programs.changed_by_size(nodes[0].settings))
@@ -243,7 +245,7 @@ class System:
         return programs.habits(sent, has_followers=settings.roles["broker"] > 1)
 
     def status(self, node: Node, topic: str) -> list[Status]:
-        names, statuses = node.access.get("names") or list(node.peers), []  # by node id
+        names, statuses = node.access.get("names") or names_by_id(node), []  # by node id
         partitions = metadata(node, topic)
         for partition, end in zip(partitions, own_offsets(node, topic, range(len(partitions)), LATEST), strict=True):
             is_behind = node_id(node) in set(partition.replicas) - set(partition.in_sync)
@@ -262,6 +264,16 @@ class System:
             if (end := log.add(batches)) <= position:
                 raise LookupError(f"{node.name} returns nothing at {position}, below its high watermark")
             position = end
+
+    def hand_over(self, leader: Node, node: Node, topic: str) -> None:
+        reassignment.prefer(leader, topic, node_id(node))
+
+    def add_member(self, leader: Node, node: Node, topic: str) -> None:
+        reassignment.add_replicas(leader, all_topics(leader), node_id(node))
+
+    def remove_member(self, leader: Node, node: Node, topic: str) -> None:
+        """A broker that is a controller, too, stays a voter of the controllers, whose quorum is static."""
+        reassignment.remove_replicas(leader, all_topics(leader), node_id(node))
 
     def leads(self, node: Node) -> bool:
         return active_controller(node) == node_id(node)
@@ -455,6 +467,11 @@ class Member:
 
     def close(self) -> None:
         self.consumer.close()
+
+
+def all_topics(node: Node) -> list[str]:
+    admin = AdminClient(options([node]))
+    return list(admin.list_topics(timeout=4).topics)
 
 
 def has_topic(node: Node, topic: str) -> bool:

@@ -60,8 +60,11 @@ USUAL_OF_STREAM = (
 NANOSECONDS = {"ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
 BYTES = {"K": 10**3, "KB": 2**10, "M": 10**6, "MB": 2**20, "G": 10**9, "GB": 2**30}
 FILE_STORE = "2GB"
+ON_ALL_SERVERS = "NATS chooses where a replica goes, so the stream must have one on every server"
 BATCH = 256
 STEP_DOWNS = 12
+REMOVAL_S = 0.5  # until the servers have usually applied a removal
+SYSTEM_LOGIN = {"user": "operator", "password": "brokerlab"}  # of the system account, which alone may remove a server
 RECORD_HEAD = struct.Struct("<IQQH")  # of a stored message: length, sequence number, time, length of the subject
 CHECKSUM_BYTES = 8
 MESSAGE_ID_BYTES = 95  # of the headers of a stored message with the lab's Nats-Msg-Id, and of their length
@@ -127,6 +130,8 @@ class System:
         if len(node.peers) > 1:
             routes = json.dumps([f"nats://{peer}:6222" for peer in node.peers.values()])
             own |= {"cluster.name": "lab", "cluster.listen": f"{node.address}:6222", "cluster.routes": routes}
+        if node.settings.members_change:
+            own["accounts.$SYS.users"] = json.dumps([SYSTEM_LOGIN])
         settings = {"jetstream.max_file_store": FILE_STORE} | spelled(node.settings) | own
         if settings["jetstream.sync_interval"] == "2m":  # the default; version 2.9 has no such key
             del settings["jetstream.sync_interval"]
@@ -184,7 +189,8 @@ class System:
                 account = stream.get("account", "$G")
                 term = monitoring(node, f"raftz?acc={account}&group={group}")[account][group]["term"]
         names = {node.name, *(replica["name"] for replica in stream["cluster"].get("replicas") or ())}
-        members = [name for name in node.peers if name in names]  # a server that was not heard yet has no name
+        # A server that was not heard yet has no name.
+        members = [name for name in {**node.peers, **node.spares} if name in names]
         leader = stream["cluster"].get("leader")
         if names == {leader}:  # a node that has started and not yet joined the Raft group names itself
             leader = None
@@ -259,6 +265,35 @@ class System:
                     break
                 await request(leader, subject, {}, timeout_s=5)
                 await asyncio.sleep(1)
+
+    async def add_member(self, leader: Node, node: Node, topic: str) -> None:
+        """Raise the number of replicas. NATS chooses the server, so the new one must be the only one without."""
+        config, servers = stream_and_servers(leader, topic)
+        if servers > config["num_replicas"] + 1:
+            raise RuntimeError(ON_ALL_SERVERS)
+        if node.name not in self.status(leader, topic).members:
+            if servers <= config["num_replicas"]:
+                raise RuntimeError(f"{node.name} has not joined the cluster")
+            await request(leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": servers}, timeout_s=5)
+
+    async def remove_member(self, leader: Node, node: Node, topic: str) -> None:
+        """Remove the server from the cluster, and lower the number of replicas to those that remain."""
+        config, servers = stream_and_servers(leader, topic)
+        if servers > config["num_replicas"]:
+            raise RuntimeError(ON_ALL_SERVERS)
+        if not leader.settings.members_change:
+            raise RuntimeError("only the system account may remove a server, and only a cluster with spares has one")
+        if leader.name == node.name:
+            await request(leader, f"STREAM.LEADER.STEPDOWN.{topic}", {}, timeout_s=5)
+            raise RuntimeError(f"{node.name} was the leader")  # the lab asks the next one
+        if servers == config["num_replicas"]:
+            await request(leader, "SERVER.REMOVE", {"peer": node.name}, timeout_s=5, **SYSTEM_LOGIN)
+            await asyncio.sleep(REMOVAL_S)
+        if self.status(leader, topic).members:  # it names none as soon as a replica is missing
+            raise RuntimeError(f"the stream still has a replica on {node.name}")
+        await request(
+            leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": config["num_replicas"] - 1}, timeout_s=5
+        )
 
     async def client(self, nodes: Sequence[Node]) -> "Client":
         client = client_settings(nodes[0].settings)
@@ -515,9 +550,15 @@ def stream_in(report: Any, topic: str) -> Any:
     return None
 
 
-async def request(node: Node, subject: str, body: Mapping[str, Any], timeout_s: float) -> None:
+def stream_and_servers(node: Node, topic: str) -> tuple[dict[str, Any], int]:
+    """Return the configuration of a stream, and how many servers the cluster has."""
+    report = monitoring(node, "jsz?streams=true&config=true")
+    return stream_in(report, topic)["config"], report.get("meta_cluster", {}).get("cluster_size", 1)
+
+
+async def request(node: Node, subject: str, body: Mapping[str, Any], timeout_s: float, **login: str) -> None:
     """Call the JetStream API through one node."""
-    async with await connect(node) as connection:
+    async with await connect(node, **login) as connection:
         answer = await connection.request(f"$JS.API.{subject}", json.dumps(body).encode(), timeout=timeout_s)
     if error := json.loads(answer.data).get("error"):
         raise RuntimeError(error["description"])

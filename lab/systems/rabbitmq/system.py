@@ -39,7 +39,8 @@ from lab.systems.files.api import (
     Words,
 )
 from lab.systems.programs import Habit, ProgramGuide
-from lab.systems.rabbitmq import empty_node, erlang, programs, upgrades
+from lab.systems.rabbitmq import empty_node, erlang, members, programs, upgrades
+from lab.systems.rabbitmq.queue_state import CLASSIC_COUNTS, CLASSIC_STATUS, QUORUM_COUNTS, QUORUM_STATUS
 from lab.systems.servers import SERVERS, server_folder
 
 COOKIE = "brokerlab"  # the nodes can be reached only inside the lab's namespaces
@@ -62,35 +63,7 @@ USUAL_ARGUMENTS = (
 )
 PROPERTIES = tuple(inspect.signature(aio_pika.Message).parameters)[1:]
 NO_STRINGS = ("delivery_mode", "priority", "expiration", "timestamp", "headers")  # of those properties
-# Erlang, since rabbitmqctl takes seconds to start. Here Resource and Queue are the queue's name and record.
-QUORUM_STATUS = """
-{Name, _} = amqqueue:get_pid(Queue),
-Members = maps:get(nodes, amqqueue:get_type_state(Queue)),
-Role = [element(2, Row) || Row <- ets:lookup(ra_state, Name)],
-case {Role, catch ra:local_query({Name, node()}, fun erlang:is_tuple/1, 2000)} of
-  {[leader], {ok, {{Index, Term}, _}, _}} -> [node(), Term, Members, Index];
-  {[follower], {ok, {{Index, Term}, _}, {_, Leader}}} when Leader =/= node() -> [Leader, Term, Members, Index];
-  _ -> [null, 0, Members, 0] end"""
-CLASSIC_STATUS = """
-Home = node(amqqueue:get_pid(Queue)),
-Serves = {ok, Queue} == rabbit_amqqueue:lookup(Resource) andalso lists:member(Home, [node() | nodes()]),
-[case Serves andalso (Home =/= node() orelse is_process_alive(amqqueue:get_pid(Queue))) of
-   true -> Home; false -> null end, 0, [Home], 0]"""
-QUORUM_COUNTS = """
-Overview = case application:get_key(ra, vsn) of % Ra 3, of RabbitMQ 4.3, takes no function
-  {ok, Version} when Version >= "3" -> {rabbit_fifo, overview, []};
-  _ -> fun rabbit_fifo:overview/1 end,
-{ok, State, Leader} = ra:consistent_query(amqqueue:get_pid(Queue), Overview),
-#{num_ready_messages := Ready, num_checked_out := Out, num_consumers := Consumers, config := Config} = State,
-Deliveries = case Ready > 0 andalso ra:aux_command(Leader, {peek, 1}) of
-  {ok, {#{acquired_count := Count}, _}} -> Count;
-  {ok, {#{delivery_count := Count}, _}} -> Count;
-  _ -> 0 end,
-Limit = maps:get(delivery_limit, Config, undefined),
-[Ready, Out, Consumers, Ready > 0 andalso is_integer(Limit) andalso Limit >= 0 andalso Deliveries + 1 >= Limit]"""
-CLASSIC_COUNTS = """
-Counts = rabbit_amqqueue:info(Queue, [messages_ready, messages_unacknowledged, consumers]),
-[Count || {_, Count} <- Counts, is_integer(Count)] ++ [false]"""
+# Erlang, as in `queue_state`.
 TOPICS = f"""
 Taken = [element(2, element(1, Row)) || Row <- ets:tab2list(channel_queue_metrics),
   element(3, Row) + element(5, Row) + element(7, Row) > 0], % gets and deliveries without ack, and acks
@@ -228,7 +201,9 @@ class System:
         }
         server, port_mapper = libraries / "rabbitmq/sbin/rabbitmq-server", libraries / "erlang/bin/epmd"
         before, beside = empty_node.commands(node, COOKIE, self.queue_arguments(node))
-        return Program([server], 5672, PING, env, before=[before], beside=[[port_mapper], beside])
+        return Program(
+            [server], 5672, PING, env, before=[members.reset_command(node), before], beside=[[port_mapper], beside]
+        )
 
     async def create(self, node: Node, topic: str) -> None:
         if (joined := self.ask(node, "length(rabbit_nodes:all_running())")) < len(node.peers):
@@ -265,8 +240,8 @@ class System:
     def status(self, node: Node, topic: str) -> Status:
         if has_stopped_raft(node):
             return Status(None, gave_up=True)
-        leader, term, members, applied = self.about_queue(node, topic, QUORUM_STATUS, CLASSIC_STATUS)
-        return Status(leader and self.node_named(leader), term, applied, sorted(map(self.node_named, members)))
+        leader, term, voters, applied = self.about_queue(node, topic, QUORUM_STATUS, CLASSIC_STATUS)
+        return Status(leader and self.node_named(leader), term, applied, sorted(map(self.node_named, voters)))
 
     async def replica(self, node: Node, topic: str) -> list[tuple[int, bytes]]:
         """Read the queue through this node: a member of a quorum queue delivers to its own consumers from its own log.
@@ -297,6 +272,13 @@ class System:
         if node.settings["topic.x-queue-type"] != "quorum":
             raise RuntimeError("a classic queue cannot move to another node")
         self.ask(node, upgrades.DRAIN)
+
+    def add_member(self, leader: Node, node: Node, topic: str) -> None:
+        members.add(leader, node, COOKIE)
+
+    def remove_member(self, leader: Node, node: Node, topic: str) -> None:
+        others = [address for address in self.status(leader, topic).members if address != node.address]
+        members.remove(others[0] if leader.name == node.name else leader.address, node, COOKIE)
 
     def features(self, node: Node) -> Any:
         return self.ask(node, upgrades.FEATURE_FLAGS)

@@ -13,10 +13,10 @@ from lab.systems.registry import ENTRIES, product_of
 
 TABLE = """
 system                 settings    pause  partition  line  kill  power  corrupt  disk  destroy  transfer
-kafka                  defaults    any    any        any   any   one*   one*     one*  one*     -
+kafka                  defaults    any    any        any   any   one*   one*     one*  one*     any
 kafka                  weakest     fol*   fol*       fol*  fol*  fol*   fol*     fol*  fol*     -
 kafka                  acks=1      fol*   fol*       fol*  fol*  fol*   fol*     fol*  fol*     -
-kafka                  safest      any    any        any   any   any    one*     one   one*     -
+kafka                  safest      any    any        any   any   any    one*     one   one*     any
 kafka                  1-of-3      any    any        any   any   -      -        -     -        -
 nats                   defaults    any    any        any   any   one*   one      one*  one*     any
 nats                   weakest     any    any        any   one*  one*   one      one*  one*     any

@@ -118,8 +118,13 @@ def servers(tmp_path, monkeypatch):
         "nats/2.10.22/nats-server",
         "nats/2.15.3/nats-server",
         "valkey/9.1.0/bin/valkey-server",
-        "rabbitmq/3.10.8/lib/rabbitmq/sbin/rabbitmq-server",
-        "rabbitmq/3.10.8/lib/erlang/bin/epmd",
+        "valkey/9.0.3/bin/valkey-server",
+        "redis/7.4.7/bin/redis-server",
+        *(
+            f"rabbitmq/{version}/lib/{program}"
+            for version in ("3.10.8", "3.12.13", "3.13.7", "4.2.5")
+            for program in ("rabbitmq/sbin/rabbitmq-server", "erlang/bin/epmd")
+        ),
         "../bin/java",
     ):
         path = (tmp_path / "cache" / "brokerlab" / name).resolve()

@@ -1,0 +1,31 @@
+"""Erlang expressions for the state of a queue, since rabbitmqctl takes seconds to start. In them Resource and Queue are
+the queue's name and record."""
+
+QUORUM_STATUS = """
+{Name, _} = amqqueue:get_pid(Queue),
+Members = maps:get(nodes, amqqueue:get_type_state(Queue)),
+Role = [element(2, Row) || Row <- ets:lookup(ra_state, Name)],
+case {Role, catch ra:local_query({Name, node()}, fun erlang:is_tuple/1, 2000)} of
+  {[leader], {ok, {{Index, Term}, _}, _}} -> [node(), Term, Members, Index];
+  {[follower], {ok, {{Index, Term}, _}, {_, Leader}}} when Leader =/= node() -> [Leader, Term, Members, Index];
+  _ -> [null, 0, Members, 0] end"""
+CLASSIC_STATUS = """
+Home = node(amqqueue:get_pid(Queue)),
+Serves = {ok, Queue} == rabbit_amqqueue:lookup(Resource) andalso lists:member(Home, [node() | nodes()]),
+[case Serves andalso (Home =/= node() orelse is_process_alive(amqqueue:get_pid(Queue))) of
+   true -> Home; false -> null end, 0, [Home], 0]"""
+QUORUM_COUNTS = """
+Overview = case application:get_key(ra, vsn) of % Ra 3, of RabbitMQ 4.3, takes no function
+  {ok, Version} when Version >= "3" -> {rabbit_fifo, overview, []};
+  _ -> fun rabbit_fifo:overview/1 end,
+{ok, State, Leader} = ra:consistent_query(amqqueue:get_pid(Queue), Overview),
+#{num_ready_messages := Ready, num_checked_out := Out, num_consumers := Consumers, config := Config} = State,
+Deliveries = case Ready > 0 andalso ra:aux_command(Leader, {peek, 1}) of
+  {ok, {#{acquired_count := Count}, _}} -> Count;
+  {ok, {#{delivery_count := Count}, _}} -> Count;
+  _ -> 0 end,
+Limit = maps:get(delivery_limit, Config, undefined),
+[Ready, Out, Consumers, Ready > 0 andalso is_integer(Limit) andalso Limit >= 0 andalso Deliveries + 1 >= Limit]"""
+CLASSIC_COUNTS = """
+Counts = rabbit_amqqueue:info(Queue, [messages_ready, messages_unacknowledged, consumers]),
+[Count || {_, Count} <- Counts, is_integer(Count)] ++ [false]"""
