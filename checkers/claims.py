@@ -154,7 +154,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     to_stop_eviction: dict[str, str] = msgspec.field(default_factory=dict)
     """The settings with which a node that lacks memory refuses messages instead of dropping stored ones."""
     to_be_atomic: dict[str, str] = msgspec.field(default_factory=dict)
-    """The settings with which a request that arrives late ends no later transaction. `--client` is that option."""
+    """The settings with which a request that arrives late ends no later transaction. A key with `--` is an option."""
     edits: dict[str, str] = msgspec.field(default_factory=dict)
     """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
     vendor_advice: dict[str, str] = msgspec.field(default_factory=dict)

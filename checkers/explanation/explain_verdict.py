@@ -22,6 +22,11 @@ from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.reader_explanations import late_messages_texts
 from checkers.explanation.restart_explanations import failure_texts, failures_found, messages_text, roll_texts
+from checkers.explanation.transaction_explanations import (
+    advice_for_transactions,
+    are_transactions_broken,
+    late_requests_text,
+)
 from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknown_reasons
 from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
 from checkers.facts.facts import Facts
@@ -82,6 +87,8 @@ def explain(
     result, about_starts = [_result_text(facts, records, valid, unhandled.count)], failure_texts(facts, failures)
     if failures and not (len(facts.lost.lost) or len(facts.lost.vanished) or unhandled.count):
         result, about_starts = about_starts[:2], [*about_starts[2:], messages_text(facts)]
+    is_broken = are_transactions_broken(facts, records)
+    of_transactions = [pair for pair in other_reasons if is_broken and pair[0].checker == "C23" and not is_open(*pair)]
     undecided_checks: dict[str, None] = {}
     short = "" if _has_stalled_group(records) else shortfall_text(facts)
     loss_sentences = _loss_texts(facts.history.meta, explained)
@@ -93,6 +100,8 @@ def explain(
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
+        *(f"{record.name}: {reason}" for record, reason in of_transactions),
+        late_requests_text(facts, records),
         *about_starts,
         *roll_texts(facts, failures),
         *limit_texts(facts, ways),
@@ -123,6 +132,7 @@ def explain(
         why.append(f"{joined(list(undecided_checks), len(undecided_checks))} could not be decided.")
     why += [redeliveries_text(facts, records), _weaker_answers_text(facts), _nobody_read_text(facts, valid)]
     changes = [explanation.change for _, explanation in explained] + ([unhandled.change] if unhandled.count else [])
+    changes += [change] if is_broken and (change := advice_for_transactions(facts)) else []
     advice, edits = _advice(facts.history.meta, changes, folder)
     causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
     causes += totals(facts, unhandled.messages, "never handled")
@@ -255,6 +265,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
             return f"{beginning} the monitoring did not keep its bound."
         if failing == ["C26"]:
             return f"{beginning} the programs did not handle or store each message as often as demanded."
+        if are_transactions_broken(facts, records):
+            return f"{beginning} transactions are broken."
         checks = "one check fails" if len(failing) == 1 else f"{len(failing)} checks fail"
         return f"{beginning} the cluster broke other promises: {checks}."
     if undecided and not facts.span.drained:
@@ -309,8 +321,8 @@ def command_with(meta: Meta, change: Mapping[str, str], folder: Path | None) -> 
         command, seed = ["lab", "run", *["--sudo"] * ("--sudo" in typed_words), str(folder.resolve() / "plan.toml")], []
     else:
         return None
-    settings = [word for key, value in change.items() for word in ("--set", f"{key}={value}")]
-    return shlex.join([*command, *settings, *seed])
+    options = [(key, value) if key.startswith("--") else ("--set", f"{key}={value}") for key, value in change.items()]
+    return shlex.join([*command, *(word for option in options for word in option), *seed])
 
 
 def _application_command(words: Sequence[str], change: Mapping[str, str]) -> str | None:
@@ -333,10 +345,14 @@ def _split_command(command: str) -> list[str]:
 
 
 def _without_settings(words: Sequence[str], change: Mapping[str, str]) -> Iterator[str]:
-    """Yield the words of a command without the `--set` options for the properties in `change`."""
+    """Yield the words of a command without the options in `change`, and without `--set` for its properties."""
     remaining = iter(words)
     for word in remaining:
         option, equals, setting = word.partition("=")
+        if option.startswith("--") and option in change:
+            if not equals:
+                next(remaining, "")
+            continue
         if option != "--set":
             yield word
             continue

@@ -52,11 +52,13 @@ from checkers.explanation.loss_sentences import (
     takeover_text,
 )
 from checkers.explanation.responsible_settings import Weakness, responsible_settings
+from checkers.explanation.transaction_explanations import advice_for_transactions, has_only_delays
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.serving_conditions import surely_down
+from checkers.facts.transactions import transactions_of
 from checkers.history.meta import APPLICATION, GroupMeta
 from checkers.summary import TOPIC_GONE
 
@@ -557,6 +559,16 @@ def evicted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | Non
     return LossExplanation("evicted", (f"{sent_text(loss)}.", eviction_text(facts)), change)
 
 
+def torn_transaction(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """Readers get the other messages of the same transactions, and no fault can have taken a stored message."""
+    torn = {part.row for one in transactions_of(facts) if one.is_torn for part in one.parts}
+    if not has_only_delays(facts) or not torn.issuperset(loss.rows.tolist()):
+        return None
+    whose = "its transaction" if len(loss.rows) == 1 else "their transactions"
+    story = f"{sent_text(loss)}. The commit succeeded, and readers get only the other half of {whose}."
+    return LossExplanation("torn-transaction", (story,), advice_for_transactions(facts))
+
+
 CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], ...]] = (
     damaged,
     evicted,
@@ -573,5 +585,6 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     corrupted,
     gap_after_power_cut,
     held_back,
+    torn_transaction,
 )
 """All known causes; the first that is proven explains the loss."""

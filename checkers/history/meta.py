@@ -221,6 +221,8 @@ class Meta(msgspec.Struct, frozen=True):
     """The delay of every message of the load."""
     handling_ns: int | None = None
     """How long a consumer works on each message; None if the plan does not say."""
+    tcp: str = "fast-heal"
+    """The plan's `cluster.tcp`. With "linux" a request may arrive long after a cut."""
     unheld: list[str] = msgspec.field(default_factory=list)
     """Demands of the meta event that no check enforces any more."""
     # Members that only the checks of earlier releases used; users' own checks may read them.

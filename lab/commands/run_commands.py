@@ -43,7 +43,7 @@ from lab.plans.system_names import names_text
 @click.option("--client-version", metavar="VERSION|DIR", help="Release of client java (5.3.3 by default).")
 @click.option("--route-poll", metavar="TIME", help="How often clients ask for routes (30s by default).")
 @click.option("--latency", metavar="TIME", help="Round-trip time between the plan's data centres.")
-@click.option("--workload", help="What clients do: queue, log, transactions, timers or ordered.")
+@click.option("--workload", help="What clients do: queue, log, transactions, pipeline, timers or ordered.")
 @click.option("--nemesis", multiple=True, metavar="FAULT[:TARGET]", help="Draw faults from these; may be repeated.")
 @click.option("--rate", type=int, metavar="N", help="Sends a second.")
 @click.option("--clients", type=int, metavar="N", help="Sending clients.")

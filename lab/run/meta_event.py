@@ -26,8 +26,10 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
     others |= topology.others
     has_faults = plan.fault or plan.nemesis.faults
     claims = cluster.system.claims(replicas)
-    if plan.cluster.tcp != FAST_HEAL:
-        claims = msgspec.structs.replace(claims, caveats=[*claims.caveats, LINUX_TCP])
+    caveats = [*claims.caveats, *([] if plan.cluster.tcp == FAST_HEAL else [LINUX_TCP])]
+    if claims.transactions != "checked-back" and (open_s := plan.load.transaction_time.s):
+        caveats.append(f"Latencies and downtimes include the {open_s:g} s for which each transaction stays open.")
+    claims = msgspec.structs.replace(claims, caveats=caveats)
     return {
         "format": FORMAT,
         "run": run,
@@ -36,6 +38,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         "claims": msgspec.to_builtins(claims),
         "words": dataclasses.asdict(declaration.words),
         "seed": seed,
+        **({} if plan.cluster.tcp == FAST_HEAL else {"tcp": plan.cluster.tcp}),
         "roles": {role: list(nodes) for role, nodes in topology.roles.items()},
         "supervised": [node for node in topology.nodes if declaration.restarts(node, topology.role_of(node))],
         "name_servers": list(topology.namesrvs),

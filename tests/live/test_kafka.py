@@ -83,3 +83,14 @@ def test_a_message_above_the_high_watermark_is_not_lost():
         application = cluster.spawn(sys.executable, "-c", ONE_SEND)
         application.wait_for("placed", timeout=120)
         assert not cluster.messages("orders").lost(["order-1"])
+
+
+@pytest.mark.parametrize("plan", ["kafka-late-commit", "kafka-pipeline"])
+def test_a_late_commit_breaks_the_transactions_of_librdkafka_and_not_those_of_java(plan, tmp_path):
+    server_or_skip("kafka", "4.1.0")
+    runs = (lab(tmp_path, "run", plan, "--seed", str(seed)) for seed in (1, 2, 3))
+    broken = next((judged for judged in runs if judged.code == 1), None)
+    assert broken is not None, "the late request must arrive within a transaction, as it does in most runs"
+    assert "--client java" in " ".join(broken.out.split()), str(broken)
+    advised = lab(tmp_path, "run", plan, "--client", "java")
+    assert advised.code == 0, str(advised)

@@ -3,26 +3,30 @@
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import SYSTEM, Mistake, Place, Source, value_at
-from lab.plans.plan import DIGEST_KEY, DLEDGER, OWN_MONITOR, POP, SYSTEM_FILE_DEFAULTS, Plan
+from lab.plans.plan import DIGEST_KEY, DLEDGER, OWN_MONITOR, PIPELINE, POP, SYSTEM_FILE_DEFAULTS, TRANSACTIONAL, Plan
 from lab.plans.planfile import plan_tables, value_text, with_located_system
 from lab.plans.synonyms import nearest
 from lab.plans.topology import Topology, topology_of
 from lab.systems.product import NEEDS_OWN_NODES
 from lab.workloads.flaws import ClientFlaw
+from lab.workloads.transactions import INPUTS_MAX, MESSAGES, input_count
 from nemesis.catalogue import CatalogueError, kind_of, parse, without_pattern
 from nemesis.targets import WORDS
 from nemesis.world import Lag, Moment
 
+if TYPE_CHECKING:
+    from lab.systems.files.system_file import SystemFile
+
 ROCKETMQ_KEYS: Final[tuple[Place, ...]] = (
     *(("cluster", key) for key in ("groups", "sizes", "more_topics", "proxies", "topic_types", "ordered_groups")),
-    *(("load", key) for key in ("client", "retries", "wait_store_msg_ok", "transaction_time")),
+    *(("load", key) for key in ("client", "retries", "wait_store_msg_ok")),
     *((table,) for table in ("master", "slave", "namesrv", "proxy", "flaws")),
 )
 """Keys that must keep their defaults, because only RocketMQ's nodes or clients have what they set."""
@@ -67,7 +71,7 @@ def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
     if plan.cluster.mode not in ("", DLEDGER):  # earlier releases have written that into stored plans
         words = f"cluster.mode = {value_text(plan.cluster.mode)} is for RocketMQ; leave it out with the system {name}"
         yield Mistake(words, ("cluster", "mode"), (SYSTEM,))
-    if plan.load.workload not in ("queue", "log"):
+    if plan.load.workload not in ("queue", "log", *TRANSACTIONAL):
         words = f"load.workload = {value_text(plan.load.workload)} is for RocketMQ; {name} has queue and log"
         yield Mistake(words, ("load", "workload"), (SYSTEM,))
     if plan.load.consume == POP:
@@ -80,13 +84,13 @@ def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
 
 
 def with_possible_readers(plan: Plan) -> Plan:
-    """Return the plan without readers if reading would change its queues, if consumers remove messages from them, or if
-    all its clients read."""
+    """Return the plan without readers if reading would change its queues, if consumers remove messages from them, if
+    all its clients read, or if open transactions would hold them up."""
     from lab.systems.files.system_file import system_file_of
 
     file = system_file_of(plan)
     is_emptied = plan.load.consumes and file.promise(plan).consuming_removes
-    if file.has_positions and plan.load.workload != "log" and not is_emptied:
+    if file.has_positions and plan.load.workload == "queue" and not is_emptied:
         return plan
     return replace(plan, load=replace(plan.load, readers=0))
 
@@ -123,6 +127,7 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
         is_known = False
         header = "consumer(self, nodes, topic, group, name)"
         yield Mistake(f"load.handling needs consumers, and {file.name} has no method {header}", ("load", "handling"))
+    yield from _transaction_mistakes(plan, file)
     if not is_known:
         return
     file.promise(plan)
@@ -138,6 +143,24 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(f"{text}: {found[1]!r} needs a leader, and no node of {file.name} leads", place)
         elif not file.has("leads") and (found := _LEADER_OF_ROLE.search(text)) and found[1] in others:
             yield Mistake(f"{text}: {file.name} has no method leads(), which tells the leading {found[1]}", place)
+
+
+def _transaction_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:
+    workload, place = plan.load.workload, ("load", "workload")
+    if workload in TRANSACTIONAL and not file.has("transactor"):
+        header = "transactor(self, nodes, name, timeout_s)"
+        yield Mistake(f"workload {workload} needs transactions, and {file.name} has no method {header}", place)
+    if workload == PIPELINE and not file.has_positions:
+        yield Mistake(f"workload {PIPELINE} reads by position, and {file.name} has none", place)
+    if workload == PIPELINE and (count := input_count(plan)) > INPUTS_MAX:
+        words = f"each stage of the pipeline would need {count:,} inputs, and the lab writes {INPUTS_MAX:,} at most"
+        yield Mistake(f"{words}: lower load.rate, or raise load.clients", ("load", "rate"), (place,))
+    if workload in TRANSACTIONAL and plan.load.clients < MESSAGES * plan.load.hosts:
+        words = "each transaction takes two clients of one host, so load.clients must be twice load.hosts at least"
+        yield Mistake(words, ("load", "clients"), (place, ("load", "hosts")))
+    if workload in TRANSACTIONAL and plan.load.consumers:
+        words = f"workload {workload} of a system file has no consumer group; the final read judges it"
+        yield Mistake(words, ("load", "handling"), (place, ("load", "consumers")))
 
 
 def fault_refusal(text: str, refused: Mapping[str, str], topology: Topology) -> str:

@@ -40,4 +40,18 @@ KNOWN_LOSSES: Final = (
         "`--set auto.offset.reset=earliest`",
         "confluent-kafka-python #1329, librdkafka #1059",
     ),
+    KnownLoss(
+        ("4.1.0",),
+        "half of a committed transaction, when an earlier abort of librdkafka arrives late",
+        "kafka-late-commit",
+        "`--client java`",
+        "KAFKA-17754, KIP-890, librdkafka #5423",
+    ),
+    KnownLoss(
+        ("4.1.0",),
+        "the guarantee of a pipeline: after a late commit it processes inputs twice",
+        "kafka-pipeline",
+        "`--client java`",
+        "KAFKA-17754",
+    ),
 )

@@ -89,4 +89,5 @@ def to_be_atomic(settings: Settings) -> dict[str, str]:
     That needs servers and a Java client from 4.0 on. librdkafka lacks it, and no setting of a server helps.
     """
     has_new_epochs = tuple(map(int, re.findall(r"\d+", settings.version or "4.1"))) >= (4, 0)
-    return {"--client": "java"} if has_new_epochs and settings.library != "java" else {}
+    release = {} if has_new_epochs else {"--version": "4.1.0"}
+    return release | ({} if settings.library == "java" else {"--client": "java"})

@@ -125,7 +125,6 @@ def test_the_registry_imports_no_product():
         {"proxy": {"maxMessageSize": 5}},
         {"load": {"consume": "pop"}},
         {"load": {"client": "grpc"}},
-        {"load": {"transaction_time": "1s"}},
         {"client_flaws": ["late-timer"]},
     ],
     ids=str,
