@@ -36,6 +36,9 @@ BRIEF_S: Final = 5.0
 FULL_DISK_S: Final = 10.0
 OPERATOR_S: Final = 3.0
 """How soon the lab promotes a follower."""
+HOLD_S: Final = 75.0
+"""A hold ends when sends succeed over new connections, or else after this time. A client of Kafka may need 30 s to give
+up its connection to the leader, and 30 s more for that to another broker."""
 RESUMING_S: Final = SERVING.s + 3.0
 """Added to the system's timers, so that the lab sees the service that begins when they run out."""
 
@@ -197,6 +200,11 @@ def _lag_then_loss(target: Target) -> list[Step]:
     return [_first(LAG, lag, until=LEADER), *_loss_of_leader(target, loss)]
 
 
+def _late_requests(target: Target) -> list[Step]:
+    """The clients' connections are held until they have given them up and send over new ones."""
+    return [_first("hold", "hold:clients", until=SERVICE, **{"for": _duration(HOLD_S)})]
+
+
 def _role_event(role: str) -> Event:
     def faults(target: Target) -> list[Step]:
         lasting = {"for": _duration(max(target.claims.election_s, BRIEF_S))}
@@ -272,6 +280,13 @@ EVENTS: Final = (
         "The leader's disk is full",
         _full_disk,
         lambda claims: _may_hit("disk:{},how=full", claims, Reach.ANY, Reach.ONE),
+    ),
+    Event(
+        "late-requests",
+        "Requests arrive after their clients have given up",
+        _late_requests,
+        lambda _: True,
+        promise=lambda _: "A late request must not change what was acknowledged since.",
     ),
     Event(
         "kill-consumer",

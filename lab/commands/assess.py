@@ -39,7 +39,8 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
 
     \b
     Events: kill-leader, pause-leader, isolate-leader, power-leader, power-all,
-    destroy-leader, disk-full, kill-consumer, lag-then-lose-leader, restart,
+    destroy-leader, disk-full, late-requests, kill-consumer,
+    lag-then-lose-leader, restart,
     kill-ROLE for each further role, such as kill-controller, and with
     --upgrade-to also upgrade and rollback.
 
