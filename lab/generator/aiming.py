@@ -27,6 +27,7 @@ GRACEFUL_SHARES: Final = (0.0, 0.0, 0.3, 0.8)
 """Of the kills in a run, the share that ask the node to end; each run has one of these."""
 _DISK_FAILURES: Final = ("fail-writes", "fail-syncs", "full", "hung")
 _IMPAIRMENTS: Final = (("delay", "50ms"), ("delay", "150ms"), ("delay", "400ms"), ("loss", "10%"), ("loss", "30%"))
+_CLIENTS: Final = frozenset({"client", "clients"})
 
 
 class Aim(Enum):
@@ -68,6 +69,11 @@ class FaultWord:
     def stops_nodes(self) -> bool:
         """Whether the nodes that it hits take no part in their group for a time, and are as before afterwards."""
         return self.kind in STOPPING and "when" not in dict(self.options)
+
+    @property
+    def holds_only_clients(self) -> bool:
+        """Whether it only holds the connections of clients. That deposes no leader, so every envelope allows it."""
+        return self.kind == "hold" and not _CLIENTS.isdisjoint((self.target, dict(self.options).get("to")))
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,7 +194,7 @@ class Aiming:
                 return target, {"how": rng.choice(_DISK_FAILURES)}
             case "disk" if given["how"] == "slow":
                 return target, {"how": "slow", "delay": rng.choice(("100ms", "300ms", "700ms"))}
-            case "hold" if not given and word.family not in self._envelope.alone and rng.random() < 0.5:
+            case "hold" if not given and rng.random() < 0.5:
                 return "+".join(state.replicas), {"to": "clients"}
             case "line" if not given:
                 return target, dict([rng.choice(_IMPAIRMENTS)])

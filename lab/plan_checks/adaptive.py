@@ -50,7 +50,7 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
         reach = envelope.reach.get(kind)
         if reach is None:
             reason = envelope.left_out.get(kind, "adaptive faults leave the members and their roles to the system")
-        elif reach is not Reach.ANY and target not in SPARE_TARGETS:
+        elif reach is not Reach.ANY and target not in SPARE_TARGETS and not FaultWord.parse(word).holds_only_clients:
             reason = f"it may hit {reach.value}, so write {kind_of(word)} without a target"
         elif target and effects_of(word).changes_members:
             reason = "a node that stays away is one copy less, so write destroy,rejoin=yes"

@@ -6,7 +6,9 @@ import pytest
 
 from checkers.claims import Claims
 from lab.errors import PlanError
+from lab.generator.aiming import Aim
 from lab.generator.envelope import Reach, envelope_for
+from lab.generator.episodes import Episodes
 from lab.generator.log_lines import line_pattern
 from lab.generator.search_plans import drawn_families, search_plan
 from lab.plan_checks.checked_plan import check_plan
@@ -120,6 +122,13 @@ def test_holds_and_rolls_join_some_seeds_and_change_no_other_family():
     assert 2 < sum("roll" in faults for faults in drawn) <= 15
     others = [tuple(fault for fault in faults if fault not in ("hold", "roll")) for faults in drawn]
     assert others == [drawn_families(without, seed) for seed in range(60)]
+
+
+def test_the_connections_of_clients_may_be_held_where_no_leader_may_be_hit():
+    envelope = envelope_for(claims(3, 1, True, False, "any"))
+    plan = build_plan({"nemesis": {"adaptive": True, "faults": ["hold:clients"]}}, "test")
+    assert envelope.reach["hold"] is Reach.FOLLOWER
+    assert [step.aim for step in Episodes(plan, envelope, 1).next(0.0, {}).steps] == [Aim.AS_WRITTEN]
 
 
 def test_a_plan_narrows_the_search():
