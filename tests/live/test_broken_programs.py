@@ -74,3 +74,23 @@ def test_the_billing_service_is_red_with_librdkafkas_defaults(
     )
     assert done.returncode == code, done.stdout + done.stderr
     assert re.search(words, done.stdout), done.stdout
+
+
+@pytest.mark.thorough
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(("keeps", "code"), [("0", 0), ("1", 1)])
+def test_the_ledger_pipeline_is_red_if_it_keeps_its_producer(keeps: str, code: int, tmp_path: Path) -> None:
+    """A late commit must arrive within a transaction, so the red variant has three attempts."""
+    server_or_skip("kafka", "4.1.0")
+    for _ in range(3):
+        done = subprocess.run(
+            [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", f"--basetemp={tmp_path / 'left'}"],
+            cwd=ROOT / "examples" / "ledger-pipeline",
+            env={**os.environ, "KEEP_PRODUCER": keeps},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        if done.returncode or not code:
+            break
+    assert (done.returncode, "Left contains" in done.stdout) == (code, bool(code)), done.stdout + done.stderr
