@@ -65,7 +65,7 @@ def _figures(summary: Summary) -> Iterator[tuple[str, str, bool]]:
     if summary.never_handled:
         yield f"{summary.never_handled:,}", "never handled", True
     if summary.redelivered:
-        yield f"{summary.redelivered:,}", "came again", False
+        yield f"{summary.redelivered:,}", "redelivered", False
     if summary.rto_s is not None:
         yield outage_text(summary.rto_s), "longest outage after a fault", summary.rto_s[1] is None
     # Consumers that only waited for the same outage need no figure of their own.

@@ -25,7 +25,7 @@ FAULT_CHECKS: Final = ("C14", "C16", "C19")
 """Checks whose results are in the table of faults."""
 
 _MARK: Final = {Validity.VALID: "✓", Validity.UNKNOWN: "?", Validity.INVALID: "✗"}
-JUDGED_NOTHING: Final = "judged nothing"
+JUDGED_NOTHING: Final = "not exercised"
 
 
 def render_text(verdict: Verdict, *, width: int = WIDTH) -> str:
@@ -95,7 +95,7 @@ def recovery_text(row: Mapping[str, Any] | None) -> str:
         return f"none seen ({figure})" if away[1] else "none seen"
     if row.get("state") == "never":
         return f"not back ({figure})"
-    return f"{figure}, shared" if row.get("shared_with") or row.get("with_later_faults") else figure
+    return f"{figure}, same outage" if row.get("shared_with") or row.get("with_later_faults") else figure
 
 
 def loss_text(row: Mapping[str, Any] | None, words: Words) -> str:
@@ -112,7 +112,7 @@ def loss_text(row: Mapping[str, Any] | None, words: Words) -> str:
         parts.append(f"{count} {count_label('SEND_OK', words)}{age}")
     if row["lost weaker"]:
         parts.append(f"{row['lost weaker']:,} weaker")
-    remark = " (nearest fault)" if row.get("proven") is False else ", shared" if row.get("shared_with") else ""
+    remark = " (nearest fault)" if row.get("proven") is False else ", same loss" if row.get("shared_with") else ""
     return "; ".join(parts) + remark
 
 

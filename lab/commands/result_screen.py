@@ -206,7 +206,7 @@ def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str]) ->
     proven = fault["injection proven"] in ("true", "not needed")
     low, high = fault["rpo"]["rpo_count"] if fault["rpo"] and fault["id"] in faults_with_losses else (0, 0)
     lost = f"{low:,}" if low == high else f"{low:,}–{high:,}"
-    lost += ", shared" if high and fault["rpo"].get("shared_with") else ""
+    lost += ", same loss" if high and fault["rpo"].get("shared_with") else ""
     cells = (period, visible(str(fault["title"])), recovery if proven else "not proven", lost if high else "")
     return _FaultRow(cells, (high, not proven, seconds, -begin))
 
@@ -221,7 +221,7 @@ def _recovery_text(rto: Mapping[str, Any] | None) -> tuple[str, float]:
         return "no", 0.0
     if rto["state"] == "never":
         return f"{figure}, not back", float("inf")
-    return f"{figure}, shared" if rto.get("shared_with") else figure, low if high is None else high
+    return f"{figure}, same outage" if rto.get("shared_with") else figure, low if high is None else high
 
 
 def _footer(verdict: Verdict, summary: Summary, screen: Screen, expected: str, *, complete: bool) -> Iterator[str]:
@@ -233,7 +233,7 @@ def _footer(verdict: Verdict, summary: Summary, screen: Screen, expected: str, *
         first, *more_lines = screen.wrapped(verdict.promise, " " * NAME_COLUMNS, None if complete else PROMISE_ROWS)
         yield screen.styled("promise:", dim=True) + " " + first.lstrip()
         yield from more_lines
-    rows["claims"] = claims_text(verdict) or None
+    rows["assumed"] = claims_text(verdict) or None
     rows["sends"] = _answers_text(verdict)
     rows["reading"] = _consumers_text(summary)
     if summary.timer_lateness_s is not None:
@@ -269,7 +269,7 @@ def _consumers_text(summary: Summary) -> str | None:
     """Render the figures of the consumers; None if they got every message once and never stood still for certain."""
     parts = [f"{summary.never_handled:,} never handled"] if summary.never_handled else []
     if summary.redelivered:
-        parts.append(f"{summary.redelivered:,} came again")
+        parts.append(f"{summary.redelivered:,} redelivered")
     if summary.longest_standstill_s is not None:
         parts.append(f"stood still for {outage_text(summary.longest_standstill_s, digits=1)}")
     return ", ".join(parts) or None
