@@ -18,6 +18,12 @@ from lab.plans.shipped_plans import SHIPPED
 from lab.show import show_for
 
 FILE: Final = "scenarios.toml"
+WHOSE_VERDICTS: Final = """\
+"Our nodes" are brokerlab's own RocketMQ-compatible brokers. Their verdicts say
+nothing about Apache RocketMQ, for which only known differences are listed.
+Apache's DLedger acknowledges before it syncs, and has lost messages after kills
+and power cuts (docs/rocketmq.md). To test it: lab assess, or
+lab suite --system rocketmq --version VERSION."""
 DEFAULT: Final = "sync"
 AS_PLANNED: Final = RunOptions()
 ELECTED_PLAN: Final = "dledger.toml"
@@ -131,10 +137,10 @@ def list_text(scenarios: Scenarios) -> str:
     lines = []
     for scenario in scenarios.all:
         lines.append(f"{scenario.name:5} {scenario.text}")
-        for prefix, expect in (("", scenario.expect), ("releases: ", scenario.release)):
+        for prefix, expect in (("our nodes: ", scenario.expect), ("Apache RocketMQ: ", scenario.release)):
             if expect:
                 lines.append(f"      {prefix}{', '.join(f'{name} {verdict}' for name, verdict in expect.items())}")
-    return "\n".join(lines)
+    return "\n".join([*lines, "", WHOSE_VERDICTS])
 
 
 def run_scenario(

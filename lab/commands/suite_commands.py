@@ -20,7 +20,7 @@ def scenario() -> None:
 
 @scenario.command("list")
 def scenario_list() -> None:
-    """List all scenarios with their configurations."""
+    """List all scenarios, with the verdicts that brokerlab's own nodes must reach."""
     from lab.commands.scenarios import list_text, plans_folder, read_scenarios
 
     end(ExitCode.VALID, list_text(read_scenarios(plans_folder())))

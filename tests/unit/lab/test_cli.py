@@ -387,3 +387,10 @@ def test_what_is_left_behind_is_named() -> None:
     assert before.added_since(empty) == ["namespaces: other"]
     assert after.added_since(before) == ["namespaces: new", "processes: 17 python"]
     assert before.added_since(before) == []
+
+
+def test_the_list_of_scenarios_says_whose_verdicts_it_shows():
+    listed = CliRunner().invoke(main, ["scenario", "list"]).output
+    verdicts = [line.strip() for line in listed.splitlines() if line.startswith("      ")]
+    assert {line.partition(": ")[0] for line in verdicts} == {"our nodes", "Apache RocketMQ"}
+    assert "Apache's DLedger acknowledges before it syncs" in listed
