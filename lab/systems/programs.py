@@ -36,7 +36,7 @@ class Habit:
     empty topic, unless another habit shows that a program "reaches" it. Their texts are clauses, without a full stop.
     """
 
-    kind: HabitKind
+    kind: HabitKind  # one of the words in quotes above
     text: str  # a sentence that says what the program did, and what to do instead
     topic: str = ""  # it counts only in a test of this topic
     message: bytes = b""  # it counts only if these bytes have a key that a program has acknowledged

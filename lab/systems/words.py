@@ -7,10 +7,10 @@ from dataclasses import dataclass
 class Words:
     """Nouns in the singular, whose plural ends with an s."""
 
-    leader: str = "leader"
-    follower: str = "follower"
+    leader: str = "leader"  # the replica that takes the sends
+    follower: str = "follower"  # any other replica
     term: str = "term"  # the time of one leader
-    topic: str = "topic"
+    topic: str = "topic"  # what producers send to, such as a stream
     queue: str = "queue"  # an ordered part of a topic, such as a partition
     position: str = "position"  # of a message in its queue
     acknowledgement: str = ""  # the name of the answer that promises a message, if it has one

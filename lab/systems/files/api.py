@@ -1,8 +1,8 @@
 """The contract between the lab and a system file, the Python file that describes a user's own message system.
 
 The file defines a class ``System`` with the members of `MessageSystem`. Users import these names from
-``brokerlab.system``; docs/your-system.md is their manual. Every method that talks to a node may block and may use any
-library, or may be a coroutine: the lab calls it in a thread of its own, inside the network of a host.
+``brokerlab.system``; docs/your-system.md is their manual. The docstrings and comments of this module and of
+`lab.systems.files.optional_members` are published in docs/reference/system-files.md.
 """
 
 from collections.abc import Awaitable, Iterable, Mapping, Sequence
@@ -25,11 +25,12 @@ SUCCESSORS: Final = ("majority", "in-sync", "any")
 
 class Settings(dict[str, str]):
     """The file's own `settings`, overruled by the plan and by --set. Those of the plan's tables [topic] and [client]
-    have "topic." and "client." in front of their names."""
+    have "topic." and "client." in front of their names. This is a dict of strings, in which booleans are "true" and
+    "false"."""
 
     version: str = ""  # the plan's cluster.version
     roles: Mapping[str, int] = MappingProxyType({})  # how many nodes each role has
-    partitions: int = 1
+    partitions: int = 1  # the plan's load.queues
     given: frozenset[str] = frozenset()  # the names that the plan has set
     topic: str = ""  # the topic of the load
     group: str = ""  # the consumer group of the load; empty if the plan has no consumers
@@ -46,25 +47,29 @@ class Settings(dict[str, str]):
 class Role:
     """One kind of node. The first role of a system holds the messages, and has the plan's cluster.replicas nodes."""
 
-    name: str
+    name: str  # its nodes are called NAME-1, NAME-2, …; those of the role "broker" are broker-a-0, broker-a-1, …
     count: int = 0  # of the other roles, unless the plan's cluster.roles says otherwise
-    after: Sequence[str] = ()  # the roles whose nodes must answer before these are started
+    after: Sequence[str] = ()  # the roles whose nodes must answer their ping before these first start
     stores: bool = True  # False: these nodes keep nothing on their disks
-    restarts: bool = False  # a supervisor starts them again whenever they exit
+    restarts: bool = False  # a supervisor starts them again whenever they exit; during a fault that is only noted
 
 
 @dataclass(frozen=True, slots=True)
 class Node:
     """One node of the cluster. It has a host of its own, so all nodes can use the same ports."""
 
-    name: str
-    address: str
-    folder: Path  # for configuration and logs; no fault touches it
-    store: Path  # for data: this folder loses its power, fails or is destroyed
-    peers: Mapping[str, str]  # the address of every node of its role by name, this one included
-    settings: Settings
+    name: str  # such as broker-a-0; names do not resolve
+    address: str  # the IPv4 address of its host, on which it shall listen; hosts share the hostname and the file system
+    folder: Path
+    """For configuration and logs, and the program's working directory; its output goes to the file ``stderr`` there. No
+    fault touches this folder."""
+    store: Path
+    """For all data: only this folder loses its power, fails or is destroyed. It may be a mount point, so use a
+    subfolder."""
+    peers: Mapping[str, str]  # the address of each node of its role by name, its own too; one order for all nodes
+    settings: Settings  # those of the plan, or those that a roll has given to this node
     version: str = ""  # the plan's cluster.version, or the one that a roll has given to this node
-    role: str = "broker"
+    role: str = "broker"  # the name of its `Role`
     roles: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # the addresses of all nodes, by role and name
     partitions: int = 1  # how many `MessageSystem.create` shall make
     access: Mapping[str, Any] = field(default_factory=dict, repr=False)
@@ -77,13 +82,17 @@ class Node:
 class Program:
     """How a node runs. It counts as running when it answers the bytes ``ping`` on ``port`` with at least one byte."""
 
-    argv: Sequence[str | Path]  # stays in the foreground
-    port: int
-    ping: bytes
+    argv: Sequence[str | Path]  # the command; it stays in the foreground, and its children die with it
+    port: int  # a TCP port on which it listens
+    ping: bytes  # to which a running node sends any reply
     env: Mapping[str, str] = field(default_factory=dict)  # added to the lab's own environment
-    before: Sequence[Sequence[str | Path]] = ()  # commands that run to their end before each start
+    before: Sequence[Sequence[str | Path]] = ()
+    """Commands that run to their end before each start, for example to format an empty store; `MessageSystem.program`
+    itself cannot write there."""
     beside: Sequence[Sequence[str | Path]] = ()  # further processes, which start, pause and die with the node
-    user: str | int | None = None  # name or uid of the user who runs all of these and owns `Node.folder` and the store
+    user: str | int | None = None
+    """Name or uid of the user who runs all of these and owns `Node.folder` and the store, for a server that refuses to
+    be root. The lab must be root for that."""
     container: Container | None = None  # runs in place of `argv`, which is empty then; `ping` may be empty, too
 
 
@@ -104,16 +113,24 @@ class Limit:
 
 @dataclass(frozen=True, slots=True)
 class Promise:
-    """What an acknowledgement promises with certain settings, and the settings with which it would promise more."""
+    """What an acknowledgement promises with certain settings, and the settings with which it would promise more.
+
+    This is the file's claim, and results call it so. It explains a loss and never excuses it: every lost acknowledged
+    message makes the run invalid.
+    """
 
     copies: int  # how many nodes have the message when it is acknowledged
     synced: bool  # whether all of these copies are synced to disk by then
-    to_sync: Mapping[str, str] = field(default_factory=dict)  # advised after a loss by a power cut
+    to_sync: Mapping[str, str] = field(default_factory=dict)
+    """The settings to advise after a loss by a power cut, or by a kill of the only replica."""
     to_copy: Mapping[str, str] = field(default_factory=dict)  # advised after a loss by a change of the leader
     needs: Mapping[str, int] = field(default_factory=dict)
     """How many nodes must work for sends to succeed, whichever they are: by role, and as "replica" of the partition's
-    replicas. Of those, `copies` and a majority are needed unless this says otherwise."""
-    stall_s: float | None = None  # the longest time without service that the system's timers explain; else election_s
+    replicas, as in ``{"replica": 2, "controller": 2}``. Of the replicas, `copies` and a majority are needed unless this
+    says otherwise."""
+    stall_s: float | None = None
+    """The longest time without service that the system's timers explain; by default `election_s`. A longer downtime
+    makes a run invalid if the needed nodes worked and reached each other. Without both, it is only a figure."""
     successor: str = ""
     """Who may become the next leader: a replica that has all that a "majority" has, one that is "in-sync", or "any".
     By default that is "majority" if `copies` is a majority of the replicas, and else "any"."""
@@ -121,7 +138,7 @@ class Promise:
     redelivery_s: float | None = None
     """The longest time until another member gets what a dead consumer held. A system with ``consumer`` must say it."""
     to_acknowledge_late: Mapping[str, str] = field(default_factory=dict)
-    """Advised if a consumer died or was cut off with messages that never came again."""
+    """Advised if a consumer died or was cut off with messages that were never redelivered."""
     to_keep_progress: Mapping[str, str] = field(default_factory=dict)
     """Advised if the group skipped messages that no consumer ever received."""
     resends: bool | None = None
@@ -129,7 +146,8 @@ class Promise:
     client does not retry or the system is idempotent. None: the system's attribute ``resends`` decides."""
     consuming_removes: bool = False
     """True if `Client.read` does not return what the group has acknowledged, as in a work queue. The members then leave
-    the group for the final read, and a message that they have received need not be in it."""
+    the group for the final read, a message that they have received need not be in it, and nobody else reads under
+    load."""
     why_no_replica: str = ""
     """Why ``replica`` cannot work with these settings. It is not called then, and the result gives this reason."""
     written: bool = True
@@ -137,8 +155,8 @@ class Promise:
     replicas: int | None = None
     """How many nodes hold one partition, if not all brokers do. A search chooses its faults for this number."""
     all_in_sync: bool = False
-    """With the successor "in-sync": an acknowledgement waits for every replica in sync, although these may become as
-    few as `copies`. It is implied if `copies` is more than one."""
+    """With the successor "in-sync": an acknowledgement waits for every replica in sync, like Kafka's acks=all,
+    although these may become as few as `copies`. It is implied if `copies` is more than one."""
     restarted_need_leader: bool = False
     """True if a replica that was killed does not count for `needs` until it has caught up with a leader."""
     untried_faults: Mapping[str, str] = field(default_factory=dict)
@@ -151,7 +169,8 @@ class Promise:
     vendor_advice: Mapping[str, str] = field(default_factory=dict)
     """For each advised setting against which the vendor advises, a sentence with what the vendor recommends."""
     limits: Sequence[Limit] = ()
-    """The settings by which the topic removes old messages. What they removed is not lost."""
+    """The settings by which the topic removes old messages. What they removed is not lost, but consumers must have
+    handled it."""
     to_stop_eviction: Mapping[str, str] = field(default_factory=dict)
     """Advised after a loss if a node has reported `Status.evictions`."""
     atomic: bool = True
@@ -167,14 +186,16 @@ class Promise:
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """What one node says about a partition. That is ready when all its replicas name one leader and term."""
+    """What one node says about a partition. The load and the final read begin when all replicas report the same
+    leader, term and position. After the last healing they have ``start_s`` plus the longest stall for that, or the
+    plan's drain.recover_within if that is longer."""
 
     leader: str | None  # name or address of the node that leads; None while this node knows none or is catching up
-    term: int = 0  # grows with each new leader
-    end: int = 0  # how much this node holds, in any unit
+    term: int = 0  # grows with each new leader; two leaders in one term make a run invalid
+    end: int = 0  # without `position`: how much this node holds, in any unit; the lab only waits while that changes
     members: Sequence[str] = ()  # names or addresses of the partition's replicas; by default all nodes have one
     position: int | None = None  # one more than the last position that this node holds; healthy replicas reach the same
-    gave_up: bool = False  # the node runs, and serves no more until it is started again
+    gave_up: bool = False  # the node runs, and serves no more, as after a disk error; the healing restarts it
     evictions: int = 0  # how often the node has dropped data of any age for lack of memory, since it was started
 
 
@@ -182,24 +203,25 @@ class Status:
 class Stored:
     """One message of a topic, as any client of the system may have written it."""
 
-    body: bytes
+    body: bytes  # as it was sent
     keys: Sequence[str] = ()  # other strings by which an application may know it: its key, its id, its fields
-    partition: int = 0
-    position: int = 0
+    partition: int = 0  # its number
+    position: int = 0  # in its partition
 
 
 @dataclass(frozen=True, slots=True)
 class Delivery:
     """One message that a member of a consumer group has received."""
 
-    body: bytes
-    partition: int = 0
+    body: bytes  # as it was sent
+    partition: int = 0  # its number
     position: int | None = None  # the one that `Client.read` tells for this message; None if it is not known
     receipt: Any = None  # whatever the file needs in `Consumer.acknowledge`
 
 
 class NotStored(Exception):
-    """Raised by `Client.send` and `Transactor.commit`: the messages are certainly not stored, and never will be."""
+    """Raised by `Client.send` and `Transactor.commit`: the messages are certainly not stored, and never will be. If one
+    appears, the run is invalid."""
 
 
 class NeverComplete(Exception):
@@ -207,22 +229,24 @@ class NeverComplete(Exception):
 
 
 class NoSuchTopic(Exception):
-    """Raised by `MessageSystem.status`: the node runs, and answers that it does not have the topic."""
+    """Raised by `MessageSystem.status`: the node runs, and answers that it does not have the topic. If all replicas do
+    so at the end, its messages are lost."""
 
 
 class Client(Protocol):
     """One connection. After any exception the lab closes the client and makes a new one.
 
-    In a system with ``partitioned = True``, `send`, `ends` and `read` take the partition's number as their last
-    argument. The optional method ``stored(topic)`` returns a `Stored` for each message in all partitions of a topic
-    that any application has written, and raises an exception unless it is certain that these are all. The optional
-    method ``publish(topic, body, keys, timeout_s)`` sends a test's message once, so that ``stored`` returns it with
-    these keys, and returns its partition and its position (None without positions).
+    Each client has one thread, on a client host and in another process than ``System``. Positions are whole numbers
+    below 2⁴⁰; they rise, and may have gaps. A message must not appear below a position that was already read, since one
+    client follows the end of each partition under load (``load.readers = 0`` turns that off). In the final read, `ends`
+    and `read` have 20 s each.
     """
 
     def send(self, topic: str, body: bytes, timeout_s: float) -> int | Awaitable[int | None] | None:
         """Send one message exactly once, and return its position when it is acknowledged (None in a system without
-        positions). After any exception but `NotStored` the message may or may not be stored."""
+        positions). After any exception but `NotStored` the message may or may not be stored. That also holds for a call
+        that outlasts ``timeout_s`` by a second: the lab goes on with a new client, ignores the late result, and closes
+        the old client when the call returns."""
         ...
 
     def ends(self, topic: str) -> tuple[int, int] | Awaitable[tuple[int, int]]:
@@ -245,6 +269,10 @@ class Consumer(Protocol):
 
     After an exception the lab closes the member and a new one joins, unless the system sets ``consumer_reconnects``.
     `Client.read` must still return what a group has acknowledged, unless `Promise.consuming_removes` is set.
+    `receive` and `acknowledge` have 20 s each. After the final read the lab waits until the group has handled the last
+    message of each partition, and either all other messages too, or every member has got nothing for
+    `Promise.redelivery_s` plus 3 s. If that takes longer than drain.consume_within plus twice this time, the run is
+    unknown.
     """
 
     def receive(self, timeout_s: float) -> Iterable[Delivery] | Awaitable[Iterable[Delivery]]:
@@ -294,36 +322,10 @@ class Transactor(Protocol):
 
 
 class MessageSystem(Protocol):
-    """A message system.
+    """The class ``System`` of a system file. Its constructor takes no arguments.
 
-    Optional attributes: ``name``, ``words`` (`Words`), ``roles`` (a list of `Role`), ``settings`` (names with their
-    defaults), ``other_settings`` (True if further names are accepted), ``start_s`` (how long a node may take to start),
-    ``partitioned`` (True if a topic may have several partitions; `status` then returns a list), ``leaders`` (False if
-    no node leads), ``positions`` (False if messages have no positions), ``resends`` (True if the client library sends
-    messages again by itself) and ``message_files`` (a glob pattern for the files in a store that the fault corrupt may
-    damage).
-
-    Optional methods: ``replica(node, topic)`` returns position and body of all messages that this node itself holds;
-    ``hand_over``, ``add_member`` and ``remove_member`` take ``(leader, node, topic)``, act on all partitions, and get
-    the leader of the first one; ``promote(node, topic)`` makes a follower the leader;
-    ``leads(node)`` says whether a node of another role leads that role; ``version(node)`` and
-    ``read_settings(node, topic)`` ask a running node for its version and its settings. ``delete_topics(node)`` gets a
-    leader, and deletes all topics with their messages and consumer groups; without it, or after an exception, the next
-    test gets new nodes.
-
-    For a roll with another version or other settings, `program` is called again with the changed `Node`, and
-    ``version`` and ``read_settings`` prove the change. ``step_down(node, topic)`` has a leader hand over to any node
-    before its restart; with the attribute ``hands_over_at_exit = True`` a roll leaves that to the node.
-    ``why_unsupported(version, next_version)`` returns a sentence if the vendor does not support that change.
-    ``finalize(node)`` takes the step that ends the way back, which the attribute ``final_step`` names, and
-    returns the level that each feature shall have; ``features(node)`` returns the levels that a broker reports.
-
-    With the optional method ``consumer(nodes, topic, group, name)`` the system has consumer groups: it joins the group
-    and returns a `Consumer`. Each new member has a name of its own. ``consumer_reconnects = True`` keeps a member after
-    an exception.
-
-    With the optional method ``transactor(nodes, name, timeout_s)`` the system has transactions: it returns a
-    `Transactor` whose single requests time out after so many seconds.
+    Except for `promise` and `program`, methods may block or be coroutines, and may use any library or run commands.
+    Each call about a node runs in a new thread inside that node's network.
     """
 
     @property
@@ -332,23 +334,26 @@ class MessageSystem(Protocol):
         ...
 
     def promise(self, settings: Mapping[str, str], node_count: int) -> Promise:
-        """Return what an acknowledgement promises with these settings in a cluster of so many nodes. Raise ValueError
-        to refuse them."""
+        """Return what an acknowledgement promises with these settings in a cluster of so many brokers. Raise
+        ValueError to refuse them."""
         ...
 
     def program(self, node: Node) -> Program:
-        """Write the node's configuration into its folder, and return how it runs."""
+        """Write the node's configuration into its folder, and return how it runs. This must start nothing: it is also
+        called with a temporary folder and made-up addresses, to check the plan. It is called again when a roll changes
+        the node's version or settings."""
         ...
 
     def create(self, node: Node, topic: str) -> Awaitable[None] | None:
-        """Create the topic with a copy on every node. After an exception the lab calls this again."""
+        """Create the topic with a copy on every node. The lab calls this for the first broker once all nodes run, and
+        again after each exception."""
         ...
 
     def status(self, node: Node, topic: str) -> Status | Awaitable[Status]:
         """Ask this node, and no other, about the topic. Any exception but `NoSuchTopic` means that it did not
-        answer."""
+        answer. The lab calls this four times a second, with a limit of 3 s."""
         ...
 
     def client(self, nodes: Sequence[Node]) -> Client | Awaitable[Client]:
-        """Return a client of the cluster; it should try the nodes in this order."""
+        """Return a client of the cluster within 10 s. It should try the brokers in this order, which rotates."""
         ...

@@ -7,10 +7,20 @@ from pathlib import Path
 
 import pytest
 
+import brokerlab.system
 from checkers.check_descriptions import DESCRIPTIONS, meaning_of
 from checkers.check_names import NAMES
+from lab.reference import system_files
 from lab.reference.nodes import served_requests
 from lab.reference.pages import FOLDER, MARK, PAGES, render_page
+from lab.systems.files.system_file import (
+    CLIENT_METHODS,
+    CONSUMER_METHODS,
+    METHODS,
+    OPTIONAL_CLIENT_METHODS,
+    OPTIONAL_METHODS,
+    TRANSACTOR_METHODS,
+)
 from nodes import broker, namesrv
 from nodes.config import NamesrvConfig
 from nodes.log import EventLog
@@ -83,3 +93,17 @@ def test_the_listed_requests_are_those_that_running_nodes_serve(tmp_path):
     assert of_a_master == asyncio.run(codes_of_a_broker())
     processor = Processor(NamesrvConfig(), Routes(), KvConfig(RealDisk(), "/nowhere/kv.json"), EventLog("n"), lambda: 0)
     assert served_requests(namesrv) == list(processor.codes)
+
+
+def test_the_reference_of_system_files_has_every_method_that_the_lab_calls():
+    page = render_page("system-files.md")
+    lists = (METHODS, OPTIONAL_METHODS, CLIENT_METHODS, OPTIONAL_CLIENT_METHODS, CONSUMER_METHODS, TRANSACTOR_METHODS)
+    calls = [f"`{name}({', '.join(('self', *arguments))})`" for named in lists for name, arguments in named.items()]
+    assert [call for call in calls if call not in page] == []
+
+
+def test_the_reference_of_system_files_explains_every_name_that_users_import():
+    page = render_page("system-files.md")
+    missing = [name for name in brokerlab.system.__all__ if f"## {name}\n" not in page and f"| `{name}` |" not in page]
+    assert missing == ["MessageSystem"]  # its table has the name of the users' class, System
+    assert [row[0] for table in system_files.tables() for row in table.rows if not row[-1]] == []

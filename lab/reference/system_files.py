@@ -1,0 +1,67 @@
+"""The tables of all that a system file defines, gets and returns, from the docstrings and comments of its contract."""
+
+import ast
+import inspect
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from lab.reference.source_code import attribute_docstrings
+from lab.reference.table import Table, code
+from lab.systems.files import api
+from lab.systems.files.optional_members import OptionalAttributes, OptionalClientMethods, OptionalMethods
+from lab.systems.programs import Habit, ProgramGuide
+
+PROTOCOLS: Final[Mapping[str, type]] = {
+    "System": api.MessageSystem,
+    "Optional attributes": OptionalAttributes,
+    "Optional methods": OptionalMethods,
+    "Client": api.Client,
+    "Optional methods of a client": OptionalClientMethods,
+    "Consumer": api.Consumer,
+    "Transactor": api.Transactor,
+}
+"""What the file defines, by the heading of its table."""
+VALUES: Final = (
+    api.Node, api.Settings, api.Program, api.Promise, api.Limit, api.Status, api.Role, api.Words, api.Delivery,
+    api.Stored, ProgramGuide, Habit,
+)  # fmt: skip
+EXCEPTIONS: Final = (api.NotStored, api.NoSuchTopic, api.NeverComplete)
+
+
+def tables() -> Iterator[Table]:
+    """Yield a table for each class of the contract; its first row describes the class as a whole."""
+    for title, protocol in PROTOCOLS.items():
+        rows = [(name, meaning) for name, _, meaning in _members(protocol)]
+        yield Table(title, ("member", "meaning"), [("*all*", _markdown(protocol.__doc__)), *rows])
+    for value in VALUES:
+        whole = (f"**{value.__name__}**", "", _markdown(value.__doc__))
+        yield Table(value.__name__, ("field", "default", "meaning"), [whole, *_members(value)])
+    exceptions = [(code(exception.__name__), _markdown(exception.__doc__)) for exception in EXCEPTIONS]
+    yield Table("Exceptions", ("exception", "meaning"), exceptions)
+
+
+def _members(kind: type) -> Iterator[tuple[str, str, str]]:
+    """Yield name, default and meaning of each attribute and method. The meaning is a docstring, or else the comment
+    at the end of the attribute's line."""
+    source, docstrings = inspect.getsource(kind), attribute_docstrings(kind)
+    (definition,) = ast.parse(source).body
+    assert isinstance(definition, ast.ClassDef)
+    for statement in definition.body:
+        match statement:
+            case ast.AnnAssign(target=ast.Name(name), value=default):
+                comment = source.splitlines()[statement.lineno - 1].partition("  # ")[2]
+                yield code(name), _default(default), _markdown(docstrings.get(name, comment))
+            case ast.FunctionDef(name=name, args=arguments, decorator_list=decorators):
+                call = f"{name}({', '.join(argument.arg for argument in arguments.args)})"
+                yield code(name if decorators else call), "", _markdown(ast.get_docstring(statement))
+
+
+def _default(expression: ast.expr | None) -> str:
+    """Return a field's default as Markdown. One that is computed is an empty collection."""
+    if expression is None:
+        return "required"
+    return code(ast.unparse(expression).replace("'", '"')) if isinstance(expression, ast.Constant) else "empty"
+
+
+def _markdown(docstring: str | None) -> str:
+    return " ".join((docstring or "").replace("``", "`").split())
