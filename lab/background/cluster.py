@@ -25,7 +25,7 @@ from lab.background.client_thread import ClientThread
 from lab.background.cluster_arguments import tables_of_arguments
 from lab.background.control_socket import ask, wait_for_end
 from lab.background.differences import LoggedDifferences, warn_of
-from lab.background.handling import await_handling, handled_counts, unhandled_finding
+from lab.background.handling import await_handling, handled_counts, unhandled_advice, unhandled_finding
 from lab.background.loss_explanation import FaultTimes, render_loss, render_timeline, render_unhandled
 from lab.background.message_keys import count_keys
 from lab.background.messages import Lost, Messages
@@ -281,7 +281,7 @@ class Cluster:
         waited_for = f"{names}, which {'have ended' if ended else f'had {timeout_s:g} s'}"
         text = render_unhandled(missing, len(expected), waited_for, self._times(), self._faults, self.began_ns)
         self.note(unhandled_finding(missing, expected, programs, self._faults))
-        return self._record_loss(missing, "\n".join([text, *self.handling_advice(programs)]))
+        return self._record_loss(missing, "\n".join([text, *self.handling_advice(programs, missing, expected)]))
 
     def producer(self, group: str = "brokerlab-test") -> BlockingProducer | SystemProducer:
         """Return a producer for the test's own code."""
@@ -362,13 +362,10 @@ class Cluster:
         except LabError:
             return {kind: [] for kind in HABIT_KINDS}
 
-    def handling_advice(self, programs: Sequence[Program]) -> list[str]:
-        """Return sentences about why these consumers may have left messages unhandled."""
-        seen, remedy = self.habits()["receives"], self._recording.guide.late_acknowledgement
-        if not seen and not any(fault.spec.startswith("kill") for fault in self._faults_of(programs)):
-            return []
-        rule = "A consumer loses what it has acknowledged and not yet handled when it is killed or cut off"
-        return [*seen, f"{rule}: {remedy}." if remedy else f"{rule}."]
+    def handling_advice(self, programs: Sequence[Program], missing: Sequence[str], keys: Sequence[str]) -> list[str]:
+        """Return sentences about why these consumers may have left some of the keys unhandled."""
+        was_killed = any(fault.spec.startswith("kill") for fault in self._faults_of(programs))
+        return unhandled_advice(missing, keys, self.habits()["receives"], self._recording.guide, was_killed=was_killed)
 
     def note(self, finding: Finding) -> None:
         """Add a finding about the programs to the report."""

@@ -11,6 +11,7 @@ from lab.background.loss_explanation import FaultTimes, keys_text
 from lab.background.message_keys import is_among
 from lab.background.program import Program
 from lab.background.standstill import last_fault_before_silence, standstill_text
+from lab.systems.programs import ProgramGuide
 
 POLL_S: Final = 0.05
 
@@ -52,3 +53,20 @@ def unhandled_finding(
     if faults:
         silence = standstill_text(names, last_fault_before_silence(faults, last_ns), silence)
     return Finding("standstill", Severity.UNDECIDED, silence)
+
+
+def unhandled_advice(
+    missing: Sequence[str], keys: Sequence[str], habits: Sequence[str], guide: ProgramGuide, *, was_killed: bool
+) -> list[str]:
+    """Return sentences about why consumers have left some of the keys unhandled, which are in the order of their
+    acknowledgement. ``habits`` say how the consumers were seen to receive."""
+    unhandled = set(missing)
+    leading = next((number for number, key in enumerate(keys) if key not in unhandled), 0)
+    rules = []
+    if leading:
+        first = f"The first {leading} keys are" if leading > 1 else "The first key is"
+        rules.append((f"{first} among them, and a consumer may skip what was sent before it joined", guide.early_start))
+    if leading < len(missing) and (habits or was_killed):
+        rule = "A consumer loses what it has acknowledged and not yet handled when it is killed or cut off"
+        rules.append((rule, guide.late_acknowledgement))
+    return [*habits, *(f"{rule}: {remedy}." if remedy else f"{rule}." for rule, remedy in rules)]

@@ -213,7 +213,7 @@ def _unhandled(programs: FaultedPrograms, messages: Messages, missing: Sequence[
             "them or a consumer has taken them."
         )
         lines += programs.cluster.habits()["sends"]
-    lines += programs.cluster.handling_advice(programs.consumers)
+    lines += programs.cluster.handling_advice(programs.consumers, missing, keys)
     return Finding(finding.kind, finding.severity, "\n".join(lines))
 
 

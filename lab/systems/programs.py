@@ -22,6 +22,8 @@ class ProgramGuide:
     """The settings of the lab's client whose names do not begin with "client.". They have no effect on a program."""
     changed_settings: Mapping[str, str] = field(default_factory=dict)
     """The servers' settings in which the lab differs from the vendor's defaults, with the lab's values."""
+    early_start: str = ""
+    """How a new consumer gets the messages from before its start, such as "set auto.offset.reset=earliest"."""
 
 
 @dataclass(frozen=True, slots=True)

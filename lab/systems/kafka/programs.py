@@ -16,9 +16,9 @@ FLEXIBLE_FROM: Final = {PRODUCE: 9, CREATE_TOPICS: 5}
 """From these versions on, a header ends with tagged fields, and the length of a string is a varint of one more."""
 TOPIC_IDS_FROM: Final = 13  # of Produce, which has no names then
 LATE: Final = (
-    "commit each offset after the handling (with librdkafka, set enable.auto.offset.store=false and store it then); "
-    "and a group that has committed nothing skips what was sent before it joined, unless auto.offset.reset=earliest"
+    "commit each offset after the handling (with librdkafka, set enable.auto.offset.store=false and store it then)"
 )
+EARLY: Final = "set auto.offset.reset=earliest"
 WEAK_ACKS: Final = {0: "no broker answers", 1: "the leader answers before any follower has the message"}
 
 
@@ -37,7 +37,7 @@ def guide(options: Mapping[str, Any], changed_settings: dict[str, str]) -> Progr
             "SPRING_KAFKA_PROPERTIES_SASL_JAAS_CONFIG": f"org.apache.kafka.common.security.{module} required "
             f"username={user} password={password};",
         }
-    return ProgramGuide(environment, "each delivery report, with acks=all", LATE, ("acks",), changed_settings)
+    return ProgramGuide(environment, "each delivery report, with acks=all", LATE, ("acks",), changed_settings, EARLY)
 
 
 def changed_by_size(settings: Settings) -> dict[str, str]:

@@ -14,6 +14,7 @@ NO_RESPONDER: Final = b"NATS/1.0 503"
 NAME_IN_USE: Final = re.compile(rb'"err_code": ?10058\b')
 SUBJECTS_OVERLAP: Final = re.compile(rb'"err_code": ?10065\b')
 NO_ACKS: Final = re.compile(rb'"ack_policy": ?"none"')
+EARLY: Final = "use a JetStream consumer with the deliver policy all"
 LATE: Final = "use a durable JetStream consumer, and call ack() after the handling"
 
 
@@ -23,7 +24,7 @@ def guide(addresses: Sequence[str], login: Mapping[str, str], changed_settings: 
     environment = {"NATS_URL": ",".join(f"nats://{secret}{'@' if secret else ''}{one}" for one in addresses)}
     environment |= {f"NATS_{name.upper()}": value for name, value in login.items()}
     waits_for = "the answer to a JetStream publish, in a stream like the lab's"
-    return ProgramGuide(environment, waits_for, LATE, changed_settings=changed_settings)
+    return ProgramGuide(environment, waits_for, LATE, changed_settings=changed_settings, early_start=EARLY)
 
 
 def habits(sent: bytes, received: bytes, topic: str, *, has_subjects: bool = False) -> Iterator[Habit]:

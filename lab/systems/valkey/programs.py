@@ -11,6 +11,7 @@ LENGTH: Final = re.compile(rb"[*$]([0-9]{1,10})\r\n")
 WRITES: Final = (b"XADD", b"LPUSH", b"RPUSH", b"ZADD", b"EVAL", b"EVALSHA", b"FCALL")
 OTHER_WRITES: Final = (*WRITES[1:], b"SET", b"HSET", b"SADD", b"PUBLISH", b"SPUBLISH")
 POPS: Final = (b"LPOP", b"RPOP", b"BLPOP", b"BRPOP", b"LMPOP", b"BLMPOP", b"ZPOPMIN", b"BZPOPMIN", b"SPOP")
+EARLY: Final = "read a stream from the id 0, and not from $"
 LATE: Final = "read with XREADGROUP, call XACK after the handling, and claim pending entries with XAUTOCLAIM"
 
 
@@ -28,7 +29,7 @@ def guide(
         environment |= dict.fromkeys(("SENTINELS", "SPRING_DATA_REDIS_SENTINEL_NODES"), ",".join(sentinels))
         environment |= dict.fromkeys(("SENTINEL_MASTER", "SPRING_DATA_REDIS_SENTINEL_MASTER"), master_name)
     waits_for = "the answer to each write, and calls WAIT for the replicas as that client does"
-    return ProgramGuide(environment, waits_for, LATE, ("wait", "noack", "maxlen"), changed_settings)
+    return ProgramGuide(environment, waits_for, LATE, ("wait", "noack", "maxlen"), changed_settings, EARLY)
 
 
 def habits(sent: bytes, *, has_replicas: bool) -> Iterator[Habit]:

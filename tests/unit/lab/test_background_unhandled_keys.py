@@ -55,6 +55,13 @@ def test_the_loss_of_a_killed_consumer_comes_with_advice(cluster):
     assert "commit later" in cluster.unhandled(["1"], program("one", ""), timeout_s=0).explained
 
 
+@pytest.mark.parametrize(("handled", "blames_kill"), [("34", False), ("4", False), ("24", True)])
+def test_a_consumer_that_skips_the_first_keys_is_told_to_begin_earlier(cluster, handled, blames_kill):
+    cluster._faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
+    explained = cluster.unhandled([*"1234"], program("one", handled), timeout_s=0).explained
+    assert ("sent before it joined" in explained, "commit later" in explained) == (True, blames_kill)
+
+
 def test_a_batch_is_handled_if_all_of_its_keys_are(cluster):
     assert cluster.unhandled(["1,2", "3, 4"], program("one", "123", ended=True)) == ["3, 4"]
 
