@@ -17,15 +17,15 @@ from lab.interpreter import python_command
 
 FIRST_ROW_S: Final = 90.0
 TABLE_S: Final = {"nats": 240.0, "kafka": 600.0}
-JOBS: Final = {"nats": 2, "kafka": 1}
-"""Two clusters of NATS mostly wait, and fit on two cores. The JVMs of one cluster of Kafka fill them."""
+JOBS: Final = 2
+"""A cluster mostly waits for its timers, and meanwhile the next one starts."""
 POLL_S: Final = 0.2
 
 
 def _measure(system: str, session: Session) -> Iterator[Figure]:
     """Assess the system with its default settings and timers, and note where the time of each run goes."""
     out = session.folder / system
-    options = ("--system", system, "--jobs", str(JOBS[system]), "--no-advice", "--json", "--out", str(out))
+    options = ("--system", system, "--jobs", str(JOBS), "--no-advice", "--json", "--out", str(out))
     command = python_command("lab", "assess", *options)
     began, ends = time.monotonic(), list[float]()
     with tempfile.TemporaryFile() as printed, subprocess.Popen(command, stdout=printed) as process:
@@ -37,7 +37,7 @@ def _measure(system: str, session: Session) -> Iterator[Figure]:
         printed.seek(0)
         rows = json.load(printed)["rows"]
     yield Figure(f"{system}: first row", ends[0], "s", FIRST_ROW_S)
-    table = f"{system}: table of {len(rows)} events without advice, --jobs {JOBS[system]}"
+    table = f"{system}: table of {len(rows)} events without advice, --jobs {JOBS}"
     yield Figure(table, time.monotonic() - began, "s", TABLE_S[system])
     for run in _runs(out):
         folder = Path(run["outcome"]["folder"] or out)
