@@ -9,9 +9,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from nemesis.catalogue import parse
+
 FIRST_MS: Final = 2000
 CALM_MS: Final = 1500
 """The time between two combinations, and after the last one."""
+SWITCH_MS: Final = 500
+"""By then a master has handed over to its slave."""
 WAIT: Final = "within=3s"
 
 
@@ -101,6 +105,27 @@ def _new_disk(draw: Draw) -> Combination:
     return [(0, "destroy:follower,rejoin=yes"), (draw.lasting_ms + 300 + draw.soon_ms(), draw.leader_loss())]
 
 
+def _kill_of_a_consumer_in_a_failover(draw: Draw) -> Combination:
+    """The consumer dies with unacknowledged messages, and the broker with unsaved offsets."""
+    first, second = draw.rng.sample(("kill:consumer", draw.crash("leader")), 2)
+    return [(0, first), (draw.soon_ms(), second)]
+
+
+def _crash_after_a_switch(draw: Draw) -> Combination:
+    """The brokers have just written their new roles."""
+    return [(0, "promote:slave"), (SWITCH_MS + draw.soon_ms(), draw.crash(draw.rng.choice(("all", "one"))))]
+
+
+def _promotion_after_a_crash(draw: Draw) -> Combination:
+    """The former master returns with records that the slave has never got."""
+    return [(0, "partition:replication"), (400, draw.crash("master")), (500 + draw.soon_ms(), "promote:slave")]
+
+
+def _promotion_behind_a_partition(draw: Draw) -> Combination:
+    """For a time there are two masters, each with clients."""
+    return [(0, "partition:isolate-master,clients=split,namesrvs=split"), (300 + draw.soon_ms(), "promote:slave")]
+
+
 Maker = Callable[[Draw], Combination]
 FOR_COPIES: Final[tuple[Maker, ...]] = (
     _crash_at_acknowledgements,
@@ -117,6 +142,12 @@ FOR_ELECTIONS: Final[tuple[Maker, ...]] = (
     _new_disk,
 )
 """Further ones for groups that elect their leader."""
+FOR_CONSUMERS: Final[tuple[Maker, ...]] = (_kill_of_a_consumer_in_a_failover,)
+"""Further ones for a load with a consumer group."""
+FOR_SWITCHES: Final[tuple[Maker, ...]] = 2 * (_crash_after_a_switch,)
+"""Further ones for a master that hands over to its slave."""
+FOR_PROMOTIONS: Final[tuple[Maker, ...]] = (_promotion_after_a_crash, _promotion_behind_a_partition)
+"""Further ones for a slave that has every acknowledged message, and can therefore be promoted at any time."""
 
 
 def combined_faults(draw: Draw, makers: Sequence[Maker], limit_ms: int) -> list[dict[str, Any]]:
@@ -135,6 +166,7 @@ def combined_faults(draw: Draw, makers: Sequence[Maker], limit_ms: int) -> list[
             makers = [other for other in makers if other is not maker]
         for at_ms, fault in combination:
             at = {**start, "at": f"{(CALM_MS if 'after' in start else FIRST_MS) + at_ms}ms"}
-            steps.append({"id": f"f{len(steps) + 1}", "kind": fault, "for": f"{draw.lasting_ms}ms", **at})
+            lasting = {} if parse(fault).permanent else {"for": f"{draw.lasting_ms}ms"}
+            steps.append({"id": f"f{len(steps) + 1}", "kind": fault, **lasting, **at})
         begin_ms += last_ms + draw.lasting_ms + CALM_MS
-        start = {"after": steps[-1]["id"]}
+        start = {"after": next(step["id"] for step in reversed(steps) if "for" in step)}

@@ -9,10 +9,18 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any, Final
 
-from lab.generator.fault_combinations import FOR_COPIES, FOR_ELECTIONS, Draw, combined_faults
-from lab.plans.plan import DLEDGER, POP, TIMERS, TRANSACTIONS, Judge, Nemesis, Plan
+from lab.generator.fault_combinations import (
+    FOR_CONSUMERS,
+    FOR_COPIES,
+    FOR_ELECTIONS,
+    FOR_PROMOTIONS,
+    FOR_SWITCHES,
+    Draw,
+    combined_faults,
+)
+from lab.plans.plan import DLEDGER, MASTER_SLAVE, POP, SAME, SWITCH, TIMERS, TRANSACTIONS, Judge, Nemesis, Plan
 from lab.recording.randomness import random_stream
-from lab.systems.rocketmq.send_ok import flush_of, settings_of
+from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee, settings_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect, Need
 
@@ -84,7 +92,16 @@ WORKLOADS: Final[Sequence[Choices]] = (
     {"consume": (POP,), "workload": (TIMERS,)},
 )
 """Most seeds have plain sends, which cost half as much as the others."""
-POP_LOAD: Final[Choices] = {"queues": (1,), "retries": (0,), "reconsume_share": (0.0, 0.05)}
+POP_LOAD: Final[Choices] = {"queues": (1,), "retries": (0,)}
+REDELIVERIES: Final[Sequence[Choices]] = (
+    {},
+    {"reconsume_share": (0.05,)},
+    *2 * ({"reconsume_share": (0.05, 0.2), "reconsume_times": (3,), "invisible_for": ("2s",)},),
+)
+"""What POP consumers leave unacknowledged: nothing, first deliveries, or also redeliveries, which then come soon enough
+to meet the faults."""
+CONSUMER_LOAD: Final[Choices] = {"handling": ("0s", "0s", "10ms")}
+"""A consumer that takes time for a message can be killed while it holds one."""
 FILLING_TOPICS: Final = 60
 """The records of so many topics fill the smallest log file, which can then be deleted before the load."""
 BROKER: Final[Choices] = {
@@ -99,6 +116,7 @@ SIMULATION: Final[Choices] = {
     "checkpoint_every": ("700ms", "3s", "60s"),
 }
 DLEDGER_REPLICAS: Final = (3, 3, 3, 3, 5)
+PROMOTION: Final[Choices] = {"promote_as": (SAME,), "promote_by": (SWITCH, "call", "restart")}
 DLEDGER_BROKER: Final[Choices] = {"minElectTimeIntervalMs": (300, 500)}
 ELECTION_KEYS: Final = ("heartBeatTimeIntervalMs", "maxElectTimeIntervalMs")
 """If the plan sets one of them, a drawn election timer could contradict it."""
@@ -129,7 +147,10 @@ def variant(tables: Mapping[str, Any], plan: Plan, seed: int, attempt: int = 0) 
         draw("load", random_stream(seed, "variant", attempt, "workload").choice(WORKLOADS))
     if drawn.get("load", {}).get("consume") == POP:
         draw("load", POP_LOAD)
+        draw("load", random_stream(seed, "variant", attempt, "redeliveries").choice(REDELIVERIES))
     draw("load", LOAD, {"hosts": 0} if plan.sites.hosts or plan.fault else {})  # such plans may name client hosts
+    if plan.load.consumes:
+        draw("load", CONSUMER_LOAD)
     if plan.load.message_bytes < min(BROKER["mappedFileSizeCommitLog"]) // 4:
         draw("broker", BROKER, properties)
     if elects and not any(key in properties for key in ELECTION_KEYS):
@@ -142,24 +163,33 @@ def variant(tables: Mapping[str, Any], plan: Plan, seed: int, attempt: int = 0) 
     if not plan.fault and not plan.nemesis.faults:
         if elects and not plan.sites.hosts:
             draw("cluster", {"replicas": DLEDGER_REPLICAS})
-        drawn.setdefault("nemesis", {}).setdefault("skip_missed", True)
-        takes_turn = seed % SINGLE_FAULTS_EVERY != 1 and plan.nemesis == Nemesis()
-        if takes_turn and (steps := _combined_faults(plan, random_stream(seed, "variant", attempt, "combinations"))):
-            drawn["fault"] = steps
-        elif seed % HOLDS_EVERY == HOLDS_EVERY - 2 and plan.nemesis == Nemesis():
-            timeout_ms = plan.load.operation_timeout.ns // 1_000_000
-            drawn["nemesis"]["faults"] = list(WITH_HOLDS)
-            draw("nemesis", {"lasting": [f"{times * timeout_ms}ms" for times in (2, 3, 4)]})
-        else:
-            # Invisible times and timers follow the wall clock, so a step of it delays messages beyond the drain.
-            left_out = [Effect.SHIFTS_CLOCK] if drawn["load"]["consume"] == POP else []
-            drawn["nemesis"]["faults"] = [
-                fault for fault in _survivable_faults(plan) if not effects_of(fault).has(*left_out)
-            ]
+        if _is_pair(plan):
+            draw("cluster", PROMOTION if _slave_has_all(plan) else {**PROMOTION, "promote_by": (SWITCH,)})
+        _draw_faults(drawn, plan, seed, attempt)
     if drawn.get("nemesis", {}).get("faults"):
         long_enough = [ms for ms in FAULT_MS if ms * plan.load.rate >= SENDS_IN_FAULT * 1000] or [max(FAULT_MS)]
         draw("nemesis", {"count": FAULT_COUNTS, "lasting": [f"{ms}ms" for ms in long_enough]})
     return drawn
+
+
+def _draw_faults(drawn: dict[str, Any], plan: Plan, seed: int, attempt: int) -> None:
+    """Add faults to the drawn tables of a plan that has none: combinations, or single ones."""
+    promotion = _safe_promotion(plan, drawn.get("cluster", {}))
+    kills_consumers = plan.load.consumes and _all_consumers_get_messages(drawn["load"])
+    drawn.setdefault("nemesis", {}).setdefault("skip_missed", True)
+    takes_turn = seed % SINGLE_FAULTS_EVERY != 1 and plan.nemesis == Nemesis()
+    rng = random_stream(seed, "variant", attempt, "combinations")
+    if takes_turn and (steps := _combined_faults(plan, promotion, rng, kills_consumers=kills_consumers)):
+        drawn["fault"] = steps
+    elif seed % HOLDS_EVERY == HOLDS_EVERY - 2 and plan.nemesis == Nemesis():
+        times = random_stream(seed, "variant", attempt, "lasting").choice((2, 3, 4))
+        drawn["nemesis"]["faults"] = list(WITH_HOLDS)
+        drawn["nemesis"].setdefault("lasting", f"{times * (plan.load.operation_timeout.ns // 1_000_000)}ms")
+    else:
+        # Invisible times and timers follow the wall clock, so a step of it delays messages beyond the drain.
+        left_out = [Effect.SHIFTS_CLOCK] if drawn["load"]["consume"] == POP else []
+        faults = _survivable_faults(plan, promotion, kills_consumers=kills_consumers)
+        drawn["nemesis"]["faults"] = [fault for fault in faults if not effects_of(fault).has(*left_out)]
 
 
 def _leaves_load_open(tables: Mapping[str, Any], plan: Plan) -> bool:
@@ -168,14 +198,42 @@ def _leaves_load_open(tables: Mapping[str, Any], plan: Plan) -> bool:
     return is_plain and plan.load.consumers > 0 and len(plan.cluster.nodes) == 1 and plan.judge == Judge()
 
 
-def _combined_faults(plan: Plan, rng: random.Random) -> list[dict[str, Any]]:
+def _all_consumers_get_messages(load: Mapping[str, Any]) -> bool:
+    """Return whether no consumer of the drawn table `load` is left without a queue; its kill would prove nothing."""
+    return bool(load["consume"] == POP or load["consumers"] <= load["queues"])
+
+
+def _is_pair(plan: Plan) -> bool:
+    return plan.cluster.mode == MASTER_SLAVE and plan.cluster.nodes == (2,)
+
+
+def _slave_has_all(plan: Plan) -> bool:
+    """Return whether SEND_OK means that the slave has the message, too."""
+    return send_ok_guarantee(plan, settings_of(plan, master=True))[0] > 1
+
+
+def _safe_promotion(plan: Plan, cluster: Mapping[str, Any]) -> str:
+    """Return `promote_by` of the drawn table `cluster` if such a promotion must keep every acknowledged message, and
+    the new master promises the same as the old one; otherwise nothing."""
+    master, slave = ({**settings_of(plan, master=is_master), "brokerRole": ""} for is_master in (True, False))
+    if not _is_pair(plan) or master != slave or cluster["promote_as"] != SAME:
+        return ""
+    promote_by: str = cluster["promote_by"]
+    return promote_by if promote_by == SWITCH or _slave_has_all(plan) else ""
+
+
+def _combined_faults(plan: Plan, promotion: str, rng: random.Random, *, kills_consumers: bool) -> list[dict[str, Any]]:
     """Return the tables of faults that overlap on purpose; none if the plan's cluster is not made for them."""
     cluster = plan.cluster
     if min(cluster.nodes) == 1 or len(cluster.nodes) > 1 or cluster.disk == "folder":
         return []
     crashes = ("kill", "power", "power") if _syncs(plan) else ("kill",)
     lasting_ms = max(rng.choice(COMBINED_MS), SENDS_IN_FAULT * 1000 // plan.load.rate)
-    makers = (*FOR_COPIES, *(FOR_ELECTIONS if cluster.mode == DLEDGER else ()))
+    makers = [*FOR_COPIES, *(FOR_ELECTIONS if cluster.mode == DLEDGER else ())]
+    if kills_consumers:
+        makers += FOR_CONSUMERS
+    if promotion:
+        makers += FOR_SWITCHES if promotion == SWITCH else FOR_PROMOTIONS
     return combined_faults(Draw(rng, crashes, lasting_ms), makers, plan.time_limit.ns // 1_000_000)
 
 
@@ -183,13 +241,17 @@ def _syncs(plan: Plan) -> bool:
     return flush_of(settings_of(plan, master=True), plan.cluster) == "SYNC_FLUSH"
 
 
-def _survivable_faults(plan: Plan) -> list[str]:
+def _survivable_faults(plan: Plan, promotion: str, *, kills_consumers: bool) -> list[str]:
     """Return the faults that are possible in the plan's cluster, and that must not cost an acknowledged message."""
     cluster, faults = plan.cluster, list(FAULTS)
     if cluster.mode == DLEDGER and cluster.replicas > 1:
         faults += DLEDGER_FAULTS
     if _syncs(plan):
         faults += SYNC_FLUSH_FAULTS
+    if kills_consumers:
+        faults.append("kill:consumer")
+    if promotion == SWITCH:
+        faults.append("promote:slave")
     needs_more = ("follower", "halves", "replication") if min(cluster.nodes) == 1 else ()
     if cluster.disk == "folder":
         faults = [fault for fault in faults if not effects_of(fault).has(Need.OWN_DISK)]

@@ -41,6 +41,43 @@ def test_power_is_cut_only_where_no_loss_is_allowed(flush, is_drawn):
     assert ("power:all" in variant(tables, build_plan(tables, ""), 1)["nemesis"]["faults"]) is is_drawn
 
 
+def drawn_plans(tables):
+    return [build_plan(variant(tables, build_plan(tables, ""), seed), "") for seed in range(60)]
+
+
+def faults_of(plan):
+    return {*plan.nemesis.faults, *(step.kind for step in plan.fault)}
+
+
+@pytest.mark.parametrize(
+    ("tables", "ways"),
+    [
+        ({"master": {"brokerRole": "SYNC_MASTER"}}, {"switch", "call", "restart"}),
+        ({"master": {"brokerRole": "ASYNC_MASTER"}}, {"switch"}),
+        ({"cluster": {"promote_by": "call"}}, set()),
+        ({"master": {"brokerRole": "SYNC_MASTER"}, "cluster": {"promote_as": "ASYNC_MASTER"}}, set()),
+        ({"master": {"brokerRole": "SYNC_MASTER", "flushDiskType": "SYNC_FLUSH"}}, set()),
+        ({"cluster": {"mode": "dledger"}}, set()),
+    ],
+)
+def test_a_slave_is_promoted_only_where_no_loss_is_allowed(tables, ways):
+    assert {plan.cluster.promote_by for plan in drawn_plans(tables) if "promote:slave" in faults_of(plan)} == ways
+
+
+@pytest.mark.parametrize(
+    ("load", "is_drawn"),
+    [({}, True), ({"consumers": 0}, False), ({"workload": "log"}, False), ({"consumers": 2, "queues": 1}, False)],
+)
+def test_consumers_are_killed_where_each_one_gets_messages(load, is_drawn):
+    plans = [plan for plan in drawn_plans({"load": load}) if "kill:consumer" in faults_of(plan)]
+    assert {bool(plan.fault) for plan in plans} == ({True, False} if is_drawn else set())
+
+
+def test_some_seeds_leave_redeliveries_unacknowledged():
+    loads = [plan.load for plan in drawn_plans({"load": {"consume": "pop"}})]
+    assert {(load.reconsume_share > 0, load.reconsume_times) for load in loads} == {(False, 1), (True, 1), (True, 3)}
+
+
 class PlayedRuns:
     """Replaces the simulation: a run loses messages if it has the fault `deadly`."""
 

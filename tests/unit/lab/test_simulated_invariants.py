@@ -10,6 +10,7 @@ from lab.commands.options import RunOptions
 from lab.commands.search_run import SearchOptions, run_search
 from lab.plans.planfile import build_plan
 from lab.systems.rocketmq.variations import variant
+from nodes.broker.visibility.pop_progress import Changed, QueueProgress, Taken
 from nodes.replication.dledger.state import GroupFiles
 from nodes.replication.raft.base import SharedState
 from nodes.replication.raft.elections import Elections
@@ -17,6 +18,7 @@ from nodes.replication.raft.leading import Leading
 from nodes.replication.raft.quorum import held_by_majority
 from nodes.store import opening
 from nodes.store.disk import ComposedOperations
+from tests.examples import thorough
 from tests.simulated import SMALL, simulate
 
 HARD = {"slow_syncs": 0.2, "trial_crashes": True, "checkpoint_every": "700ms"}
@@ -133,6 +135,29 @@ def test_pop_loads_are_simulated_and_judged_by_their_checks(workload, flaws, fai
     records = {record.name: record for record in verdict.records}
     assert records["received-until-acknowledged"].counts["acknowledged"] > 100
     assert bool(verdict) if failing is None else records[failing].valid.word == "invalid", verdict.why
+
+
+@pytest.mark.parametrize(
+    ("forgets", "times", "word"),
+    [(True, 3, "invalid"), thorough(True, 1, "valid"), thorough(False, 3, "valid")],
+)
+def test_a_message_must_come_again_after_a_redelivery(monkeypatch, forgets, times, word):
+    """Only consumers that leave redeliveries unacknowledged notice a broker that forgets them."""
+    apply = QueueProgress.apply
+
+    def forgetting_apply(progress, event, now):
+        apply(progress, event, now)
+        if isinstance(event, Taken):
+            redelivered = [offset for offset in event.offsets if progress.deliveries[offset].count > 1]
+            apply(progress, Changed(0, redelivered, event.pop_time, 3_600_000), now)
+
+    if forgets:
+        monkeypatch.setattr(QueueProgress, "apply", forgetting_apply)
+    redeliveries = {"consume": "pop", "reconsume_share": 0.2, "reconsume_times": times, "invisible_for": "2s"}
+    verdict = judged(load={**SMALL["load"], **redeliveries}, cluster={"replicas": 1}, simulation={})
+    record = verdict.record("received-until-acknowledged")
+    assert record.valid.word == word, verdict.why
+    assert ("not-redelivered" in {anomaly.type for anomaly in record.anomalies}) is (word == "invalid")
 
 
 def test_a_search_draws_every_load_and_faults_that_wait_for_a_vote():
