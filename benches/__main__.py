@@ -16,6 +16,7 @@ from benches import (
     nodes,
     proxy,
     rocketmq,
+    search,
 )
 from benches.bench import Bench
 
@@ -31,6 +32,7 @@ BENCHES: Final[tuple[Bench, ...]] = (
     history_page.BENCH,
     backlog.BENCH,
     assess.BENCH,
+    search.BENCH,
 )
 
 main: Final = click.Group(
