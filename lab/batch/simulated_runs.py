@@ -23,12 +23,16 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.merge import merge_journals
 from lab.run.runner import record_plan
+from lab.simulation.scheduler import COLLECT_AFTER
+from lab.version import commit
 
 CRASHED: Final = "crashed"
 """Replaces the verdict of a run that ended with an error: its cluster did not start, or the lab has a defect."""
 LOSS: Final = "C1"
 PRELOADED: Final = (
     "lab.simulation.infrastructure",
+    "lab.systems.rocketmq.clients.host_clients",
+    "lab.systems.rocketmq.cluster",
     "lab.systems.rocketmq.own_nodes",
     "checkers.linearizability.compiled",
     "checkers.linearizability.logs",
@@ -38,6 +42,9 @@ PRELOADED: Final = (
     "numpy.ma",
 )
 """Modules that a run imports late."""
+LARGE_BLOCK: Final = 30 << 20
+"""Once a block of this size was freed, glibc keeps twice as much free memory instead of returning it to the kernel. The
+copies of disks in trial crashes then cause no page faults."""
 ERROR_CHARS: Final = 1500
 
 
@@ -67,6 +74,8 @@ def prepare_forks() -> None:
     """Do once in this process what every forked run would do for itself."""
     for module in PRELOADED:
         import_module(module)
+    commit()  # asks git, and remembers the answer
+    bytes(LARGE_BLOCK)
     gc.freeze()  # collections in a child would otherwise copy all pages of its parent
 
 
@@ -120,6 +129,7 @@ def _child(plan: Plan, scratch: str, writer: Connection) -> None:
     os.setpgid(0, 0)  # Ctrl-C reaches only the parent, which then ends this process
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     tempfile.tempdir = scratch
+    gc.set_threshold(COLLECT_AFTER)  # also after the simulation: this process ends soon, with all its garbage
     try:
         verdict = judge_simulated(plan)
     except LabError as error:

@@ -21,9 +21,9 @@ from lab.simulation.scheduler import ProcessLoop
 from nemesis.world import DiskFailure
 from nodes.store.disk import ComposedOperations, File
 
-SYNC_S: Final = (0.0003, 0.003)
+SYNC_S = (0.0003, 0.003)  # not Final: mypyc cannot read a final tuple of floats
 """The shortest and the longest time of a sync."""
-SLOW_SYNC_S: Final = (0.005, 0.15)
+SLOW_SYNC_S = (0.005, 0.15)  # not Final: mypyc cannot read a final tuple of floats
 """The same for the share of syncs that a plan makes slow."""
 BLOCK: Final = 4096
 CAPACITY: Final = 2**40
@@ -198,6 +198,19 @@ class Volume:
             else:
                 entry.sync(entry.version)
 
+    def release(self) -> None:
+        """Free the memory of all files now. A store that has them open is freed only by the garbage collector."""
+        _release(self.root)
+
+
+def _release(folder: Folder) -> None:
+    for entry in folder.seen.values():
+        if isinstance(entry, Folder):
+            _release(entry)
+        else:
+            entry.seen.clear()
+            entry.stable.clear()
+
 
 def _error(code: int, path: str) -> OSError:
     return OSError(code, os.strerror(code), path)
@@ -221,6 +234,8 @@ class SimulatedFile:
 
     def pread(self, offset: int, size: int) -> bytes:
         """See ``nodes.store.disk.File``. Reads come from the page cache, so no failure of the disk affects them."""
+        if size > BLOCK:
+            return bytes(memoryview(self.inode.seen)[offset : offset + size])  # one copy instead of two
         return bytes(self.inode.seen[offset : offset + size])
 
     def pwrite(self, offset: int, data: bytes | bytearray | memoryview) -> None:

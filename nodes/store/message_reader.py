@@ -228,7 +228,7 @@ class MessageReader:
                 continue  # only the queue is damaged, and a consumer that reads it gets the error
             for number, head in enumerate(readable):
                 tags = self._queues.tags_code(queue, head.properties, head.store_timestamp)
-                entry = entries[number * ENTRY_SIZE :][:compared]
+                entry = entries[number * ENTRY_SIZE : number * ENTRY_SIZE + compared]
                 follows = head.queue_offset == readable[0].queue_offset + number
                 if not follows or entry != ENTRY.pack(head.offset_log, head.size, tags)[:compared]:
                     expected_message = (queue.topic_field, queue_id, head.queue_offset)

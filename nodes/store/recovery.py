@@ -31,6 +31,7 @@ REWRITE_MAX: Final = 256 << 20
 LOST_TAIL_MAX: Final = 1 << 20
 """Flushed bytes that may be missing at the end of the log before the store refuses to start."""
 _WINDOW: Final = 4 << 20
+_ZEROS: Final = bytes(8192)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,15 +138,15 @@ def scan(
         try:
             if position + size + FILLER_MIN > segment_end:
                 raise RecordError(f"size {size} leaves no room for the end of the file")
-            if position + size > torn_from:
-                head = check_record(buffer, at, offset_log=position, check_crc=check_crc)
-                if b"\0" in head.properties or b"\0" in head.topic:
-                    raise RecordError("topic or properties are torn")
-            if position < report_from:
+            may_be_torn = position + size > torn_from
+            if position < report_from and not may_be_torn:
                 size = measure_record(buffer, at, position, check_crc=check_crc)
             else:
                 head = check_record(buffer, at, offset_log=position, check_crc=check_crc)
-                on_record(head)
+                if may_be_torn and (b"\0" in head.properties or b"\0" in head.topic):
+                    raise RecordError("topic or properties are torn")
+                if position >= report_from:
+                    on_record(head)
         except RecordError as error:
             return Scan(position, records, str(error), record_end)
         records += 1
@@ -169,7 +170,10 @@ def written_bytes_after(log: CommitLog, end: int) -> int:
         window = log.read(position, _WINDOW)
         if not window:
             break  # a file that ends early
-        written = len(window.rstrip(b"\0"))
+        written = len(window)
+        while window.endswith(_ZEROS, 0, written):  # many times faster than `rstrip`
+            written -= len(_ZEROS)
+        written = len(window[:written].rstrip(b"\0"))
         if written:
             last = position + written
         position += len(window)

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from typing import Final
+from functools import lru_cache
+from typing import Final, TypeAlias
 
 from lab.simulation.disk import DiskEvent
 from lab.simulation.hosts import SimulatedHosts
-from lab.simulation.invariants.disk_log import DiskLog, Record, json_in
+from lab.simulation.invariants.disk_log import DiskLog, ParsedRecords, Record, json_in
 from lab.simulation.invariants.findings import Findings
 from lab.simulation.invariants.indexes import queue_mismatch
 from lab.simulation.invariants.raft_group import RaftGroup
@@ -20,13 +21,17 @@ from nodes.broker.runtime.store_settings import store_config
 from nodes.config import BrokerConfig, BrokerRole, FlushDiskType
 from nodes.replication.dledger.wire import Decoder, WireError
 from nodes.replication.raft import messages
+from nodes.replication.raft.ready import Role
 
 _SEND_OK: Final = re.compile(
     rb'\{"code":0,"extFields":\{[^{}]*"msgId":"[0-9A-F]*([0-9A-F]{16})","queueId":"\d+","queueOffset":"\d+"([^{}]*)\}'
 )
 """The header of a successful answer to a send. A message's id ends with its log offset."""
 _DIGITS: Final = re.compile(r"\d+")
-_ELECTION_MESSAGES: Final = (messages.Vote, messages.VoteReply)
+_PROMISES: Final = (messages.Vote, messages.VoteReply, messages.AppendReply)
+_Claims: TypeAlias = tuple[int, int, int, int, Role | None, int]
+"""The synced and the readable end of a store; the durable end, commit, role and term of its Raft core."""
+_NO_CLAIMS: Final[_Claims] = (-1, -1, 0, 0, None, 0)
 
 
 class Invariants:
@@ -62,6 +67,7 @@ class _Group:
         voters = frozenset(member.id for member in config.dledger_peers)
         self.raft = RaftGroup(findings, voters) if config.enable_dledger else None
         self.writers: dict[Record, set[str]] = defaultdict(set)  # of masters and slaves: who has written each record
+        self.parsed: ParsedRecords = {}
         self.lost_disks = 0
         self.is_suspended = False
         self._name = config.broker_name
@@ -90,13 +96,13 @@ class BrokerWatch:
         self._root = settings.root
         self._volume = run.hosts.volumes[host]
         self._volume.observer = self._disk_event
-        self._log = DiskLog(self._volume, settings.commit_log_folder, settings.segment_size)
+        self._log = DiskLog(self._volume, settings.commit_log_folder, settings.segment_size, group.parsed)
         self._member: RaftMember | None = None
         if group.raft is not None:
             self._member = RaftMember(node, config, self._volume, self._log, group.raft, run.findings)
         self._has_recovered = False
         self._has_changed = False  # the disk, since the last step
-        self._claims: tuple[object, ...] = ()
+        self._claims = _NO_CLAIMS
         self._synced_end = 0  # as the store last claimed; the next recovery must keep that much
         self._decoders: dict[Connection, Decoder | None] = {}  # None for a connection that carries no Raft messages
         self._crashes: list[TrialCrash] = []
@@ -105,7 +111,7 @@ class BrokerWatch:
     def attach(self, broker: Broker, loop: HostLoop) -> None:
         """Go on with a new process."""
         self._broker, self._loop = broker, loop
-        self._has_recovered, self._claims, self._decoders, self._crashes = False, (), {}, []
+        self._has_recovered, self._claims, self._decoders, self._crashes = False, _NO_CLAIMS, {}, []
         loop.after_step, loop.on_send = self._after_step, self._sent
 
     @property
@@ -167,7 +173,7 @@ class BrokerWatch:
         """Take over the changes of the log; return whether it has lost records."""
         if not self._has_changed:
             return False
-        self._has_changed, self._claims = False, ()
+        self._has_changed, self._claims = False, _NO_CLAIMS
         dropped, added = self._log.refresh()
         self._note_records(dropped, added, is_deliberate=not self._has_failed())
         return bool(dropped)
@@ -191,17 +197,16 @@ class BrokerWatch:
     def _check_claims(self) -> None:
         """Check the positions that the store and the Raft core hold, if they or the disk have changed."""
         store, member = self._broker.store, self._broker.core.member
-        claims: tuple[object, ...] = (store.flushed_end, store.visible_end)
+        flushed_end, visible_end = store.flushed_end, store.visible_end
+        claims: _Claims = (flushed_end, visible_end, 0, 0, None, 0)
         if member is not None:
             raft = member.raft
-            if (
-                raft.end != store.written_end
-            ):  # the core's orders are not carried out yet, or it has not heard of a write
-                return
-            claims += (raft.durable, raft.committed, raft.role, raft.term)
+            if raft.end != store.written_end:
+                return  # the core's orders are not carried out yet, or it has not heard of a write
+            claims = (flushed_end, visible_end, raft.durable, raft.committed, raft.role, raft.term)
         if claims == self._claims:
             return
-        self._claims, self._synced_end = claims, store.flushed_end
+        self._claims, self._synced_end = claims, flushed_end
         log = self._log
         synced_end = log.synced_end()
         if store.flushed_end > synced_end:
@@ -231,7 +236,7 @@ class BrokerWatch:
         for message in sent:
             assert self._member is not None
             self._member.sent(message)
-            if isinstance(message, (*_ELECTION_MESSAGES, messages.AppendReply)):
+            if isinstance(message, _PROMISES):
                 self._moment(f"sent {type(message).__name__}")
         for offset, further_fields in () if sent else _SEND_OK.findall(data):
             self._check_send_ok(int(offset, 16), has_waited=b'"waited":"false"' not in further_fields)
@@ -293,7 +298,7 @@ class BrokerWatch:
         chooser = self._run.chooser
         if chooser is None or self._loop.stopped_by or self._volume.failures or self._group.is_suspended:
             return
-        kind = _DIGITS.sub("", "consumequeue" if "consumequeue" in event else event)
+        kind = _kind_of(event)
         before, self._last_event = self._last_event, kind
         if chooser.is_due((before, kind), self._loop.time()):
             crash, volume = crashed_volume(self._volume, chooser.rng)
@@ -304,8 +309,15 @@ class BrokerWatch:
     def _try_recovery(self, crash: TrialCrash) -> None:
         self._findings.checked["trial crashes"] += 1
         clock = self._run.hosts.clocks[self._loop.host]
-        for invariant, text in recovery_failures(crash, self._log.records, self._broker.config, self._loop, clock):
+        for invariant, text in recovery_failures(crash, self._log, self._broker.config, self._loop, clock):
             self._broken(invariant, f"{text} (tried on a copy of its disk: {crash.description})")
+        crash.volume.release()
 
     def _broken(self, invariant: str, text: str) -> None:
         self._findings.broken(invariant, self._node, text)
+
+
+@lru_cache(maxsize=1024)
+def _kind_of(event: str) -> str:
+    """Return an event without the parts in which its repetitions differ: numbers, and the names of topics."""
+    return _DIGITS.sub("", "consumequeue" if "consumequeue" in event else event)

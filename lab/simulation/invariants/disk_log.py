@@ -4,34 +4,60 @@ from __future__ import annotations
 
 import json
 from bisect import bisect_right
-from typing import Any, Final, NamedTuple
-from zlib import crc32
+from functools import lru_cache
+from typing import Any, Final, TypeAlias
 
 from lab.simulation.disk import Folder, Inode, Volume
-from nodes.remoting.message import FILLER_MIN, HEAD_V4, MAGIC_FILLER, RecordError, peek
+from nodes.remoting.message import FILLER_MIN, HEAD_V4, MAGIC_FILLER, UNIQ_KEY, RecordError, peek
 from nodes.remoting.record_check import check_record
 from nodes.replication.dledger.records import SYSTEM_TOPIC, Lane
 
 _CONTROL_QUEUE: Final = (SYSTEM_TOPIC, int(Lane.CONTROL))
+_KEY_MARK: Final = f"{UNIQ_KEY}\x01".encode()
+Queue: TypeAlias = tuple[str, int]
+"""A topic and a queue id."""
 
 
-class Record(NamedTuple):
-    """One whole record of a log. Equal records have the same bytes at the same log offset."""
+class Record:
+    """One whole record of a log, parsed from its bytes. Raises RecordError if they are no record for this log offset.
 
-    offset: int
-    end: int
-    checksum: int
-    queue: tuple[str, int]  # topic and queue id
-    queue_offset: int
-    properties: bytes
-    control: bytes  # the JSON body of a no-op entry or a membership of a Raft group; empty for all other records
+    Equal records have the same bytes at the same log offset.
+    """
+
+    __slots__ = ("control", "data", "end", "key", "offset", "queue", "queue_offset")
+
+    def __init__(self, data: bytes, offset: int) -> None:
+        head = check_record(data, offset_log=offset)
+        self.data = data
+        self.offset = offset
+        self.end = offset + len(data)
+        self.queue: Queue = (head.topic.decode(errors="replace"), head.queue_id)
+        self.queue_offset = head.queue_offset
+        self.key = head.properties.partition(_KEY_MARK)[2].partition(b"\x02")[0]
+        self.control = data[HEAD_V4.size :][: HEAD_V4.unpack_from(data)[-1]] if self.queue == _CONTROL_QUEUE else b""
+        """The JSON body of a no-op entry or a membership of a Raft group; empty for all other records."""
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Record) and self.data == other.data  # the bytes include the log offset
+
+    def __hash__(self) -> int:
+        return self.offset
+
+
+ParsedRecords: TypeAlias = dict[int, Record]
+"""By log offset, the record that was last parsed there."""
 
 
 class DiskLog:
-    """The whole records in the files of one commit log, as of the last `refresh`."""
+    """The whole records in the files of one commit log, as of the last `refresh`.
 
-    def __init__(self, volume: Volume, folder: str, segment_size: int) -> None:
+    The logs of a group, and their copies in trial crashes, have mostly the same bytes. They share `parsed`, so that
+    each record is parsed once, and afterwards only compared.
+    """
+
+    def __init__(self, volume: Volume, folder: str, segment_size: int, parsed: ParsedRecords) -> None:
         self.folder = folder
+        self.parsed = parsed
         self.records: list[Record] = []
         self.begin = 0
         self.end = 0  # behind the last record, or behind the filler that follows it
@@ -66,8 +92,7 @@ class DiskLog:
         self._synced_end = min(self._synced_end, position)
         old, new = self.records[kept:], self._read(files, position)
         self.records[kept:], self._ends[kept:] = new, [record.end for record in new]
-        same = next((n for n, pair in enumerate(zip(old, new, strict=False)) if pair[0] != pair[1]), None)
-        same = min(len(old), len(new)) if same is None else same
+        same = common_length(old, new)
         return old[same:], new[same:]
 
     def record_before(self, position: int) -> Record | None:
@@ -91,39 +116,62 @@ class DiskLog:
             inode = seen.seen.get(_name(start))
             if not isinstance(inode, Inode) or stable.stable.get(_name(start)) is not inode:
                 break
-            index = bisect_right(self._ends, position)
-            stop = min(start + self._segment_size, self._ends[index] if index < len(self._ends) else self.end)
-            if inode.stable[position - start : stop - start] != inode.seen[position - start : stop - start]:
-                break
-            position = stop
+            stop = min(start + self._segment_size, self.end)
+            if _is_synced(inode, position - start, stop - start):
+                position = stop
+                continue
+            for end in self._ends[bisect_right(self._ends, position) :]:
+                if end >= stop or not _is_synced(inode, position - start, end - start):
+                    break
+                position = end
+            break
         self._synced_end = position
         return position
 
     def _read(self, files: dict[str, Inode | Folder], position: int) -> list[Record]:
-        records = []
+        records: list[Record] = []
         while True:
-            at = position % self._segment_size
-            inode = files.get(_name(position - at))
-            if not isinstance(inode, Inode) or len(inode.seen) - at < FILLER_MIN:
+            start = position - position % self._segment_size
+            inode = files.get(_name(start))
+            if not isinstance(inode, Inode):
                 break
-            size, magic = peek(inode.seen, at)
-            if magic == MAGIC_FILLER and at + size == self._segment_size == len(inode.seen):
-                position += size
-                continue
-            data = bytes(inode.seen[at : at + max(0, size)])
-            try:
-                head = check_record(data, offset_log=position)
-            except RecordError:
+            position = self._read_file(inode.seen, start, position, records)
+            if position < start + self._segment_size:
                 break
-            queue = (head.topic.decode(errors="replace"), head.queue_id)
-            control = data[HEAD_V4.size :][: HEAD_V4.unpack_from(data)[-1]] if queue == _CONTROL_QUEUE else b""
-            end = position + size
-            records.append(Record(position, end, crc32(data), queue, head.queue_offset, head.properties, control))
-            position = end
         self.end = position
         return records
 
+    def _read_file(self, content: bytearray, start: int, position: int, records: list[Record]) -> int:
+        """Append the records from `position` on of the file that begins at `start`; return where they end."""
+        has_at, length = content.startswith, len(content)
+        while (at := position - start) + FILLER_MIN <= length:
+            known = self.parsed.get(position)
+            if known is None or not has_at(known.data, at):
+                size, magic = peek(content, at)
+                if magic == MAGIC_FILLER and at + size == self._segment_size == length:
+                    return position + size
+                try:
+                    known = self.parsed[position] = Record(bytes(content[at : at + max(0, size)]), position)
+                except RecordError:
+                    break
+            records.append(known)
+            position = known.end
+        return position
 
+
+def common_length(first: list[Record], second: list[Record]) -> int:
+    """Return with how many equal records two logs begin."""
+    length = min(len(first), len(second))
+    if first[:length] == second[:length]:
+        return length
+    return next(number for number in range(length) if first[number] != second[number])
+
+
+def _is_synced(inode: Inode, begin: int, end: int) -> bool:
+    return inode.stable[begin:end] == inode.seen[begin:end]
+
+
+@lru_cache(maxsize=1024)
 def _name(start: int) -> str:
     return f"{start:020d}"
 

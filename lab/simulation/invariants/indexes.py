@@ -4,12 +4,10 @@ from collections import defaultdict
 from typing import Final
 
 from lab.simulation.invariants.disk_log import DiskLog, Record
-from nodes.remoting.message import UNIQ_KEY
 from nodes.store.consume_queue import ENTRY
 from nodes.store.store import MessageStore
 
 KEYS_TRIED: Final = 16
-_KEY_MARK: Final = f"{UNIQ_KEY}\x01".encode()
 _ANY_TIME: Final = (0, 2**62)
 
 
@@ -27,25 +25,26 @@ def queue_mismatch(store: MessageStore, log: DiskLog) -> str:
         first, last = records[0].queue_offset, records[-1].queue_offset
         if store.next_offset(*queue) != last + 1:
             return f"queue {_name(queue)} goes on at offset {store.next_offset(*queue)}, but its log ends with {last}"
-        readable = [
-            (record.offset, record.end - record.offset) for record in records if record.end <= store.visible_end
-        ]
-        entries = [entry[:2] for entry in ENTRY.iter_unpack(store.index_entries(*queue, first, len(records)))]
+        visible_end = store.visible_end
+        readable = [record for record in records if record.end <= visible_end]
+        entries = list(ENTRY.iter_unpack(store.index_entries(*queue, first, len(records))))
         if len(entries) != len(readable):
             return f"queue {_name(queue)} lets consumers read {len(entries)} messages in place of {len(readable)}"
-        for offset, (entry, expected) in enumerate(zip(entries, readable, strict=True), first):
-            if entry != expected:
-                return f"offset {offset} of queue {_name(queue)} names byte {entry[0]} of the log, not {expected[0]}"
+        for number, record in enumerate(readable):
+            entry = entries[number]
+            if entry[0] != record.offset or entry[1] != record.end - record.offset:
+                place = f"offset {first + number} of queue {_name(queue)}"
+                return f"{place} names byte {entry[0]} of the log, not {record.offset}"
     return ""
 
 
 def key_mismatch(store: MessageStore, log: DiskLog) -> str:
     """Look up a sample of the readable messages by their keys; return which one is not found, or nothing. Raises
     OSError."""
-    keyed = [record for record in log.records if record.end <= store.visible_end and _KEY_MARK in record.properties]
+    visible_end = store.visible_end
+    keyed = [record for record in log.records if record.end <= visible_end and record.key]
     for record in keyed[:: -(len(keyed) // KEYS_TRIED + 1)] if store.config.index_keys else ():
-        key = record.properties.partition(_KEY_MARK)[2].partition(b"\x02")[0].decode()
-        if not store.query_by_key(record.queue[0], key, 1, *_ANY_TIME):
+        if not store.query_by_key(record.queue[0], record.key.decode(), 1, *_ANY_TIME):
             return f"the key index lacks the message at byte {record.offset} of the log"
     return ""
 

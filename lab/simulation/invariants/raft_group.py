@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from lab.simulation.invariants.disk_log import DiskLog, Record
 from lab.simulation.invariants.findings import Findings
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Entry:
     """A record with its place in the group's history. It stands for the whole log that ends with it."""
 
@@ -66,19 +66,19 @@ class RaftGroup:
         previous = log.record_before(record.offset)
         known = self._entries.get(record)
         if known is not None:
-            if None not in (previous, known.previous) and previous != known.previous:
+            if previous is not None and known.previous is not None and previous != known.previous:
                 text = f"has put the record at byte {record.offset} behind another record than its leader did"
                 self._findings.broken("logs-differ", node, text)
             return
         before = self.committed if previous is None else self._entries[previous]
-        entry = replace(before, end=record.end, previous=previous)
+        entry = Entry(record.end, before.term, before.earlier_terms, before.voters, before.membership_end, previous)
         control = json.loads(record.control) if record.control else {}
         if "voters" in control:
-            entry = replace(entry, voters=frozenset(control["voters"]), membership_end=record.end)
+            entry.voters, entry.membership_end = frozenset(control["voters"]), record.end
             self._unchecked_changes.append((node, before, entry))
         elif control:
-            earlier_terms = {**before.earlier_terms, before.term: before.end}
-            entry = self._no_ops[control["term"]] = replace(entry, term=control["term"], earlier_terms=earlier_terms)
+            entry.term, entry.earlier_terms = control["term"], {**before.earlier_terms, before.term: before.end}
+            self._no_ops[entry.term] = entry
         self._entries[record] = entry
 
     def check_membership_changes(self) -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.simulation.disk import Folder, Inode, ProcessDisk, Volume
-from lab.simulation.invariants.disk_log import DiskLog, Record
+from lab.simulation.invariants.disk_log import DiskLog, Record, common_length
 from lab.simulation.invariants.indexes import key_mismatch, queue_mismatch
 from lab.simulation.invariants.raft_member import forgotten_promise
 from lab.simulation.scheduler import ProcessLoop
@@ -40,9 +40,9 @@ class CrashChooser:
 
     def __init__(self, rng: random.Random) -> None:
         self.rng = rng
-        self._last_s: dict[tuple[str, ...], float] = {}
+        self._last_s: dict[tuple[str, str], float] = {}
 
-    def is_due(self, kind: tuple[str, ...], now_s: float) -> bool:
+    def is_due(self, kind: tuple[str, str], now_s: float) -> bool:
         """Return whether to try a crash at this moment."""
         since_s, self._last_s[kind] = now_s - self._last_s.get(kind, 0.0), now_s
         return self.rng.random() < min(SHARE_MAX, since_s / EVERY_S)
@@ -73,15 +73,12 @@ def crashed_volume(volume: Volume, rng: random.Random) -> tuple[str, Volume]:
 
 def _after_kill(folder: Folder, copies: dict[Inode | Folder, Inode | Folder]) -> Folder:
     """Return an exact copy, in which what is not synced stays so."""
-
-    def copy_of(entry: Inode | Folder) -> Inode | Folder:
-        if entry not in copies:
-            copies[entry] = _after_kill(entry, copies) if isinstance(entry, Folder) else entry.copy()
-        return copies[entry]
-
     copy = Folder()
-    copy.seen = {name: copy_of(entry) for name, entry in folder.seen.items()}
-    copy.stable = {name: copy_of(entry) for name, entry in folder.stable.items()}
+    for names, copied_names in ((folder.seen, copy.seen), (folder.stable, copy.stable)):
+        for name, entry in names.items():
+            if entry not in copies:
+                copies[entry] = _after_kill(entry, copies) if isinstance(entry, Folder) else entry.copy()
+            copied_names[name] = copies[entry]
     return copy
 
 
@@ -110,16 +107,16 @@ def _torn(offset: int, data: bytes, rng: random.Random) -> bytes:
 
 
 def recovery_failures(
-    crash: TrialCrash, records_after: list[Record], config: BrokerConfig, loop: ProcessLoop, clock: Clock
+    crash: TrialCrash, log_after: DiskLog, config: BrokerConfig, loop: ProcessLoop, clock: Clock
 ) -> Iterator[tuple[str, str]]:
     """Recover from a trial crash; yield each broken invariant with the end of a sentence about the broker.
 
-    `records_after` is the log at the end of the step that the crash has interrupted: a record that the step has dropped
+    `log_after` is the log at the end of the step that the crash has interrupted: a record that the step has dropped
     or added may be there or not.
     """
     disk, settings = ProcessDisk(crash.volume, loop, loop, Path()), store_config(config)
     store = MessageStore(disk, settings, clock, EventLog("trial"), config.flaws)
-    log = DiskLog(crash.volume, settings.commit_log_folder, settings.segment_size)
+    log = DiskLog(crash.volume, settings.commit_log_folder, settings.segment_size, log_after.parsed)
     files = GroupFiles(disk, settings.root, config.dledger_group, config.dledger_self_id)
     try:
         recovery = store.open(known_committed(disk, config) if config.enable_dledger else 0)
@@ -143,13 +140,16 @@ def recovery_failures(
         return
     if store.flushed_end > log.synced_end():
         yield "false-sync", f"would count its log as synced up to byte {store.flushed_end}, not {log.synced_end()}"
-    recovered, after = set(log.records), set(records_after)
-    for record in crash.records:
+    same = common_length(crash.records, log.records)
+    before, recovered = crash.records[same:], set(log.records[same:])
+    compared_from = log.records[same - 1].end if same else 0
+    after = {record for record in log_after.records if record.offset >= compared_from}
+    for record in before:
         if record.end <= crash.synced_end and record in after and record not in recovered:
             yield (
                 "synced-record-lost",
                 f"would lose the record at byte {record.offset}, synced up to {crash.synced_end}",
             )
             break
-    if returned := recovered - after - set(crash.records):
-        yield "cut-record-returns", f"would have a record at byte {min(returned).offset} that it had cut off"
+    if returned := [record.offset for record in recovered - after - set(before)]:
+        yield "cut-record-returns", f"would have a record at byte {min(returned)} that it had cut off"
