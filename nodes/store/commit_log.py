@@ -123,6 +123,10 @@ class CommitLog:
         file.fsync()
 
     def _add_segment(self) -> Segment:
+        if len(self.segments) == 1:
+            # A power cut could otherwise keep only the new name. A start would not see that a file is missing: the log
+            # would look as if retention had deleted its beginning.
+            self._disk.fsync_dir(self.folder)
         path = f"{self.folder}/{segment_name(self.end)}"
         segment = Segment(self.end, path, 0, self._disk.open(path, create=True))
         self._folder_dirty = True

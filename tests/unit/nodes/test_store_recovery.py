@@ -193,6 +193,17 @@ def test_without_a_flush_mark_no_file_behind_a_hole_is_dropped() -> None:
     assert disk.listdir("/store/commitlog") == [names[0], *names[2:]]
 
 
+def test_a_log_begins_with_its_first_file_whichever_unsynced_name_is_lost() -> None:
+    folder = "/store/commitlog"
+    disk, _ = killed(0, unflushed=60)
+    unsynced = set(disk.listdir(folder)) - set(disk.survivor(Keep.NOTHING).listdir(folder))
+    assert unsynced
+    for name in unsynced:
+        disk, _ = killed(0, unflushed=60)
+        disk.remove(f"{folder}/{name}")
+        assert open_store(disk).min_offset == 0
+
+
 def test_a_missing_file_in_the_middle_is_refused() -> None:
     disk, _ = killed(60)
     names = disk.listdir("/store/commitlog")
