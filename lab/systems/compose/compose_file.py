@@ -11,7 +11,7 @@ from lab.plans.plan import HELPER, Plan
 from lab.plans.topology import property_text
 from lab.systems.compose.findings import SILENT, Findings, cached_findings
 from lab.systems.compose.needed_services import TO_EXCLUDE, is_needed
-from lab.systems.compose.other_images import container_in
+from lab.systems.compose.other_images import container_in, image_name
 from lab.systems.compose.own_system import OwnDriver, drivers_of
 from lab.systems.compose.passwords import masked
 from lab.systems.compose.project import Project, read_project
@@ -89,6 +89,10 @@ class ComposeFile(SystemFile):
         with needing_library(self.driver):
             self.driver_system = self.driver.system(self.findings.survey, self.project.services)
         return ServicesSystem(self.driver_system, self.project, self.findings)
+
+    def version_name(self, node: str, version: str) -> str:
+        """Return the name of the node's image."""
+        return image_name(self.project, self.findings, node, version)
 
     def given_settings(self, plan: Plan) -> dict[str, Any]:
         """Return the settings of x-brokerlab, overruled by those of the plan."""

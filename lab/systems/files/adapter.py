@@ -367,7 +367,7 @@ class SystemOfFile:
         return GroupProgress(self._plan.load, queues, members, len(threads), redelivery_s, folder.journals)
 
     def _version_of(self, node: str) -> str:
-        return self._calls.plan_of(node).cluster.version or self._version
+        return self.file.version_name(node, self._calls.plan_of(node).cluster.version) or self._version
 
     def _title(self) -> str:
         system = self._plan.cluster.system

@@ -214,6 +214,10 @@ class SystemFile:
         """Return whether the system, or this client of it, has an optional method."""
         return method not in self._unusable and callable(self._attribute(method, None, instance))
 
+    def version_name(self, node: str, version: str) -> str:
+        """Return how results name a version with which a node runs."""
+        return version
+
     def partition_argument(self, partition: int) -> tuple[Any, ...]:
         """Return the last arguments for a method that reads or writes one partition."""
         return (partition,) if self.is_partitioned else ()

@@ -94,6 +94,11 @@ def test_a_fault_without_load_proves_nothing(answer):
     assert (verdict.valid, tried(verdict)) == (Validity.UNKNOWN, 0)
 
 
+def test_sends_are_held_back_in_a_load_that_goes_on_beyond_its_time_limit():
+    story = run(outage(4.9, 7), (5, 6.5), operation_timeout_ns=9 * SECOND, time_limit_ns=3 * SECOND)
+    assert tried(judge(story.events)) >= 20
+
+
 def test_waiting_after_the_end_of_the_load_is_no_load():
     assert "The load ended at 12.0 s. An earlier fault" in told(run(outage(11.9, 14.5), (11.9,)))
 

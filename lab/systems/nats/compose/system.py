@@ -10,7 +10,7 @@ from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
 from lab.systems.files.api import POSITION_LIMIT, Node, NoSuchTopic, Promise, Settings, Status
 from lab.systems.nats import system as shipped
-from lab.systems.nats.compose.client_port import login_arguments, request
+from lab.systems.nats.compose.client_port import greeting, login_arguments, request
 from lab.systems.nats.compose.configuration import logins
 
 STREAM_NOT_FOUND: Final = 10059
@@ -85,8 +85,10 @@ class NatsInContainers(shipped.System):
         return newest.parents[3]
 
     def version(self, node: Node) -> str:
-        """Return the version that the survey found."""
-        return self._version
+        """Return the version with which the server greets its clients."""
+        if not (info := greeting(node.address, node.access["port"])):
+            raise ConnectionError(f"{node.name} does not greet")
+        return str(info["version"])
 
     read_settings = None  # type: ignore[assignment]  # the servers' settings are surveyed, and never changed
 

@@ -39,7 +39,6 @@ class System:
     def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
         self._members = members = survey.members
         self._services = services
-        self._version = survey.product.removeprefix("RocketMQ").strip()
         self._access_key = first_access_key(services.values())
         self._replicates = False
         self._groups: dict[str, list[str]] = {}
@@ -105,9 +104,11 @@ class System:
                 offset += len(bodies)
         return entries
 
-    def version(self, node: Node) -> str:
-        """Return the release that the survey found."""
-        return self._version
+    async def version(self, node: Node) -> str:
+        """Return the release in a broker's runtime information. The other roles refuse that request."""
+        async with calls_with(self._access_key) as calls:
+            runtime = await calls.admin.broker_runtime(self._address(node, node.name))
+        return runtime["brokerVersionDesc"].removeprefix("V").replace("_", ".")
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         """Return the name servers and the access key, also as RocketMQ's starter for Spring Boot reads them."""
