@@ -165,7 +165,7 @@ class BrokerWatch:
             self._broken("synced-record-lost", text)
         self._note_records(dropped, added, is_deliberate=False)
         if self._member is not None and self._broker.core.member is not None:
-            self._member.started(self._broker.core.member.raft)
+            self._member.started(self._broker.core.member.raft, self._broker.config)
         self.check_queues()
         return True
 

@@ -43,8 +43,9 @@ class RaftMember:
         state: dict[str, Any] = json_in(find(self._state_path), is_synced=is_synced).get("hard", {})
         return state
 
-    def started(self, raft: Raft) -> None:
-        """Check the state with which a new process begins."""
+    def started(self, raft: Raft, config: BrokerConfig) -> None:
+        """Check the state with which a new process begins. A roll may have changed its configuration."""
+        self._syncs = config.flush_disk_type is FlushDiskType.SYNC_FLUSH
         self._raft, self._committed = raft, None
         status = raft.status()
         if forgotten := forgotten_promise(self.promised, status.term, status.vote):
