@@ -421,7 +421,7 @@ class Cluster:
             lines = [*self._judgement, *lines]
         elif self._findings_reported < len(self._recording.findings):
             self._write_report(has_loss=False)
-        for refusal in self.habits()["creates"]:
+        for refusal in self.habits(*self.topics)["creates"] if self.topics else ():
             lines.append(f"A program creates a topic that the lab has made ({refusal}): {OWN_TOPIC}")
         for program in self._programs:
             last = program.output.splitlines()[-LAST_LINES:]
