@@ -33,7 +33,7 @@ HEADLINES += 'tests/live/test_power_loss.py::test_what_was_synced_outlives_the_p
 # a compose file, with a power cut
 HEADLINES += tests/live/test_compose_runs.py::test_a_power_cut_shows_unsynced_messages_and_the_users_things_are_safe
 
-.PHONY: model test-headlines coverage docs pins help tools bytecode install demo test test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: model test-headlines coverage docs pins help tools bytecode install demo test test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
@@ -148,6 +148,9 @@ pins: tools ## write constraints.txt after a change of the dependencies; UPGRADE
 
 compared: install ## the same faults on our nodes and on Apache's releases, side by side: docs/measured/compared.md (two hours; goes on where it was)
 	$(BIN)/python -m lab.campaigns.compared $(ARGS)
+
+brokers: install ## assess each shipped broker, and write one page about all (as root; hours; goes on where it was)
+	$(BIN)/python -m lab.campaigns.brokers $(ARGS)
 
 wheels: ## wheels with compiled nodes in dist/, one for each of Python 3.11 to 3.13 (PYTHONS="python3.12 ..." names others)
 	@sh bin/wheels $(PYTHONS)
