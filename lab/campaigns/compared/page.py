@@ -16,7 +16,7 @@ The same fault, seed, schedule, load and client on our nodes and on Apache's rel
 takes the writes, once. Each cell has
 
 - the verdict: whether every promise was kept ([checks](../results.md#the-checks));
-- how long sends failed from the fault on, as an interval between a proven lower and an upper bound;
+- if it was measured, how long sends failed from the fault on, between a proven lower and an upper bound;
 - how many acknowledged messages were lost.
 
 *Client* is the library that applications use, and how often it asks for all routes again; 30 s is RocketMQ's default.
@@ -62,7 +62,8 @@ def result_text(result: Result) -> str:
     if not result.ran:
         return "did not run"
     lost = loss_text(result.rpo, Words(acknowledgement="SEND_OK"))
-    return f"**{result.verdict}** · {rto_text(result.rto)} · {'0' if lost == 'nothing' else lost} lost"
+    downtime = () if result.rto is None else (rto_text(result.rto),)
+    return " · ".join((f"**{result.verdict}**", *downtime, f"{'0' if lost == 'nothing' else lost} lost"))
 
 
 def rto_text(row: Mapping[str, Any] | None) -> str:
@@ -91,6 +92,7 @@ def _facts(results: Sequence[Result], cells: int, machine: Mapping[str, object])
     keys = sorted({key for result in ran for key in result.versions})
     versions = ", ".join(f"{key} {_join_distinct(result.versions.get(key) for result in ran)}" for key in keys)
     machine_text = ", ".join(f"{key.replace('_', ' ')} {value}" for key, value in machine.items() if key not in keys)
+    has_slow_times = any(result.rto is not None and result.load > _cores(machine) for result in ran)
     facts = {
         "runs": f"{len(ran)}, of {len({result.cell for result in ran})} of {cells} cells, "
         f"{min(result.began for result in ran)} to "
@@ -100,7 +102,7 @@ def _facts(results: Sequence[Result], cells: int, machine: Mapping[str, object])
         "versions": versions,
         "machine": machine_text,
         "load average before each run": f"{min(loads):g} to {max(loads):g}"
-        + (" (a busy machine: take times as upper bounds)" if max(loads) > _cores(machine) else ""),
+        + (" (a busy machine: take times as upper bounds)" if has_slow_times else ""),
     }
     return "## Measured on\n\n" + "\n".join(f"- {key}: {value}" for key, value in facts.items()) + "\n"
 
