@@ -1,4 +1,4 @@
-"""The known losses of Kafka, as docs/your-system.md lists them."""
+"""The known losses of Kafka, as docs/kafka.md lists them."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""The known losses of NATS, as docs/your-system.md lists them."""
+"""The known losses of NATS, as docs/nats.md lists them."""
 
 from typing import Final
 
@@ -26,8 +26,8 @@ KNOWN_LOSSES: Final = (
         ("2.15.3", "2.15.4"),
         "the rest of a file, when one node loses power while catching up",
         "nats-catch-up",
-        "",
-        "no public report known",
+        "`--version 2.12.1`",
+        "no public report known; probably caused by #8447",
     ),
     KnownLoss(("2.10.22",), "the whole stream, after repeated kills", "nats-kills", "`--version 2.10.23`", "#6888"),
     KnownLoss(

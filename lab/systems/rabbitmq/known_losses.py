@@ -1,4 +1,4 @@
-"""The known losses of RabbitMQ, as docs/your-system.md lists them."""
+"""The known losses of RabbitMQ, as docs/rabbitmq.md lists them."""
 
 from typing import Final
 

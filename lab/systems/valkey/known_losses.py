@@ -1,4 +1,4 @@
-"""The known losses of Valkey, as docs/your-system.md lists them."""
+"""The known losses of Valkey, as docs/valkey.md lists them."""
 
 from typing import Final
 

@@ -70,6 +70,14 @@ def test_the_example_of_a_plan_is_a_plan(tmp_path: Path) -> None:
     assert plan_of(tmp_path / "mine.toml", RunOptions()).judge.bounds == {"rto_s": 2}
 
 
+def test_code_that_a_chapter_quotes_stands_in_its_source() -> None:
+    """A comment in front of a block names the file. The copy stands in the chapter so that GitHub shows it, too."""
+    quotation = re.compile(r"^<!-- from (\S+\.py) -->\n```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
+    quoted = [found for page in PAGES for found in quotation.findall(page.read_text())]
+    assert len(quoted) >= 4
+    assert [code for source, code in quoted if code not in (ROOT / source).read_text()] == []
+
+
 def anchors(page: Path) -> set[str]:
     """Return the anchors that GitHub gives to the headings of a page."""
     headings = re.findall(r"(?m)^#+ (.+)$", BLOCK.sub("", page.read_text()))

@@ -22,9 +22,8 @@ def loss_of(versions, what, run, avoided_by, source=""):
 
 def test_the_manual_and_the_products_list_the_same_losses():
     manual = {name: [] for name in ENTRIES}
-    for system, what, *others in table_below("your-system.md", "Known losses"):
-        name, versions = system.lower().split(" ", 1)
-        manual[name].append(loss_of(versions, manual[name][-1].what if what == "the same" else what, *others))
+    for name in ("kafka", "nats", "rabbitmq", "valkey"):
+        manual[name] = [loss_of(*row) for row in table_below(f"{name}.md", "Known losses")]
     manual["rocketmq"] = [loss_of(*row) for row in table_below("rocketmq.md", "Acknowledged messages are lost")]
     assert {name: list(product_named(name).known_losses()) for name in ENTRIES} == manual
 
