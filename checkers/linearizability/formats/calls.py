@@ -113,6 +113,8 @@ class RawHistory:
     """For a file of Go's input and output structs: the names of their fields, by the format's own names."""
     orphan_completions: list[Call] = field(default_factory=list)
     """The completions without an invocation, as calls that were invoked before all events."""
+    drain_steps: dict[int | str, Call] = field(default_factory=dict)
+    """For each process whose drain is logged as single dequeues, the last of them."""
     problems: Problems = field(default_factory=Problems)
     _open: dict[int | str, list[Call]] = field(default_factory=dict)
     _asked: dict[int | str, Call] = field(default_factory=dict)
@@ -186,6 +188,10 @@ class RawHistory:
                     "process has one operation at a time, so lines are missing, out of order or of another process",
                 )
             return
+        if not stack and f == "drain" and (step := self.drain_steps.get(process)) is not None:
+            # Jepsen logs no invocation for the step that ends such a drain; it began after the step before it.
+            stack = [Call(f, process, step.completed, line, None, key=step.key, time=step.completed_time)]
+            self.calls += stack
         if not stack:
             self.orphan_completions.append(
                 Call(f, process, -1, line, UNSET, kind, position, value, error, line, key, None, time, others)
@@ -193,7 +199,7 @@ class RawHistory:
             return
         call = stack.pop()
         if (call.f, f) == ("drain", "dequeue") and not call.inner_calls:  # a step of a drain that takes one value
-            call.f = f
+            call.f, self.drain_steps[process] = f, call
         if call.f != f:
             self.problems.add(line, f"completes {f}, but process {process} invoked {call.f} in line {call.line}")
             return

@@ -99,7 +99,8 @@ def _without_inner(raw_history: RawHistory, call: Call) -> list[Call]:
             return []
         end = max(max(dequeue.invoked, dequeue.completed) for dequeue in call.inner_calls)
         return [replace(call, invoked=end, result=[], inner_calls=None)]
-    if call.kind == FAIL and (says_empty(call.result) or says_empty(call.error)):  # the last step of a drain
+    is_last_step = call.kind == FAIL or (call.kind == OK and bool(raw_history.drain_steps))
+    if is_last_step and (says_empty(call.error) or (isinstance(call.result, str) and says_empty(call.result))):
         return [replace(call, kind=OK, result=[], error=None)]
     if call.kind == OK and isinstance(call.result, str) and says_empty(call.result):
         raw_history.notes.append(

@@ -18,14 +18,18 @@ def drain_around(*dequeues, end="<"):
     return ["0 > drain null", *dequeues, f'0 {end} drain "exhausted"']
 
 
-def drain_in_steps(*values):
+def drain_in_steps(*values, end='x drain "exhausted"', last=("0 > drain null",)):
     steps = [line for value in values for line in ("0 > drain null", f"0 < dequeue {value}")]
-    return [*steps, "0 > drain null", '0 x drain "exhausted"']
+    return [*steps, *last, f"0 {end}"]
 
 
 HISTORIES = {
     "a drain in steps": ([*BOTH, *drain_in_steps(1, 2)], "valid"),
     "a drain in steps that lacks a value": ([*BOTH, *drain_in_steps(1)], "invalid"),
+    "steps with an end that is not invoked": ([*BOTH, *drain_in_steps(1, 2, last=())], "valid"),
+    "too few steps with an end that is not invoked": ([*BOTH, *drain_in_steps(1, last=())], "invalid"),
+    "too few steps that end well": ([*BOTH, *drain_in_steps(1, end='< drain "exhausted"', last=())], "invalid"),
+    "steps that end in a crash": ([*BOTH, *drain_in_steps(1, end="? drain null", last=()), LAST_DRAIN], "valid"),
     "a drain without any step": ([*BOTH, *drain_in_steps()], "invalid"),
     "the word for empty": ([*BOTH, dequeue(1), dequeue(2), dequeue('"empty"')], "valid"),
     "the word for empty among texts": ([done("enqueue", '"a"'), dequeue('"a"'), dequeue('"NO_NEW_MSG"')], "valid"),
