@@ -4,7 +4,6 @@
 """
 
 import importlib.util
-import shutil
 import sys
 from argparse import ArgumentParser
 from collections.abc import Mapping, Sequence
@@ -14,6 +13,7 @@ from typing import Final
 
 from lab.errors import LabError, PlanError, SetupError
 from lab.plans.system_names import SHIPPED_SYSTEMS
+from lab.systems.client_libraries import installer
 from lab.systems.downloading import VERSION, Download, Server, cache_root, fill_cache, run_tool, scratch_folder
 
 SERVERS: Final[Mapping[str, Server]] = {
@@ -70,16 +70,9 @@ def download(system: str, version: str = "") -> Path:
         fill_cache(folder, partial(server.download, folder.name))
     if not has_client_library(system):
         with scratch_folder() as scratch:
-            run_tool([*_installer(), server.requirement], "pip or uv", scratch)
+            run_tool([*installer(), server.requirement], "pip or uv", scratch, {"PIP_DISABLE_PIP_VERSION_CHECK": "1"})
         importlib.invalidate_caches()
     return folder
-
-
-def _installer() -> list[str]:
-    """Return the command that installs a library beside the lab. Environments that uv has made have no pip."""
-    if importlib.util.find_spec("pip") is None:
-        return [shutil.which("uv") or "uv", "pip", "install", "--python", sys.executable]
-    return [sys.executable, "-P", "-m", "pip", "install", "--disable-pip-version-check"]
 
 
 def _folder(system: str, version: str) -> Path:

@@ -1,6 +1,7 @@
 """Looks into the running containers of a compose file, and has a driver ask them."""
 
 import contextlib
+import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -12,10 +13,12 @@ import psutil
 from lab.cluster.containers.layers import resolved
 from lab.errors import SetupError
 from lab.infrastructure import Hosts, NodeProcesses, RunsContainers
+from lab.systems.client_libraries import installer
 from lab.systems.compose.drivers.interface import Driver, NotReadyError, Survey
 from lab.systems.compose.project import Project
 from lab.systems.compose.services import FILE_BYTES_MAX, RunningService
 from lab.systems.files.call_thread import CallThread
+from lab.systems.servers import SERVERS
 
 Result = TypeVar("Result")
 CALL_S: Final = 60.0
@@ -27,9 +30,9 @@ def needing_library(driver: Driver) -> Iterator[None]:
     try:
         yield
     except ModuleNotFoundError as error:
-        raise SetupError(
-            f"the lab talks to {driver.name} through the library {error.name}: pip install 'brokerlab[{driver.name}]'"
-        ) from None
+        requirement = SERVERS[driver.name].requirement if driver.name in SERVERS else str(error.name)
+        command = shlex.join([*installer(), requirement])
+        raise SetupError(f"the lab talks to {driver.name} through the library {error.name}: {command}") from None
 
 
 class RunningServices:
