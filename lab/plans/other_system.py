@@ -18,8 +18,9 @@ NAMES_SHOWN: Final = 4
 
 
 def for_system(source: Source, system: str | None) -> Source:
-    """Return the source of a plan that is to run on ``system``: without the version and the expected verdict of its own
-    system, and with advice for any mistake. Raises PlanError for a shipped plan with the other system's settings."""
+    """Return the source of a plan that is to run on ``system``: without the version, the expected verdict and the
+    shipped description of its own system, and with advice for any mistake. Raises PlanError for a shipped plan with the
+    other system's settings."""
     own, system = str(value_at(source.tables, SYSTEM) or OWN_NODES), system_named(system or "")
     if system in ("", own) or {own, system} <= ALIKE or not source.lines:
         return source
@@ -32,7 +33,7 @@ def for_system(source: Source, system: str | None) -> Source:
     settings = [key for table in SETTING_TABLES for key in _table(source.tables, table)]
     if is_shipped and settings:
         raise PlanError(f"{name} sets {', '.join(settings[:NAMES_SHOWN])} for {own}. {_ways_out(name, system)}")
-    tables = dict(source.tables)
+    tables = {key: value for key, value in source.tables.items() if not (is_shipped and key == "text")}
     for table, key in (("cluster", "version"), ("judge", "expect")):
         if key in _table(tables, table):
             tables[table] = {other: value for other, value in tables[table].items() if other != key}

@@ -16,9 +16,11 @@ from lab.plans.duration import Duration
 from lab.plans.mistakes import Source
 from lab.plans.system_names import ENTRIES, untested_text
 from lab.plans.topology import controller_parts, topology_of
+from lab.systems.files.system_file import system_file_of
 from lab.systems.nats import download as nats_download
 from nemesis.targets import resolve
 from nemesis.world import Role, RoleReport
+from tests.unit.lab.file_clusters import checked, with_cluster
 
 
 @pytest.fixture
@@ -88,7 +90,7 @@ def test_a_time_without_a_unit_is_told_back():
 
 def test_a_shipped_plan_runs_on_another_system_or_says_what_to_type():
     plan = plan_of(Path("nats-kill"), RunOptions(system="kafka"))
-    assert (plan.cluster.system, plan.cluster.version, plan.judge.expect) == ("kafka", "", "")
+    assert (plan.cluster.system, plan.cluster.version, plan.judge.expect, plan.text) == ("kafka", "", "", "")
     with pytest.raises(
         PlanError, match=r"sets min.insync.replicas for kafka. Type `lab run --system nats`, or .*nats-"
     ):
@@ -113,6 +115,46 @@ def test_the_shipped_plans_are_listed_by_system_and_not_in_the_help():
 def test_a_version_after_the_tested_ones_is_named():
     assert "rabbitmq 4.3.0; the newest tested version is 4.2.5" in untested_text("rabbitmq", "4.3.0")
     assert [untested_text(*pair) for pair in (("rabbitmq", "3.10.8"), ("nats", ""), ("mine.py", "9.0"))] == [""] * 3
+
+
+def test_a_call_that_an_untested_version_refuses_is_noticed_before_the_load(tmp_path, monkeypatch):
+    async def caveats(cluster):
+        return cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups}).caveats
+
+    monkeypatch.setattr("lab.systems.files.adapter.untested_text", lambda system, version: "It is untested.")
+    assert with_cluster(tmp_path, caveats) == ["It is untested."]
+    refusing = {"return 0, len(": "raise RuntimeError('function_clause'); len("}
+    with pytest.raises(SetupError, match=r"cannot be read: .*function_clause. It is untested."):
+        with_cluster(tmp_path, caveats, refusing)
+
+
+def test_a_role_may_have_a_hyphen(tmp_path):
+    changes = {'after=["keeper"]), Role("keeper"': 'after=["meta-server"]), Role("meta-server"'}
+    plan = checked(tmp_path, changes, nemesis=("kill:meta-server/leader", "pause:meta-servers"))
+    assert plan.topology.others == {"meta-server": ("meta-server-1", "meta-server-2")}
+
+
+def promise_with(system, setting):
+    plan = plan_of(None, RunOptions(system=system, settings=(setting,)))
+    return system_file_of(plan).promise(plan)
+
+
+def test_a_value_is_read_as_its_server_reads_it():
+    assert promise_with("nats", "Sync_Interval=Always").synced
+    assert promise_with("kafka", "unclean.leader.election.enable=TRUE").successor == "any"
+
+
+@pytest.mark.parametrize(
+    ("system", "setting", "meant"),
+    [
+        ("nats", "topic.num_replica=3", "num_replicas"),
+        ("valkey", "sentinel.quorom=1", "quorum"),
+        ("rabbitmq", "topic.x-queue-typ=classic", "x-queue-type"),
+    ],
+)
+def test_a_misspelled_setting_gets_a_suggestion(system, setting, meant):
+    with pytest.raises(PlanError, match=f"did you mean {meant}"):
+        promise_with(system, setting)
 
 
 def test_a_release_of_nats_says_which_go_it_needs(monkeypatch, tmp_path):
