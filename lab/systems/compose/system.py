@@ -30,6 +30,7 @@ from lab.systems.compose.start_order import StartOrder, exit_text
 from lab.systems.compose.survey import LIMIT_S, POLL_S
 from lab.systems.contract import Startup
 from lab.systems.files.adapter import STATUS_S, SystemOfFile
+from lab.systems.files.api import Node
 from lab.systems.files.system_file import ALL_FILES, system_file_of
 from nemesis.effects import Effect
 from nemesis.world import PortState
@@ -64,6 +65,11 @@ class SystemOfServices(SystemOfFile):
         self._order: StartOrder | None = None
         self._services: RunningServices | None = None
         self._watches: list[asyncio.Future[None]] = []
+
+    def brokers(self) -> tuple[Node, ...]:
+        """Return the brokers with their stores as the lab sees them. A client may need what a container has written
+        there, such as the cookie of RabbitMQ."""
+        return tuple(replace(node, store=self.store_of(node.name)) for node in super().brokers())
 
     def prepare(self, node: str) -> NodeSpec:
         """See `System`."""
