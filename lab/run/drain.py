@@ -319,10 +319,10 @@ class DrainPhase:
         outcome.sentinels = {sentinel.queue: sentinel for sentinel in placed}
         for sentinel in placed:
             place = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
-            detail = f"sentinel{place}, acknowledged {sentinel.ack}"
+            detail = f"end marker{place}, acknowledged {sentinel.ack}"
             self._record.step("D5", str(sentinel.queue), True, detail, self._cluster.excluded())
         for queue in missing:
-            detail = "no sentinel was acknowledged in time"
+            detail = "no end marker was acknowledged in time"
             self._record.step("D5", str(queue), False, detail, self._cluster.excluded())
 
     async def _drain(self, outcome: Outcome, deadline_ns: int, turn: int) -> None:
@@ -334,7 +334,7 @@ class DrainPhase:
                 failed.update(incomplete)
         for queue in self._topology.queues:
             ok = queue not in failed
-            detail = "read twice up to its sentinel" if ok else "was not read up to its sentinel"
+            detail = "read twice up to its end marker" if ok else "was not read up to its end marker"
             self._record.step("D6", str(queue), ok, detail, self._cluster.excluded())
 
     async def _caught_up_views(self, outcome: Outcome, deadline_ns: int) -> Mapping[str, Views]:
@@ -400,7 +400,7 @@ class DrainPhase:
         for queue in self._topology.queues:
             lag = outcome.behind.get(str(queue), 0)
             ok = lag == 0 and queue in goal
-            detail = "consumed and committed" if ok else f"the consumer group lacks {lag}" if lag else "no sentinel"
+            detail = "consumed and committed" if ok else f"the consumer group lacks {lag}" if lag else "no end marker"
             self._record.step("D9", str(queue), ok, detail, self._cluster.excluded())
 
     def _retention(self, views: Mapping[str, Views]) -> None:

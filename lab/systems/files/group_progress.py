@@ -88,7 +88,7 @@ class Progress:
         """Return how it is proven that the group will handle no further message, or None; and a description."""
         left = sum(self.unhandled().values())
         if behind := [queue for queue in self._queues if self._sentinels.get(queue) not in self._handled]:
-            return None, f"the group has not handled the sentinel of {', '.join(behind)}; {left} messages are left"
+            return None, f"the group has not handled the end marker of {', '.join(behind)}; {left} messages are left"
         if not left and self._stored.keys() >= set(self._queues):
             return "all-handled", "the group has handled every message that the final read found"
         quiet_ns = self.quiet_ns()
