@@ -1,6 +1,6 @@
 """The manual's `lab new` commands are carried out, and its `lab run` and `lab assess` commands are tried as dry runs.
 
-So their plans, settings, faults and events must exist and fit together. test_documents.py parses all other commands.
+So their plans, files, settings and faults must exist and fit together. test_documents.py parses all other commands.
 """
 
 import shlex
@@ -71,6 +71,6 @@ def test_the_commands_of_the_known_losses_pass_as_dry_runs(system, readers_folde
     assert failures(f"lab run {loss.run}" for loss in product_named(system).known_losses()) == []
 
 
-def test_a_wrong_plan_fault_or_event_is_found(readers_folder):
-    wrong = ["lab run nats-powr", "lab run --nemesis kill:nobody", "lab assess nats/ --only nothing"]
+def test_a_wrong_plan_fault_or_folder_is_found(readers_folder):
+    wrong = ["lab run nats-powr", "lab run --nemesis kill:nobody", "lab assess nowhere/"]
     assert len(failures([*wrong, "lab run demo"])) == len(wrong)
