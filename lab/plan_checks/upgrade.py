@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from lab.errors import NotSurveyedError, PlanError, SetupError
 from lab.plan_checks.checked_plan import plan_of_tables
+from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.fault_tables import FAILOVER, SERVING
 from lab.plans.mistakes import Source
 from lab.plans.plan import MIN_TIME_LIMIT, Plan
@@ -50,16 +51,23 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
     calm["time_limit"] = given.get("time_limit", str(MIN_TIME_LIMIT))
     plan = plan_of_tables(calm, source)
     product, first = product_of(plan), first_version(plan, version)
-    load, failover_s = dict[str, Any](LOAD), None
+    load, failover_s, from_start = dict[str, Any](LOAD), None, {}
     try:
         plan = product.with_roles(plan, source)
         if (file := product.system_file(plan)) is not None and not file.has("consumer"):
             del load["consumers"], load["handling"]
+        elif file is not None:
+            # Consumers that begin at the end of a queue would miss what is sent before they have joined.
+            chosen = {key.rpartition("client.")[2] for key in file.given_settings(plan)}
+            advice = file.promise(plan).to_keep_progress.items()
+            from_start = {key: value for key, value in advice if key.rpartition("client.")[2] not in chosen}
         if (claims := product.claims(plan)).fails_over:
             failover_s = max(claims.election_s, claims.recovery_s) + plan.load.route_poll.s + 2 * SERVING.s
     except (SetupError, NotSurveyedError):  # the check of the whole plan reports it, or surveys the compose file
         failover_s = FAILOVER_S
     if given.get("load", {}).get("consumers") == 0 or plan.load.workload != "queue":
         load = {key: value for key, value in load.items() if key not in ("consumers", "handling")}
+    elif from_start:
+        calm = apply_options(calm, RunOptions(settings=tuple(f"{key}={value}" for key, value in from_start.items())))
     steps = upgrade_steps(version, failover_s, first)
     return calm | {"name": given.get("name", "upgrade"), "load": load | calm.get("load", {}), "fault": steps}
