@@ -305,26 +305,28 @@ def proven_faults(facts: Facts, effects: Collection[Effect], nodes: Collection[s
 def emptying_restart(facts: Facts, loss: Loss, nodes: Sequence[str]) -> tuple[Window, str] | None:
     """Return a fault that ended a node's process, and that node, if it was the first to lead afterwards and nothing
     is left of all that the group had acknowledged before the fault. A node that reports how much it holds must have
-    reported less."""
+    reported less, before a later fault ended it again."""
     answered = facts.history.events.time[facts.history.sends.returned[_survivors(facts, loss.group)]]
     reporting = {status.node for status in facts.observed.of_group(loss.group) if status.end}
     for fault in reversed(faults_in_reach(facts, loss, [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS], nodes)):
         node = nodes[0] if len(nodes) == 1 else first_leader_after(facts, loss.group, fault)
         if node not in fault.targets or not fault.heal_seen or (answered < fault.inject_begin).any():
             continue
-        if node not in reporting or have_shrunk(facts, loss.group, [node], fault.inject_begin):
+        later = proven_faults(facts, [Effect.ENDS_PROCESS], [node], fault.heal_end)
+        until = min((window.inject_end for window in later), default=int(NEVER))
+        if node not in reporting or have_shrunk(facts, loss.group, [node], fault.inject_begin, until):
             return fault, node
     return None
 
 
-def have_shrunk(facts: Facts, group: str, nodes: Sequence[str], since: int) -> bool:
-    """Tell whether each of these nodes reported after the time `since` that it holds less than it had reported."""
+def have_shrunk(facts: Facts, group: str, nodes: Sequence[str], since: int, until: int = int(NEVER)) -> bool:
+    """Tell whether each of these nodes reported between two times that it holds less than it had reported."""
     most: dict[str, int] = {}
     shrunk = set()
     for status in facts.observed.of_group(group):
         if status.end is not None:
             most[status.node] = max(most.get(status.node, 0), status.end)
-            if status.time > since and status.end < most[status.node]:
+            if since < status.time <= until and status.end < most[status.node]:
                 shrunk.add(status.node)
     return shrunk.issuperset(nodes)
 
@@ -374,6 +376,7 @@ class AbsenceReason:
 
     how: str
     since: int
+    until: int = int(NEVER)  # when the node ran or could be reached again
 
 
 def absence_reason(facts: Facts, loss: Loss, node: str, until: int) -> AbsenceReason | None:
@@ -383,7 +386,7 @@ def absence_reason(facts: Facts, loss: Loss, node: str, until: int) -> AbsenceRe
     for how, spans in (("down", down), ("apart", merge_spans([*down, *apart]))):
         for begin, end in spans:
             if begin - BEHIND_NS <= loss.first_ack and begin < until <= end:
-                return AbsenceReason(how, begin)
+                return AbsenceReason(how, begin, end)
     return AbsenceReason("behind", loss.first_ack) if until - loss.first_ack <= BEHIND_NS else None
 
 

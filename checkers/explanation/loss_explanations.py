@@ -40,9 +40,9 @@ from checkers.explanation.loss_evidence import (
     reported_successor,
     share_queue_offset,
     successor,
-    truncated_messages_file,
 )
 from checkers.explanation.loss_sentences import (
+    after_takeover,
     last_seen_text,
     promised_to_programs,
     pronoun,
@@ -180,14 +180,13 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
         (other := absence_reason(facts, loss, node, until)) is not None and other.how != "behind"
         for node in other_nodes
     )
-    file = truncated_messages_file(facts, loss.holder)
     return LossExplanation(
         "taken-over",
         takeover_story(loss, next_leader, absence, fault, only_copy=only_copy and absence.how != "behind"),
         change,
         _takeover_faults(facts, next_leader, absence, fault),
         reason,
-        (f"What {loss.holder} cut off its log when it returned is kept in {file}.",) if file else (),
+        after_takeover(facts, loss, absence),
     )
 
 
@@ -278,7 +277,9 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     if all(copies.get(node) == len(loss.rows) for cut in cuts for node in cut.targets if node in group.nodes):
         return None  # no power was cut, or only that of nodes which still have the messages
     times = joined([at(cut.inject_end) for cut in cuts])
-    story = f"{sent_text(loss)}, and not yet synced to disk when the power{whose} went at {times}."
+    may_lag = _is_deposed(loss) and weaknesses.to_copy is not None and not afterword
+    state = "not yet replicated or not yet synced" if may_lag else "not yet synced"
+    story = f"{sent_text(loss)}, and {state} to disk when the power{whose} went at {times}."
     reason = f"{meta.words.acknowledged} without waiting for the disk{weaknesses.to_sync.because}"
     return LossExplanation("power-lost", (story, *afterword), change, tuple(cuts), reason)
 
@@ -294,10 +295,15 @@ def _cut_of_holder(facts: Facts, loss: Loss) -> list[Window]:
     return [fault] if next_leader is not None and (next_leader.node == loss.holder or is_elected) else []
 
 
+def _is_deposed(loss: Loss) -> bool:
+    """Tell whether another node may have taken over before the log went on without the messages."""
+    return loss.next_leader is not None and may_precede(loss.next_leader, loss.gone_by, loss.is_displaced)
+
+
 def _cuts_of_all_copies(facts: Facts, loss: Loss, group: GroupMeta, to_copy: Weakness | None) -> list[Window]:
     """Return the power cuts until so many replicas were hit that the next leader need not have kept a copy, without
     those whose nodes a later one hit again; nothing if that never happened, or if something else explains it."""
-    is_deposed = loss.next_leader is not None and may_precede(loss.next_leader, loss.gone_by, loss.is_displaced)
+    is_deposed = _is_deposed(loss)
     cuts: list[Window] = []
     nodes: set[str] = set()
     for cut in faults_in_reach(facts, loss, LOSES_DATA, group.nodes):
@@ -365,7 +371,8 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     if meta.workload != APPLICATION and not meta.invisible_ns:
         return None
     proven = (window for window in facts.windows if window.injected.holds and window.inject_begin <= loss.gone_by)
-    later = [window for window in proven if window.inject_end >= loss.first_ack]
+    replicas = [node for one in meta.groups.values() for node in one.nodes]
+    later = [window for window in proven if window.inject_end >= loss.first_ack and window.touches(replicas)]
     change: dict[str, str] = {}
     sentences = []
     faults = []

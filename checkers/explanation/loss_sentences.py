@@ -5,7 +5,16 @@ from __future__ import annotations
 import numpy as np
 
 from checkers.explanation.formatting import at, between, capitalized, joined
-from checkers.explanation.loss_evidence import AbsenceReason, Loss, Successor, copies_in_logs, destroys_disk, node_of
+from checkers.explanation.loss_evidence import (
+    BEHIND_NS,
+    AbsenceReason,
+    Loss,
+    Successor,
+    copies_in_logs,
+    destroys_disk,
+    node_of,
+    truncated_messages_file,
+)
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
@@ -74,6 +83,17 @@ def takeover_story(
         first,
         f"The disk of {holder} was destroyed at {at(disk_fault.inject_end)}, and {takeover}, which never had {them}.",
     )
+
+
+def after_takeover(facts: Facts, loss: Loss, absence: AbsenceReason) -> tuple[str, ...]:
+    """Return sentences about the former leader: whether it acknowledged long after its separation had ended, and where
+    it has kept the lost messages."""
+    sentences = []
+    if absence.how == "apart" and loss.last_ack - BEHIND_NS > absence.until:
+        sentences.append(f"The separation ended at {at(absence.until)}, and {loss.holder} still went on acknowledging.")
+    if file := truncated_messages_file(facts, loss.holder):
+        sentences.append(f"What {loss.holder} cut off its log when it returned is kept in {file}.")
+    return tuple(sentences)
 
 
 def last_seen_text(facts: Facts, loss: Loss) -> str:

@@ -1,7 +1,12 @@
 """Losses and unknown verdicts of systems whose acknowledgements name no node: causes, advice, and their limits."""
 
+from dataclasses import replace
+
 import pytest
 
+from checkers.explanation.loss_evidence import emptying_restart
+from checkers.explanation.loss_parts import loss_parts
+from checkers.facts.facts import gather
 from checkers.judgement import judge
 from tests.unit.checkers.partitioned import BROKERS, PartitionedStory, failover
 from tests.unit.checkers.story import pairs, value
@@ -70,6 +75,25 @@ def test_the_power_cut_of_a_follower_takes_nothing_from_a_leader_that_goes_on():
     story = PartitionedStory(1, 3, {"flush": "ASYNC_FLUSH", "copies": 2, "elects": "majority"}, settings={})
     story.load(1, 2).strike("power", BROKERS[1:2], 3).heal("power", 4).forget(0, range(1, 2)).load(5)
     assert causes(story) == [("unknown", 1, ())]
+
+
+@pytest.mark.parametrize(("last_s", "is_told"), [(12, True), (8.5, False)])
+def test_a_deposed_leader_that_acknowledges_after_the_healing_is_named(last_s, is_told):
+    story = PartitionedStory(1, 2).load(1, 2).at(3).cut("inject", *BROKERS[:2]).load(4)
+    story.at(8).cut("heal", *BROKERS[:2]).load(last_s).at(13).forget(0, range(2, 4), BROKERS[1]).ask()
+    for event in story.events:
+        if event.f == "status" and event.value["node"] == BROKERS[1] and event.time > 6e9:
+            event.value |= {"role": "leader", "serving": True, "leader": BROKERS[1]}
+    why, _ = explained(story.load(14))
+    assert "could not reach" in why
+    assert ("The separation ended at 8.0 s, and broker-a-0 still went on acknowledging." in why) == is_told
+
+
+@pytest.mark.parametrize(("leader", "state"), [(0, "not yet synced"), (1, "not yet replicated or not yet synced")])
+def test_a_new_leader_may_have_lacked_what_the_old_one_had_synced(leader, state):
+    story = unsynced(3).load(1, 2, 3).strike("power", BROKERS, 4).heal("power", 5)
+    why, _ = explained(story.forget(0, range(2, 3), BROKERS[leader]).load(6))
+    assert f", and {state} to disk when the power of all nodes went" in why
 
 
 def test_a_takeover_and_a_later_power_cut_each_have_their_own_messages():
@@ -142,6 +166,15 @@ def test_a_leader_that_reports_its_whole_log_has_not_returned_empty():
         if event.f == "status" and "end" in event.value:
             event.value["end"] = 1
     assert "came back empty" not in explained(story)[0]
+
+
+def test_a_restart_is_not_blamed_for_the_log_that_a_later_power_cut_has_emptied():
+    story = PartitionedStory(1, 3, {"copies": 3, "elects": "majority"}).load(1, 2, 3)
+    story.strike("kill", BROKERS[:1], 4).heal("kill", 5).load(6)
+    story.strike("power", BROKERS, 7).heal("power", 8).forget(0, range(4)).load(9)
+    facts = gather(story.end().history())
+    first = min(loss_parts(facts), key=lambda loss: loss.sent)
+    assert emptying_restart(facts, replace(first, gone_by=6_000_000_000), BROKERS) is None
 
 
 def test_a_restart_loses_everything():

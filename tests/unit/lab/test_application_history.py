@@ -104,6 +104,18 @@ def test_a_fault_that_is_not_proven_makes_it_unknown():
     assert judged(acknowledged("1"), [reading({"1": 0})], faults=faults).valid.word == "invalid"
 
 
+@pytest.mark.parametrize(("target", "is_blamed"), [("broker-a-0", True), ("namesrv-1", False)])
+def test_only_a_fault_of_a_replica_is_blamed_for_a_loss(target, is_blamed):
+    value = {"id": "f1", "action": "inject", "kind": "destroy", "asked": target}
+    done = {**value, "targets": [target], "t_done": 3 * S + 1, "done": "gone", "verified": True}
+    faults = [
+        {"time": 3 * S + step, "process": f"{NEMESIS}/f1", "type": "info", "f": "destroy", "value": step_value}
+        for step, step_value in enumerate((value, done))
+    ]
+    summary = judged(acknowledged("1"), [reading({"1": 0})], faults=faults).summary
+    assert ("allows a loss by" in " ".join(summary.why)) == is_blamed
+
+
 @pytest.mark.parametrize(
     ("kind", "at_s", "command", "advice"),
     [
