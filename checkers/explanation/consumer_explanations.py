@@ -11,7 +11,15 @@ import numpy as np
 
 from checkers.checks.consumers.delivery_to_consumer_groups import never_handled
 from checkers.checks.consumers.redeliveries import BY_FAULT, REDELIVERED
-from checkers.checks.consumers.unhandled_messages import EXPIRED, KILLED, NEVER_HANDLED, NOT_RECEIVED, RECEIVED, REFUSED
+from checkers.checks.consumers.unhandled_messages import (
+    EXPIRED,
+    EXPIRED_OR_SKIPPED,
+    KILLED,
+    NEVER_HANDLED,
+    NOT_RECEIVED,
+    RECEIVED,
+    REFUSED,
+)
 from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.message_causes import MessageCause
 from checkers.explanation.responsible_settings import missing_settings
@@ -30,7 +38,7 @@ EXPLAINED_FINDINGS: Final = ("skipped", "unfinished")
 
 ON_THE_WAY: Final = "on-the-way"
 SKIPPED: Final = "skipped"
-_NAMES: Final = {KILLED: "consumer-killed", NOT_RECEIVED: SKIPPED}
+_NAMES: Final = {KILLED: "consumer-killed", NOT_RECEIVED: SKIPPED, EXPIRED_OR_SKIPPED: "expired-or-skipped"}
 """The names of causes in the verdict, where they differ from those of the check."""
 
 
@@ -138,8 +146,10 @@ def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
         faults = {fault for message in alike for fault in message.faults}
         kills = joined([_fault_text(facts, window.id) for window in facts.windows if window.id in faults], 3)
         return f"A consumer held {messages} unhandled when it was killed ({kills}), and no consumer got {them} again."
+    limits = joined(facts.retention.settings(facts.history, facts.history.sends.value[[one.row for one in alike]]))
+    if name == _NAMES[EXPIRED_OR_SKIPPED]:
+        return f"No consumer received {messages}: {limits} removed {them} first, or the group went past {them}."
     if name == EXPIRED:
-        limits = joined(facts.retention.settings(facts.history, np.flatnonzero(facts.retention.too_late)))
         return f"{messages} expired unhandled: {limits} removed {them} before the group got that far."
     if name == RECEIVED:
         return f"A consumer received {messages} and did not handle {them}, and none got {them} again."

@@ -19,9 +19,16 @@ PAUSE_NS: Final = 500_000_000
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Members:
-    """For each member that polls and handles in turn, the beginnings and ends of the spans in which it did not ask."""
+    """For each member that polls and handles in turn, the beginnings and ends of the spans in which it did not ask,
+    and the times at which it asked in vain: it got nothing, or only messages that were sent after it had asked."""
 
     occupied: tuple[tuple[Int, Int], ...] = ()
+    in_vain: tuple[Int, ...] = ()
+
+    def in_vain_ns(self, begin: int, end: int) -> list[int]:
+        """Return for each member the time from its first to its last question in vain within a span."""
+        inside = (times[(begin <= times) & (times <= end)] for times in self.in_vain)
+        return [int(np.ptp(times)) if len(times) else 0 for times in inside] or [0]
 
     def asking_ns(self, begin: int, end: int) -> list[int]:
         """Return for how long each member asked for messages within a span; the whole span if no member is known."""
@@ -42,7 +49,8 @@ def members_of(history: History) -> Members:
     polls = polls[events.partner[polls] >= 0]
     empty_polls = np.setdiff1d(polls[events.type[events.partner[polls]] == OK], reads.invoked[reads.stop > reads.start])
     handlings = reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]
-    occupied = []
+    vain_polls = np.setdiff1d(polls[events.type[events.partner[polls]] == OK], _polls_with_older_messages(history))
+    occupied, in_vain = [], []
     for member in np.unique(thread[polls]).tolist():
         handled, empty = np.unique(handlings[thread[handlings] == member]), empty_polls[thread[empty_polls] == member]
         operations = np.append(np.union1d(polls[thread[polls] == member], handled), len(events.time) - 1)
@@ -56,4 +64,13 @@ def members_of(history: History) -> Members:
         occupied.append(
             (np.append(events.time[handled], pause_begin[is_pause]), np.append(work_end, pause_end[is_pause]))
         )
-    return Members(tuple(occupied))
+        in_vain.append(events.time[vain_polls[thread[vain_polls] == member]])
+    return Members(tuple(occupied), tuple(in_vain))
+
+
+def _polls_with_older_messages(history: History) -> Int:
+    """Return the invocations of the reads that returned a message whose send had begun before them."""
+    sent = np.full(len(history.values) + 1, -1, dtype=np.int64)  # the last is that of an unreadable body
+    sent[history.sends.value] = history.sends.invoked
+    asked: Int = history.reads.invoked[history.entries.read].astype(np.int64)
+    return asked[sent[history.entries.value] < asked]

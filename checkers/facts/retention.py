@@ -14,6 +14,8 @@ from typing import Final
 import numpy as np
 
 from checkers.claims import Limit
+from checkers.facts.client_absences import hits_only_clients
+from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.drain import Drain
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
@@ -33,7 +35,8 @@ class Retention:
     clocks were wrong; it is NEVER for a message that the last read has found.
 
     `removed` marks the missing messages that a limit explains, and `doubtful` those that it may or may not explain.
-    `too_late` marks those for which a consumer group came too late, as opposed to those that it went past.
+    `too_late` marks those for which a consumer group came too late, as opposed to those that it went past, and
+    `perhaps_too_late` those that no consumer received and for which the history allows both.
     """
 
     due: Int
@@ -42,6 +45,7 @@ class Retention:
     removed: Mask
     doubtful: Mask
     too_late: Mask
+    perhaps_too_late: Mask
 
     def beyond_limits(self, values: Int) -> Mask:
         """Mark the values of which it is certain that no limit explains their absence from the final read."""
@@ -58,7 +62,7 @@ def judge_retention(history: History, windows: Sequence[Window], drain: Drain, l
     """Compare what is missing from each queue with the limits that the system has declared."""
     count = len(history.values)
     never, nothing = np.full(count, NEVER, dtype=np.int64), np.zeros(count, dtype=bool)
-    result = Retention(never, np.full(count, -1, dtype=np.int64), never.copy(), *(nothing.copy() for _ in range(3)))
+    result = Retention(never, np.full(count, -1, dtype=np.int64), never.copy(), *(nothing.copy() for _ in range(4)))
     if (
         history.meta.claims.limits and history.meta.workload != APPLICATION
     ):  # a test's topic is read whole or not at all
@@ -83,15 +87,26 @@ class _Queue:
         self.log_rows = self.log_rows[logs.value[self.log_rows] >= 0]
         offset = np.full(len(history.values), -1, dtype=np.int64)
         np.maximum.at(offset, logs.value[self.log_rows], logs.offset[self.log_rows])
-        mine = (np.where(sends.queue >= 0, sends.queue, sends.requested_queue) == number) & (sends.type != FAIL)
+        self.send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue).astype(np.int64)
+        mine = (self.send_queue == number) & (sends.type != FAIL)
         is_stored = offset[sends.value] >= 0 if self.has_positions else (sends.type == OK) | logs.seen[sends.value]
-        rows = np.flatnonzero(mine & is_stored)
-        self.unknown_sends = int(np.count_nonzero(mine & ~is_stored))
+        self.rows = rows = np.flatnonzero(mine & is_stored)
+        self.unknown_sends = int(np.count_nonzero(mine & ~is_stored)) + self._further_copies()
         self.values = sends.value[rows].astype(np.int64)
         self.sent = time[sends.invoked[rows]]
-        answered = np.where(sends.type[rows] == OK, time[sends.returned[rows]], NEVER)
+        self.answered = np.where(sends.type[rows] == OK, time[sends.returned[rows]], NEVER)
         self.place: Int = offset[self.values] if self.has_positions else self.sent
-        self.last_place: Int = self.place if self.has_positions else answered
+        self.last_place: Int = self.place if self.has_positions else self.answered
+
+    def _further_copies(self) -> int:
+        """Count the second and later copies of messages that the queue is known to have stored. A limit counts them."""
+        reads, entries = self.history.reads, self.history.entries
+        if self.has_positions:
+            stored = [self.logs.value[self.log_rows]]
+        else:
+            final = np.flatnonzero(self.drain.final & (reads.queue == self.number)).tolist()
+            stored = [entries.value[reads.start[read] : reads.stop[read]] for read in final]
+        return max((len(values) - len(np.unique(values)) for values in stored), default=0)
 
     def judge(self, result: Retention) -> None:
         """Fill in the rows of this queue's messages."""
@@ -103,7 +118,10 @@ class _Queue:
         reads = history.reads
         final = np.flatnonzero(self.drain.final & (reads.queue == self.number) & (reads.complete == 1))
         final = final[reads.type[final] == OK]
-        if not len(final) or earliest.min() > history.events.time[-1]:
+        if earliest.min() > history.events.time[-1]:
+            return
+        if not len(final):  # the replicas may still show what is missing
+            result.doubtful[values] = (earliest <= history.events.time[-1]) & ~self.logs.drained[values]
             return
         last = final[reads.returned[final].argmax()]
         has_stayed = np.isin(values, history.entries.value[reads.start[last] : reads.stop[last]])
@@ -124,8 +142,15 @@ class _Queue:
         removed = missing & is_oldest & (due <= gone_ns) & ~self._shares_position()
         result.removed[values] = removed
         result.doubtful[values] = missing & ~removed & (is_oldest & (earliest <= gone_ns) | requeued)
-        too_late = removed & (earliest <= np.maximum(passed, self._redelivered_by(passed)))
-        result.too_late[values] = too_late | requeued & (received < NEVER) & (not claims.to_acknowledge_late)
+        is_received = received < NEVER
+        too_late = removed & ~is_received & (due <= passed)
+        is_open = removed & ~is_received & ~too_late
+        result.perhaps_too_late[values] = is_open & (earliest <= passed)
+        if not claims.to_acknowledge_late:  # what a fault takes from a member comes again, unless it expires before
+            is_overdue = earliest <= np.maximum(passed, self._redelivered_by(passed))
+            too_late |= is_received & (removed & is_overdue | requeued)
+            result.perhaps_too_late[values[is_open]] |= self._may_have_been_caught(self.rows[is_open])
+        result.too_late[values] = too_late
 
     def _due(self, limit: Limit) -> tuple[Int, Int]:
         """Return from when on a limit certainly allows the removal of each message, and from when on it may."""
@@ -147,12 +172,18 @@ class _Queue:
             least = np.where(self.place + newer > places[-1], len(began), np.maximum(least, by_position))
         began = np.append(began, NEVER)
         certain, possible = (began[np.minimum(ranks, len(began) - 1)] for ranks in (rank + newer, least))
+        if self.has_positions and self.logs.rewound[self.number]:  # positions may be of two logs, so times count too
+            older = np.searchsorted(np.sort(self.answered), self.sent)
+            ranks = np.minimum(older + max(0, newer - self.unknown_sends), len(self.sent))
+            possible = np.minimum(possible, np.append(np.sort(self.sent), NEVER)[ranks])
         return np.maximum(certain, self.sent), np.maximum(possible, self.sent)
 
     def _first_reads(self, reads: Mask) -> Int:
-        """Return when one of these rows of `Reads` first returned each message; NEVER if none did."""
+        """Return when one of these rows of `Reads` first returned each message; NEVER if none did. A delivery to a
+        consumer need not name its queue."""
         history, entries = self.history, self.history.entries
-        rows = np.flatnonzero((reads & (history.reads.queue == self.number))[entries.read] & (entries.value >= 0))
+        is_mine = (history.reads.queue == self.number) | (history.reads.group >= 0)
+        rows = np.flatnonzero((reads & is_mine)[entries.read] & (entries.value >= 0))
         first = np.full(len(history.values), NEVER, dtype=np.int64)
         np.minimum.at(first, entries.value[rows], history.events.time[history.reads.returned[entries.read[rows]]])
         return first[self.values]
@@ -197,11 +228,19 @@ class _Queue:
         result: Mask = is_reached & (self.sent <= max((window.heal_end for window in self.windows), default=-1))
         return result
 
+    def _may_have_been_caught(self, rows: Int) -> Mask:
+        """Mark the sends whose messages a fault may have caught on their way to a consumer."""
+        history, caught = self.history, np.zeros(len(rows), dtype=bool)
+        faults = [w for w in self.windows if hits_consumer(history, w) or not hits_only_clients(history, w)]
+        for mask in under_way(history, faults, self.send_queue, rows) if len(rows) else ():
+            caught |= mask
+        return caught
+
     def _redelivered_by(self, passed: Int) -> Int:
         """Return until when the group may have waited for each message, because a member that a fault hit held it."""
         meta, until = self.history.meta, np.zeros(len(passed), dtype=np.int64)
         for window in self.windows:
-            if window.touches(meta.clients) and not meta.claims.to_acknowledge_late:
+            if window.touches(meta.clients):
                 again = window.heal_end + int((meta.claims.redelivery_s or 0) * 1e9)
                 until = np.where(self.sent <= window.heal_end, np.maximum(until, again), until)
         return until

@@ -24,6 +24,7 @@ REFUSED: Final = "refused"
 RECEIVED: Final = "received"
 NOT_RECEIVED: Final = "not received"
 EXPIRED: Final = "expired"
+EXPIRED_OR_SKIPPED: Final = "expired or skipped"
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +64,8 @@ def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
     for row, receipt, refusal in zip(rows.tolist(), received, refused, strict=True):
         if facts.retention.too_late[history.sends.value[row]]:
             result.append(Unhandled(row, receipt, EXPIRED))
+        elif facts.retention.perhaps_too_late[history.sends.value[row]]:
+            result.append(Unhandled(row, receipt, EXPIRED_OR_SKIPPED))
         elif receipt < 0:
             result.append(Unhandled(row, receipt, NOT_RECEIVED))
         elif refusal >= receipt:

@@ -17,6 +17,7 @@ import numpy as np
 
 from checkers.claims import Claims, Remedy
 from checkers.explanation.loss_faults import blames, causing_faults
+from checkers.explanation.loss_times import IN_FLIGHT_NS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, TAKES_STORE, Effect
 from checkers.facts.fault_windows import Window
@@ -157,7 +158,7 @@ class _Judge:
         self.group: Int = of_queue[facts.send_queue]
         self._levels = list(facts.history.acks)
         self._later: dict[str, list[tuple[int, str]]] = {}
-        self._known: dict[tuple[Level, int, int, int], tuple[bool, str]] = {}
+        self._known: dict[tuple[Level, int, int, int, int], tuple[bool, str]] = {}
         acks = acknowledgements(facts)
         for number, name in enumerate(acks.groups):
             mine = np.flatnonzero((acks.group == number) & (acks.node >= 0) & acks.strong)
@@ -193,7 +194,7 @@ class _Judge:
             return True, "its group is not known, so it counts as promised"
         acked = self.facts.history.time_of(int(self.facts.history.sends.returned[row]))
         node = int(self.facts.history.sends.node[row])
-        key = (level, number, node, bisect_left(self._marks, acked))
+        key = (level, number, node, bisect_left(self._marks, acked), bisect_left(self._marks, self._stored(row)))
         if key not in self._known:
             self._known[key] = self._decide(row, level, number, acked)
         return self._known[key]
@@ -205,20 +206,26 @@ class _Judge:
             return self._replicated(level, row, name, meta, acked)
         return self._local(level, row, name, meta, acked)
 
-    def _damage(self, meta: GroupMeta, acked: int, flushed: bool) -> dict[str, Window]:
-        """Return the nodes whose copy may have been destroyed after the acknowledgement, each with the fault."""
+    def _stored(self, row: int) -> int:
+        """Return from when on a message may have been stored. A fault may strike while the answer is on its way."""
+        history = self.facts.history
+        sent, acked = (history.time_of(int(events[row])) for events in (history.sends.invoked, history.sends.returned))
+        return max(sent, acked - IN_FLIGHT_NS)
+
+    def _damage(self, meta: GroupMeta, stored: int, flushed: bool) -> dict[str, Window]:
+        """Return the nodes whose copy may have been destroyed after it was stored, each with the fault."""
         destroyed: dict[str, Window] = {}
         for window in self.facts.windows:
             destroys = window.has(*TAKES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not flushed)
             destroys |= window.has(Effect.CORRUPTS_STORE)
             destroys |= window.has(*KILLS) and not flushed and not self.facts.history.meta.claims.written
-            if destroys and may_destroy_after(window, acked):
+            if destroys and window.inject_end >= stored:
                 targets = window.targets or tuple(meta.nodes)
                 destroyed.update({node: window for node in targets if node in meta.nodes or node in meta.electors})
         return destroyed
 
     def _replicated(self, level: Level, row: int, name: str, meta: GroupMeta, acked: int) -> tuple[bool, str]:
-        destroyed = self._damage(meta, acked, level.flushed)
+        destroyed = self._damage(meta, self._stored(row), level.flushed)
         node = self._node(row)
         copies, voters, quorum = meta.copies, len(meta.electors), meta.votes
         elects = self.facts.history.meta.elects(name)
@@ -254,7 +261,7 @@ class _Judge:
         node = self._node(row)
         if meta.unclean:
             return False, "one copy promises nothing where unclean elections are allowed"
-        damage = self._damage(meta, acked, level.flushed)
+        damage = self._damage(meta, self._stored(row), level.flushed)
         if self.facts.history.meta.claims.successor_has_all and not damage and not self._promoted(meta, acked):
             return True, "it was on every replica in sync, only those may take over, and no disk of the group was lost"
         if node is None:
@@ -304,11 +311,6 @@ class _Judge:
             all(any(w.covers(at) and (not w.targets or node in w.targets) for w in down) for node in meta.nodes)
             for at in (window.inject_end for window in down)
         )
-
-
-def may_destroy_after(window: Window, acked: int) -> bool:
-    """Tell whether a fault may have destroyed data after an instant."""
-    return window.inject_end >= acked
 
 
 def _table(facts: Facts, judge: _Judge, gone: Int, open_rows: Int) -> list[dict[str, Any]]:

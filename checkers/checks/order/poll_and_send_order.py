@@ -39,6 +39,18 @@ def _follows_removal(facts: Facts, entries: Int) -> Mask:
     return result
 
 
+def _follows_consumed(facts: Facts, entries: Int) -> Mask:
+    """Where consuming removes messages, mark the entries before which their batch leaves out only messages that a
+    consumer has received. An older one stays while it waits for its redelivery."""
+    history, logs = facts.history, facts.logs
+    if not history.meta.claims.consuming_removes:
+        return np.zeros(len(entries), dtype=bool)
+    received = history.entries.value[history.reads.group[history.entries.read] >= 0]
+    waiting = np.cumsum(logs.settled & ~np.isin(logs.value, received))
+    result: Mask = waiting[logs.entry_row[entries] - 1] == waiting[logs.entry_row[entries - 1]]
+    return result
+
+
 def _entry_text(facts: Facts, entry: int) -> str:
     entries = facts.history.entries
     return f"{int(entries.offset[entry])}: {value_text(facts.history, int(entries.value[entry]))}"
@@ -60,7 +72,8 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
     placed = (rank[1:] >= 0) & (rank[:-1] >= 0)
     gap = entries.offset[1:] - entries.offset[:-1]
     skips = together & (delta > 1)
-    skips[skips] = ~_follows_removal(facts, np.flatnonzero(skips) + 1)
+    after_skips = np.flatnonzero(skips) + 1
+    skips[skips] = ~_follows_removal(facts, after_skips) & ~_follows_consumed(facts, after_skips)
     cases = (
         ("int-poll-skip", skips, "skips messages that stand between them"),
         ("int-nonmonotonic-poll", together & (delta < 1), "goes backwards"),

@@ -16,7 +16,7 @@ import numpy as np
 from checkers.facts.client_absences import absent_hosts
 from checkers.facts.deliveries_under_way import hits_consumer
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import RECEIVERS, TIMER_PRECISION_NS, deliveries_to, occurrences
 from checkers.facts.group_members import Members, members_of
@@ -49,6 +49,10 @@ class Standstills:
         history = self._facts.history
         return [w for w in self._facts.windows if absent_hosts(history, w) and hits_consumer(history, w)]
 
+    @cached_property
+    def _periods(self) -> list[FaultPeriod]:
+        return fault_periods(self._facts.windows, self._facts.span.load_end)
+
     def of(self, scope: Scope) -> list[Outage]:
         """Return the outages of a scope, without those during which every member was there and busy."""
         load = (self._facts.span.load_begin, self._facts.span.load_end)
@@ -74,13 +78,25 @@ class Standstills:
         meta = self._facts.history.meta
         recovery_ns = max(meta.recovery_ns, round(meta.progress.grace_s * 1e9), HOLD_NS)
         latest = period.end + recovery_ns + round((meta.claims.redelivery_s or 0) * 1e9)
-        return outage.noticed - WAIT_NS <= latest and not self.began_before(outage, window)
+        if outage.noticed - WAIT_NS > latest or self.began_before(outage, window):
+            return False
+        return outage.certain[0] <= period.end or self._follows(outage)
+
+    def _follows(self, outage: Outage) -> bool:
+        """Tell whether an outage may follow from a fault that was over: no other fault began it, and before the next
+        one the members waited and did not only work off a backlog."""
+        begin, end = outage.certain
+        for other, period in zip(self._facts.windows, self._periods, strict=True):
+            if begin <= period.end and period.begin < end and not other.has_only(Effect.PROMOTES, *TOLERATED):
+                if not self.began_before(outage, other):
+                    return False
+                end = period.begin
+        return self._not_busy_ns(begin, end) >= max(min(WAIT_NS, end - begin), (1 - BUSY) * (end - begin))
 
     def without_fault(self, scopes: Sequence[Scope]) -> Outage | None:
         """Return the longest standstill in these scopes that began with no fault. A queue may wait for any one member,
         so none of them may have been busy."""
-        windows = self._facts.windows
-        periods = list(zip(windows, fault_periods(windows, self._facts.span.load_end), strict=True))
+        periods = list(zip(self._facts.windows, self._periods, strict=True))
         unexplained = []
         for found in map(self.of, scopes):
             explained = {
@@ -132,7 +148,12 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
     for served in progress:
         done = served.first_times(history)[sends.value]
         exists = (done < NEVER) | facts.logs.drained[sends.value]
-        scopes += [_waits(name, ready[rows & exists], done[rows & exists]) for name, rows in parts.items()]
+        is_expired = ~exists & facts.retention.too_late[sends.value]
+        for name, rows in parts.items():
+            # A message that expired has waited until the group got a newer one in its place.
+            ends = np.append(np.sort(done[rows & exists]), NEVER)
+            until = np.where(is_expired, ends[np.searchsorted(ends, ready)], done)
+            scopes.append(_waits(name, ready[rows & (exists | is_expired)], until[rows & (exists | is_expired)]))
     return scopes
 
 

@@ -20,7 +20,7 @@ import numpy as np
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
 from checkers.checks.service.waiting_consumers import Readers, readers_of
-from checkers.facts.client_absences import absent_hosts, runs_on
+from checkers.facts.client_absences import absent_hosts, disturbed, runs_on
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -358,13 +358,16 @@ def gaps(done: Int, begin: int, end: int, window: int) -> list[tuple[int, int]]:
 
 def _sends(facts: Facts, group: str) -> tuple[Int, Int]:
     """Return when promises of a group were given, and when any send that might go to it was invoked. A group that
-    promises nothing because it has no slave by plan makes progress with every message that it stores."""
+    promises nothing because it has no slave by plan makes progress with every message that it stores. The sends of an
+    absent client have not reached the group."""
     sends, time = facts.history.sends, facts.history.events.time
     mine = _queues_of(facts, group)[facts.send_queue]
     alone = not has_slave(facts, group) and group in groups_without_promises(facts)
     progress = facts.promised | facts.weak if alone else facts.promised
     good = np.flatnonzero(progress & mine & (sends.returned >= 0))
-    tried = np.sort(time[sends.invoked[mine | (facts.send_queue < 0)]])
+    begun = time[sends.invoked]
+    is_absent = disturbed(facts.history, facts.windows, sends.process, begun, begun) & ~progress
+    tried = np.sort(begun[(mine | (facts.send_queue < 0)) & ~is_absent])
     return np.sort(time[sends.returned[good]]), tried
 
 

@@ -15,9 +15,11 @@ from typing import Final
 
 import numpy as np
 
+from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_members import Members, members_of
+from checkers.facts.message_order import passed_by_consumers
 from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, History, Int, Mask, distinct
 from checkers.history.rare_operations import operations_of
 
@@ -70,8 +72,14 @@ class Readers:
         count = int(np.count_nonzero(self.acked[waiting] < high))
         if self.asked is None:
             begin = min(max(low, int(self.acked[waiting].min())), high)
-            # The messages may be meant for any one member, so all of them must have asked.
-            return (begin if min(self._members.asking_ns(begin, high)) > window else high), count
+            # The messages may be meant for any one member, so all of them must have asked: for a whole window, or in
+            # vain again and again between the messages of other queues.
+            asking_ns, in_vain_ns = (
+                min(self._members.asking_ns(begin, high)),
+                min(self._members.in_vain_ns(begin, high)),
+            )
+            has_waited = asking_ns > window or (asking_ns >= STANDSTILL_NS and in_vain_ns > window)
+            return (begin if has_waited else high), count
         since = np.full(max(int(self.queue.max()), int(self.asked.queue.max(initial=0))) + 1, NEVER, dtype=np.int64)
         np.minimum.at(since, self.queue[waiting], np.maximum(self.acked[waiting], low))
         available_since = since[self.asked.queue]
@@ -139,6 +147,9 @@ def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> R
     by_offset = ordinary & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
     has_waited = facts.promised & (_is_there(facts) | (first_ever[sends.value] < NEVER))
     rows = np.flatnonzero(has_waited & of_group[facts.send_queue] & (sends.sentinel == 0))
+    if consumer_group:  # what a group has gone past for good waits no more; the check "delivery" judges that
+        is_skipped = passed_by_consumers(history, facts.send_queue, rows, consumer_group) < NEVER
+        rows = rows[~is_skipped | (first_ever[sends.value[rows]] < NEVER)]
     timed = by_offset & (not history.meta.abilities.reads_wait_for_messages)
     took = (time[reads.returned] - time[reads.invoked])[timed]
     return Readers(

@@ -41,8 +41,8 @@ writes it."""
 SILENT_NS: Final = 10_000_000_000
 """This long before the end of the load there need not be a send, since the load ends only when the last answer has
 come."""
-UNANSWERED_LEAST: Final = 3
-"""Fewer unanswered sends before the first fault may be chance, whatever their share is."""
+UNANSWERED_LEAST: Final = 2
+"""A single unanswered send may be chance, whatever share of the sends it is."""
 
 _RULES: Final = {
     RULE_DENSE: "indices are dense and time never runs backwards",
@@ -136,8 +136,8 @@ def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
 
 def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     """Return the invocations of the operations outside all faults whose outcome is unknown, and the number of all
-    operations outside all faults. Where their share is higher among the sends before the first fault, these alone
-    count: many reads, or faults that follow each other closely, must not hide a broker that leaves sends unanswered."""
+    operations outside all faults. Where their share is higher among the sends, or among those before the first fault,
+    these alone count: neither many reads nor many faults must hide a broker that leaves sends unanswered."""
     history = facts.history
     invoked, outcome, _ = operations(history)
     time, partner = history.events.time, history.events.partner[invoked]
@@ -154,11 +154,10 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     first_answer = time[history.sends.returned[facts.promised]].min(initial=NEVER)
     first_fault = min((window.inject_begin for window in facts.cluster_windows), default=int(NEVER))
     calm = outside & np.isin(invoked, history.sends.invoked[history.sends.sentinel == 0])
-    calm &= (time[invoked] > first_answer) & (end < first_fault)
-    count, total = int(np.count_nonzero(unanswered & calm)), int(np.count_nonzero(calm))
-    if count >= UNANSWERED_LEAST and count * np.count_nonzero(outside) > np.count_nonzero(unanswered) * total:
-        return invoked[unanswered & calm], total
-    return invoked[unanswered], int(np.count_nonzero(outside))
+    calm &= time[invoked] > first_answer
+    parts = [part for part in (calm & (end < first_fault), calm) if (unanswered & part).sum() >= UNANSWERED_LEAST]
+    worst = max([outside, *parts], key=lambda part: (unanswered & part).sum() / max(part.sum(), 1))
+    return invoked[unanswered & worst], int(np.count_nonzero(worst))
 
 
 def _repeated_drains(reads: Reads) -> Int:

@@ -121,3 +121,15 @@ def test_reads_hide_no_unanswered_sends_before_the_first_fault(answer, is_met):
         judge(told(story, "inject pause broker-a-0; at 5 s; heal pause; drain").events).record("C0").details["gates"]
     )
     assert [gate["met"] for gate in gates if gate["gate"] == "info_ratio"] == [is_met]
+
+
+def test_reads_hide_no_unanswered_sends_after_a_fault():
+    story = told(Story(gates={"info_ratio": 0.05}), "load until 1 s; inject pause broker-a-0; at 2 s; heal pause")
+    told(story, "at 90 s; load until 92 s; load until 92.5 s: unknown; " + "c900 polls: nothing; " * 200 + "drain")
+    gates = judge(story.events).record("C0").details["gates"]
+    assert [gate["met"] for gate in gates if gate["gate"] == "info_ratio"] == [False]
+
+
+def test_a_member_that_asks_in_vain_between_the_messages_of_another_partition_shows_a_stall():
+    story = consumed(lambda second, partition: partition == 0 or not 6 <= second < 10.5, handling_ns=65 * MS)
+    assert stalls(story)[0] == ["partition-1"]
