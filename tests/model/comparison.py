@@ -5,7 +5,7 @@ import re
 
 from tests.model.answer import NO_CAUSE
 from tests.model.downtime import wrong_downtimes, wrong_standstills
-from tests.model.record import HELD, KILL, ON_THE_WAY, POWER, TAKEOVER
+from tests.model.record import KILL, ON_THE_WAY, POWER, TAKEOVER
 from tests.model.scenario import COPY, DROP, HANG, LATE, SKIP, STALL, STALL_S, STANDSTILL
 from tests.model.truth import EXPIRED, LOST, UNHANDLED
 
@@ -101,7 +101,7 @@ def wrong_unhandled(truth, answer):
     ]
     if stated > len(possible) or (stated < len(certain) and answer.is_group_decided):
         yield "wrong unhandled", f"{stated} never handled, in truth {len(certain)} to {len(possible)}"
-    held = [message for message in possible if message.passed and HELD in message.passed.causes]
+    held = [message for message in possible if message.was_held]
     on_the_way = [message for message in possible if truth.faults_on_the_way(message)]
     blamed = {r"held (\d+) messages? unhandled": held, r"received (\d+) messages?: a fault may have hit": on_the_way}
     for pattern, messages in blamed.items():
@@ -111,13 +111,17 @@ def wrong_unhandled(truth, answer):
 
 
 def wrong_expired(truth, answer):
-    """The number of messages that expired unhandled, and that of all which the limit has removed."""
+    """The number of messages that expired unhandled, and that of all which the limit has removed. The lab may
+    leave open whether a message expired or was skipped, but only if the limit has removed it."""
     stated = sum(cause.messages for cause in answer.summary.causes if cause.name == "expired")
     possible = [message for message in truth.having(EXPIRED) if message.value not in answer.lost]
     certain = [message for message in truth.having_only(EXPIRED) if message.value not in answer.undecided]
-    if stated > len(possible) or (stated < len(certain) and answer.is_group_decided):
+    left_open = sum(cause.messages for cause in answer.summary.causes if cause.name == "expired-or-skipped")
+    if stated > len(possible) or (stated + left_open < len(certain) and answer.is_group_decided):
         yield "wrong expired", f"{stated} expired unhandled, in truth {len(certain)} to {len(possible)}"
     removable = truth.removable()
+    if left_open > len(unhandled := [message for message in removable if message.handled_s is None]):
+        yield "wrong expired", f"{left_open} may have expired unhandled, in truth at most {len(unhandled)}"
     for sentence in answer.summary.why:
         if (found := re.search(r"has removed (\d+) old message", sentence)) and int(found[1]) > len(removable):
             yield "wrong removed", f"in truth at most {len(removable)}: {sentence}"
@@ -149,10 +153,11 @@ COMPARISONS = (
 
 def wrong_advice(truth, answer, truth_with_advice):
     """With the advised settings no cause may be left that has cost a message before. A defect may, if a fault could
-    have cost each of its messages as well."""
+    have cost each of its messages as well, or if the lab has said that it does not know what the group handled."""
+    is_group_judged = answer.is_group_decided or answer.summary.never_handled
     before = {
         cause
-        for message in truth.having_only(LOST, UNHANDLED)
+        for message in (truth.having_only(LOST, UNHANDLED) if is_group_judged else truth.having_only(LOST))
         for cause in _causes(message)
         if cause not in (DROP, SKIP) or not (message.alibi or truth.faults_on_the_way(message))
         if cause != SKIP or not truth.may_be_passed_at_start(message)

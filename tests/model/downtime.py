@@ -31,7 +31,12 @@ def wrong_downtimes(truth, answer):
         later = [other["from"][0] for other in answer.faults if other["from"][0] > end_s]
         impaired = _joined([period for periods in record.impaired.values() for period in periods])
         impaired = [period for period in impaired if period.end_s >= begin_s and period.begin_s <= min([inf, *later])]
-        down = [period for periods in record.down.values() for period in periods if begin_s <= period.begin_s <= end_s]
+        down = [
+            period
+            for number, periods in record.down.items()
+            for period in periods
+            if begin_s <= period.begin_s <= end_s and _is_noticed_by(record, number, period, min([inf, *later]))
+        ]
         if any(not hit.hosts & record.brokers or hit.links for hit in record.hits):
             down = [period for period in down if _was_tried(record, period)]
         yield from _wrong_interval(
@@ -69,6 +74,12 @@ def _was_tried(record, period):
     return any(period.begin_s < message.sent_s < period.end_s for message in record.messages.values())
 
 
+def _is_noticed_by(record, partition, period, next_fault_s):
+    """Tell whether an outage is over or has held up a send before the next fault, which else may have begun it."""
+    sends = (message.sent_s for message in record.messages.values() if message.partition == partition)
+    return period.end_s < next_fault_s or any(period.begin_s < at_s < next_fault_s - WAIT_S for at_s in sends)
+
+
 def _longest(record, periods):
     last_s = max(message.sent_s for message in record.messages.values() if message.sent_s < record.load.end_s)
     return max((min(period.end_s, last_s) - period.begin_s for period in periods), default=0.0)
@@ -88,7 +99,8 @@ def wrong_standstills(truth, answer):
     record, behaviour = truth.record, truth.scenario.behaviour
     if not truth.scenario.shape.consumers:
         return
-    standstills = [period for number in record.down for period in _standstills(record, number)]
+    standstills = [period for number in record.down for period in _standstills(record, {number})]
+    of_group = _standstills(record, record.down.keys())
     for row in answer.faults:
         if not row["consumer rto"] or row["consumer rto"]["state"] == "no data":
             continue
@@ -98,6 +110,7 @@ def wrong_standstills(truth, answer):
         possible = [period for period in standstills if begin_s - usual_s <= period.begin_s <= recovered_s]
         certain = [p for p in possible if begin_s <= p.begin_s <= row["to"][0] - WAIT_S and p.length_s > WAIT_S]
         certain = [period for period in certain if not _is_backlog(truth, period)]
+        possible += [period for period in of_group if begin_s - usual_s <= period.begin_s <= recovered_s]
         at_most_s = max([_longest(record, possible), *(min(p.end_s, recovered_s) - begin_s for p in standstills
                                                        if p.begin_s < begin_s < p.end_s)])  # fmt: skip
         yield from _wrong_interval("standstill", row, row["consumer rto"]["rto"], _longest(record, certain), at_most_s)
@@ -110,13 +123,16 @@ def _is_backlog(truth, period):
     return busy_s > BUSY * period.length_s * truth.scenario.shape.consumers
 
 
-def _standstills(record, partition):
-    """Return the periods in which a message of a partition waited, and none was handled."""
-    messages = [message for message in record.acknowledged if message.partition == partition]
+def _standstills(record, partitions):
+    """Return the periods in which a message of these partitions waited, and none was handled. One that expired has
+    waited until the group got a newer one in its place."""
+    messages = [message for message in record.acknowledged if message.partition in partitions]
     ends = sorted(message.handled_s for message in messages if message.handled_s is not None)
     last_s = ends[-1] if ends else 0.0  # the group has passed the unhandled messages before this
     waiting = (m for m in messages if m.handled_s or (m.is_readable and m.acknowledged_s > last_s))
-    waits = sorted((message.acknowledged_s, message.handled_s or inf) for message in waiting)
+    waits = [(message.acknowledged_s, message.handled_s or inf) for message in waiting]
+    expired = (m.acknowledged_s for m in messages if m.expired_s and not (m.handled_s or m.passed))
+    waits = sorted([*waits, *((at_s, next((end_s for end_s in ends if end_s >= at_s), inf)) for at_s in expired)])
     periods, first = [], 0
     for before_s, end_s in zip([0.0, *ends], [*ends, inf], strict=True):
         while first < len(waits) and waits[first][1] < end_s:

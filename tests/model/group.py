@@ -32,6 +32,7 @@ class Group:
                 continue
             if not entry.lent_until_s and broker.acts(SKIP, partition.number):
                 entry.is_consumed, entry.message.passed = True, Fate(frozenset([SKIP]), broker.now)
+                entry.message.alibi = entry.message.alibi or entry.alibi
                 continue
             entry.lent_until_s = broker.now + behaviour.redelivery_s
             entry.is_consumed = self._scenario.acknowledges_early
@@ -56,6 +57,7 @@ class Group:
     def lose(self, member, hits):
         """Note that these faults have cost a member what it held, or what was on the way to it."""
         for entry in self._held.pop(member, ()):
+            entry.message.was_held |= entry.message.received_s is not None and entry.message.handled_s is None
             if entry.is_consumed and entry.message.handled_s is None:
                 cause = ON_THE_WAY if entry.message.received_s is None else HELD
                 entry.message.passed = Fate(frozenset([cause]), self._broker.now, frozenset(hits))

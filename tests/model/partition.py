@@ -31,6 +31,7 @@ class Entry:
     is_consumed: bool = False
     lent_until_s: float = 0.0
     erased: dict[str, tuple[str, Hit]] = field(default_factory=dict)  # why and by what each node lost its copy
+    alibi: Fate | None = None  # of the last entry of a work queue that a new leader has, in case it is skipped later
 
 
 @dataclass
@@ -176,7 +177,16 @@ class Partition:
             message = entry.message
             if entry.stored_s > last_kept and (entry.is_dropped or self._went_unnoticed(entry)):
                 message.alibi = message.alibi or self._alibi(entry, before, node)
+            if entry.stored_s == last_kept and self._scenario.shape.is_work_queue and not message.was_read:
+                entry.alibi = entry.alibi or self._alibi(entry, before, node)
+                message.alibi = message.alibi or (entry.alibi if entry.is_consumed else None)
             if not entry.is_dropped:
+                if (
+                    entry not in kept
+                    and not message.taken
+                    and any(h.kind == "power" for h in self._hits(entry, [node]))
+                ):
+                    message.alibi = self._alibi(entry, before, node)  # the new leader had no synced copy
                 message.taken = None if entry in kept else message.taken or self._fate(entry, before, node)
 
     def _went_unnoticed(self, entry):

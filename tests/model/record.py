@@ -50,6 +50,7 @@ class Message:
     received_s: float | None = None
     handled_s: float | None = None
     was_read: bool = False  # by any client
+    was_held: bool = False  # unhandled, by a consumer that was killed
     copies: int = 0  # in the leader's log at the end, with those that the group or the limit has removed
     is_readable: bool = False  # at the end
     taken: Fate | None = None  # out of the log
@@ -57,8 +58,8 @@ class Message:
     expired_s: float | None = None
     overtaken_s: float = inf  # when a client first got a later message of its partition without this one
     alibi: Fate | None = None
-    """Of a message that was dropped, or that a lagging leader lacked: a later fault that would have taken it, too,
-    before any client could miss it. No history can tell the two causes apart."""
+    """Of a message that was dropped, that a work queue skipped, or that a lagging leader lacked: a fault that would
+    have taken it, too, before any client could miss it. No history can tell the two causes apart."""
 
     def __str__(self):
         times = {"sent": self.sent_s, "acknowledged": self.acknowledged_s, "received": self.received_s}

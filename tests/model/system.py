@@ -4,6 +4,7 @@ import asyncio
 from contextvars import ContextVar
 
 from brokerlab.system import Delivery, Limit, NotStored, Program, Promise, Status
+from tests.model.record import Period
 from tests.model.scenario import ELECTION_S, STALL_S, TIMEOUT_S
 
 RETRY_S = 0.1
@@ -129,7 +130,9 @@ class Client(_Connection):
         if entry and entry.visible_s > broker.now and broker.scenario.behaviour.answers_when_visible:
             stored_s = broker.now
             await asyncio.sleep(entry.visible_s - stored_s)
-            entry = None if broker.hits_on([node], stored_s) else entry
+            if broker.hits_on([node], stored_s):
+                entry = None
+                broker.record.impaired[partition].insert(0, Period(message.sent_s, broker.now))
         await asyncio.sleep(self.latency_s)
         if entry is None or broker.is_cut(self.host, node):
             await asyncio.sleep(message.sent_s + timeout_s - broker.now)

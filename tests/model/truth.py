@@ -21,6 +21,8 @@ UNDER_WAY_S = 1.0
 """So long a delivery may take, as far as the lab knows."""
 HEALING_S = 1.0
 """The lab has proven a healing at most so long after the model has felt it."""
+LEVER_S = 0.25
+"""The lab knows only to this precision when a lever has taken effect, since it takes time to pull and to prove it."""
 SILENT_SHARE = 0.1
 """Twice the share of unanswered sends that makes a run unknown."""
 
@@ -39,9 +41,14 @@ class Truth:
         shape = self.scenario.shape
         is_done = message.handled_s is not None or not shape.consumers
         if message.is_readable or (shape.is_work_queue and message.received_s is not None):
-            return {KEPT if is_done else UNHANDLED}
+            has_expired = not is_done and message.expired_s is not None  # while it waited for its redelivery
+            return {UNHANDLED, EXPIRED} if has_expired else {KEPT if is_done else UNHANDLED}
         if message.copies and message.expired_s is not None:
-            return {KEPT if is_done else EXPIRED if message.passed is None else UNHANDLED}
+            if is_done:
+                return {KEPT}
+            return (
+                {UNHANDLED, EXPIRED} if self._looks_like_both(message) else {UNHANDLED if message.passed else EXPIRED}
+            )
         outcomes = {LOST}
         if shape.is_work_queue and self.faults_on_the_way(message):
             is_known = message.passed and ON_THE_WAY in message.passed.causes and not self._has_broker_faults()
@@ -49,6 +56,19 @@ class Truth:
         if self._has_reached_limit(message):  # it would be gone by now in any case
             outcomes.add(KEPT if is_done else EXPIRED)
         return outcomes
+
+    def _looks_like_both(self, message):
+        """Tell whether no history shows if the limit has removed an unhandled message before or after the group went
+        past it. Either the send that pushed it out had begun before a consumer got a later message, or a second copy of
+        another message, which no client need have seen, has helped to push it out."""
+        others = [other for other in self.record.messages.values() if other.partition == message.partition]
+        if message.passed is None:
+            return any(other.copies > 1 and message.sent_s <= other.sent_s <= message.expired_s for other in others)
+        return message.received_s is None and any(
+            other.sent_s <= message.overtaken_s
+            and message.expired_s <= (other.acknowledged_s or other.sent_s + TIMEOUT_S)
+            for other in others
+        )
 
     def _has_broker_faults(self):
         return any(hit.hosts & self.record.brokers for hit in self.record.hits)
@@ -72,7 +92,8 @@ class Truth:
         hosts = self.record.consumer_hosts | self.record.brokers
         hits = [hit for hit in self.record.hits if hit.hosts & hosts]
         under_way_s = UNDER_WAY_S + self.scenario.handling_s if self.scenario.shape.consumers > 1 else 0
-        return [hit for hit in hits if hit.overlaps(message.sent_s, message.overtaken_s + under_way_s)]
+        until_s = message.overtaken_s + under_way_s + LEVER_S
+        return [hit for hit in hits if hit.overlaps(message.sent_s - LEVER_S, until_s)]
 
     def may_be_passed_at_start(self, message):
         """Tell whether a group that starts at the end can have passed a message as it joined: for the first time, or
