@@ -11,11 +11,12 @@ from typing import Final
 
 import numpy as np
 
-from checkers.explanation.loss_times import IN_FLIGHT_NS, surviving_sends
+from checkers.explanation.loss_times import surviving_sends
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.leaderships import Leadership, leaderships
+from checkers.facts.message_order import IN_FLIGHT_NS
 from checkers.facts.serving_conditions import merge_spans, surely_disconnected, surely_down
 from checkers.history.columns import NEVER, OK, Int, Mask, mask_of
 

@@ -9,12 +9,9 @@ import numpy as np
 
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.message_order import first_of_later, passed_by_consumers, skipping_reads
+from checkers.facts.message_order import IN_FLIGHT_NS, first_of_later, passed_by_consumers, skipping_reads
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
 from checkers.history.meta import APPLICATION
-
-IN_FLIGHT_NS: Final = 1_000_000_000
-"""An acknowledgement that was on its way when a fault struck reaches its client at most this much later."""
 
 OVERTAKING_NS: Final = 100_000_000
 """By so much one member of a group may get a message ahead of an older one that is on its way to another member."""

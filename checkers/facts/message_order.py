@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import numpy as np
 
 from checkers.history.columns import HANDLE, NEVER, OK, POLL, READ, History, Int
+
+IN_FLIGHT_NS: Final = 1_000_000_000
+"""An acknowledgement that was on its way when a fault struck reaches its client at most this much later."""
 
 
 def first_of_later(history: History, queue: Int, rows: Int, others: Int, times: Int) -> Int:

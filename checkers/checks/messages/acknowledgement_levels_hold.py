@@ -17,10 +17,10 @@ import numpy as np
 
 from checkers.claims import Claims, Remedy
 from checkers.explanation.loss_faults import blames, causing_faults
-from checkers.explanation.loss_times import IN_FLIGHT_NS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, TAKES_STORE, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.message_order import IN_FLIGHT_NS
 from checkers.facts.term_leaders import acknowledgements
 from checkers.facts.text import send_text, value_text
 from checkers.history.columns import NEVER, OK, Int, Mask
