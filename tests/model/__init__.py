@@ -6,6 +6,7 @@
 | `partition`, `group`, `broker` | the model: replicated logs, the consumer group, and the cluster that faults hit |
 | `record` | what happened to each message, when and why; the model and its record import nothing from `checkers` |
 | `system` | the model behind the contract of system files |
+| `transactions`, `transaction_*` | what seeds with transactions add to the model, its file and the comparison |
 | `virtual_run` | the lab's own load, faults and drain against the model, in virtual time |
 | `answer`, `truth` | what the lab says about such a run, and what the record allows it to say |
 | `comparison`, `downtime` | the statements of that answer which the record contradicts |

@@ -13,6 +13,8 @@ NEVER_HANDLED_BOUND = 10
 
 DROP, SKIP, COPY, LATE = "drop", "skip", "copy", "late"
 STALL, STANDSTILL, HANG, SILENCE = "stall", "standstill", "hang", "silence"
+LOSE, SHOW, TEAR, FORGET, WITHHOLD = "lose commit", "show aborted", "tear", "forget progress", "withhold outputs"
+TRANSACTIONS_EVERY, TRANSACTIONS_REMAINDER = 12, 7
 
 
 @dataclass(frozen=True)
@@ -52,12 +54,25 @@ class Behaviour:
 
 
 @dataclass(frozen=True)
+class Transactions:
+    """The load sends in transactions. A broker that is not atomic may store half of one whose commit gets no answer."""
+
+    workload: str
+    is_atomic: bool
+    open_s: float  # how long each stays open
+
+
+@dataclass(frozen=True)
 class Defect:
     """A defect acts for `lasting_s` from the second `at_s` of the load on, on each `every`-th message.
 
     `drop` acknowledges a message and does not store it, `skip` lets the group pass one, `copy` stores one twice, `late`
     shows one to readers only after its successors, and `silence` never answers its send. `stall` acknowledges nothing,
     and `standstill` delivers nothing to the group. `hang` is a stall that begins with a fault of a broker, and stays.
+
+    These act on the ends of transactions. `lose commit` confirms a commit and aborts, `show aborted` commits
+    for an abort, and `tear` commits the first message alone. In a pipeline `forget progress` commits only the outputs,
+    and `withhold outputs` only the progress; both leave the commit without an answer.
     """
 
     kind: str
@@ -87,6 +102,7 @@ class Scenario:
     adaptive: tuple[str, ...] = ()
     defects: tuple[Defect, ...] = ()
     never_handled_bound: int = 0
+    transactions: Transactions | None = None
 
     @property
     def rate(self):
@@ -115,6 +131,10 @@ class Scenario:
         if shape.consumers:
             load |= {"consumers": shape.consumers, "handling": _duration(self.handling_s)}
         gates = {"send_ok": 20, "warm_send_ok": 0, "recovered_send_ok": 2, "attempts_per_fault": 0}
+        if self.transactions:
+            load |= {"workload": self.transactions.workload, "transaction_time": _duration(self.transactions.open_s)}
+            load |= {"clients": 2 * shape.hosts}
+            gates |= {"send_ok": 10}
         bounds = {"never_handled": self.never_handled_bound} if self.never_handled_bound else {}
         tables = {
             "name": "model",
@@ -139,6 +159,8 @@ def _duration(seconds):
 
 def scenario_of(seed):
     """Return the scenario of a seed. Each part has its own random numbers."""
+    if seed % TRANSACTIONS_EVERY == TRANSACTIONS_REMAINDER:
+        return scenario_with_transactions(seed)
     shape = _shape(random_stream(seed, "model", "shape"))
     rng = random_stream(seed, "model", "plan")
     kinds = _defect_kinds(random_stream(seed, "model", "defect kinds"), shape)
@@ -164,6 +186,30 @@ def scenario_of(seed):
     )
     most = max(1, int(scenario.behaviour.redelivery_s / 2 / scenario.handling_s))  # or leases would end in each batch
     return replace(scenario, behaviour=replace(scenario.behaviour, batch=min(scenario.behaviour.batch, most)))
+
+
+def scenario_with_transactions(seed):
+    """Return a scenario in which transactors send, and only the final read looks at their messages."""
+    rng, time_limit_s = random_stream(seed, "model", "transactions"), 12
+    transactions = Transactions(rng.choice(["transactions", "pipeline"]), rng.random() < 0.8, rng.choice([0.0, 0.3]))
+    is_pipeline, shape = transactions.workload == "pipeline", _shape(random_stream(seed, "model", "shape"))
+    shape = replace(shape, has_positions=shape.has_positions or is_pipeline, consumers=0, readers=0)
+    shape = replace(shape, is_work_queue=False, retention=None)
+    settings = {
+        "sync": rng.choice(["true", "true", "false"]),
+        "copies": rng.choice(["one", "majority", "majority"]) if shape.replicas > 1 else "one",
+        "acknowledge": "late",
+        "start": "earliest",
+        "fencing": rng.choice(["true", "false", "false"]),
+    }
+    faults = _faults(random_stream(seed, "model", "faults"), shape, time_limit_s)
+    if rng.random() < 0.35:  # a late request must arrive within a transaction
+        faults = tuple(Fault("hold:clients", round(at_s + rng.random(), 2), 2.5) for at_s in (1.5, 6.0))
+        transactions = replace(transactions, open_s=0.3)
+    kinds = rng.sample([LOSE, TEAR, *([FORGET, WITHHOLD] if is_pipeline else [SHOW])], rng.choice([0, 0, 1, 1, 2]))
+    defects = tuple(Defect(kind, rng.uniform(0, time_limit_s - 3), 3.0, every=rng.choice([3, 10])) for kind in kinds)
+    behaviour = _behaviour(random_stream(seed, "model", "behaviour"), shape)
+    return Scenario(seed, shape, behaviour, time_limit_s, settings, faults, defects=defects, transactions=transactions)
 
 
 def _shape(rng):

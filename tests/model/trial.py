@@ -8,6 +8,11 @@ from pathlib import Path
 from tests.model.answer import NO_CAUSE, Answer, answer_about
 from tests.model.comparison import COMPARISONS, wrong_advice
 from tests.model.scenario import DROP, SKIP, scenario_of
+from tests.model.transaction_truth import (
+    TransactionTruth,
+    wrong_advice_with_transactions,
+    wrong_statements_with_transactions,
+)
 from tests.model.truth import Truth
 from tests.model.virtual_run import recorded_run
 
@@ -43,11 +48,15 @@ def trial_of(seed, kept_in=None):
 
 
 def trial_with(scenario, kept_in=None):
+    truth_of, comparisons, compare_advice = Truth, COMPARISONS, wrong_advice
+    if scenario.transactions:
+        truth_of, comparisons = TransactionTruth, (wrong_statements_with_transactions,)
+        compare_advice = wrong_advice_with_transactions
     with tempfile.TemporaryDirectory(prefix="brokerlab-model-", dir=MEMORY) as folder:
         run, record = recorded_run(scenario, kept_in or Path(folder))
-        truth, answer = Truth(scenario, record), answer_about(run)
-        wrong = [statement for compare in COMPARISONS for statement in compare(truth, answer)]
+        truth, answer = truth_of(scenario, record), answer_about(run)
+        wrong = [statement for compare in comparisons for statement in compare(truth, answer)]
         if settings := answer.advised_settings:
             advised = scenario.with_settings(settings)
-            wrong += wrong_advice(truth, answer, Truth(advised, recorded_run(advised, Path(folder))[1]))
+            wrong += compare_advice(truth, answer, truth_of(advised, recorded_run(advised, Path(folder))[1]))
     return Trial(truth, answer, tuple(wrong))

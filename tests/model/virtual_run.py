@@ -24,8 +24,10 @@ from lab.workloads.handling import handle
 from nemesis.world import NodeState, PortState
 from tests.model.broker import STEP_S, Broker
 from tests.model.system import BROKER, SCENARIO, system_file_text
+from tests.model.transaction_system import FILE_ENDING
+from tests.model.transactions import ModelHolds, TransactionalBroker
 
-USERS_OF_THREADS = ("node_calls", "connection", "consumers")
+USERS_OF_THREADS = ("node_calls", "connection", "consumers", "transactors")
 SHORTCUTS = {
     "lab.run.runner._log_workers": lambda *_, **__: None,
     "lab.systems.files.system_file.SystemFile.method_mistakes": lambda *_: [],
@@ -40,7 +42,7 @@ the system file, and the counts for the status line."""
 def recorded_run(scenario, folder):
     """Carry out a scenario below a folder; return the lab's run, which has ended, and the model's record."""
     system_file = folder / "model.py"
-    system_file.write_text(system_file_text(scenario))
+    system_file.write_text(system_file_text(scenario) + (FILE_ENDING if scenario.transactions else ""))
     SCENARIO.set(scenario)
     checked = check_tables(scenario.plan_tables(system_file), NOWHERE)
     run_folder = RunDir.create(folder, checked.plan.name)
@@ -72,7 +74,7 @@ class InlineCalls:
 
     alive = False
 
-    def __init__(self, errors, enter):
+    def __init__(self, errors, enter=None):
         self._errors = errors
 
     async def call(self, call, timeout_s):
@@ -114,7 +116,8 @@ class ModelInfrastructure(SimulatedInfrastructure):
     def __init__(self, scenario, checked, folder):
         super().__init__(checked.plan, checked.topology, folder, checked.seed)
         topology, clock = checked.topology, self.clock
-        self.broker = Broker(scenario, topology.brokers, topology.clients, lambda: clock.now - BOOT_S)
+        make_broker = TransactionalBroker if scenario.transactions else Broker
+        self.broker = make_broker(scenario, topology.brokers, topology.clients, lambda: clock.now - BOOT_S)
         self.processes = ModelProcesses(self.hosts, checked.plan.simulation, self.broker)
         self.power = ModelPower(self.hosts, self.processes)
         self.network = ModelNetwork(self.network, self.broker)
@@ -195,6 +198,7 @@ class ModelPower(SimulatedPower):
 class ModelNetwork:
     def __init__(self, network, broker):
         self._network, self._broker, self._hits = network, broker, {}
+        self.holds = ModelHolds(network.holds, broker)
 
     def __getattr__(self, name):
         return getattr(self._network, name)

@@ -1,0 +1,61 @@
+"""Each defect of the model's transactions has its finding, and the comparison notices a wrong one."""
+
+from dataclasses import replace
+from functools import cache
+
+import pytest
+
+from tests.model.answer import Finding
+from tests.model.scenario import FORGET, LOSE, SHOW, TEAR, WITHHOLD, Defect, Fault, Transactions
+from tests.model.test_comparison import POWER_CUT
+from tests.model.transaction_truth import CHECK, wrong_transactions
+from tests.model.trial import trial_with
+
+CORRECT = replace(
+    POWER_CUT,
+    shape=replace(POWER_CUT.shape, partitions=2, readers=0),
+    settings=POWER_CUT.settings | {"sync": "true", "fencing": "true"},
+    faults=(),
+)
+HOLDS = (Fault("hold:clients", 1.0, 2.5), Fault("hold:clients", 5.0, 2.5))
+
+
+@cache
+def trial_of(workload, defect):
+    defects = (Defect(defect, 2.0, 3.0, every=3),)
+    return trial_with(replace(CORRECT, transactions=Transactions(workload, True, 0.0), defects=defects))
+
+
+def kinds_in(trial):
+    return {finding.kind for finding in trial.answer.violations if finding.check == CHECK}
+
+
+@pytest.mark.parametrize(
+    ("workload", "defect", "kind"),
+    [
+        ("transactions", LOSE, "committed-lost"),
+        ("transactions", SHOW, "rolled-back-visible"),
+        ("transactions", TEAR, "torn"),
+        ("pipeline", FORGET, "processed-twice"),
+        ("pipeline", WITHHOLD, "never-processed"),
+    ],
+)
+def test_a_defect_is_found(workload, defect, kind):
+    trial = trial_of(workload, defect)
+    assert (kind in kinds_in(trial), trial.wrong) == (True, ())
+
+
+def test_late_requests_break_transactions_unless_the_advice_is_followed():
+    fenced = replace(CORRECT, transactions=Transactions("transactions", True, 0.3), faults=HOLDS)
+    trials = (trial_with(replace(fenced, seed=seed).with_settings({"fencing": "false"})) for seed in range(2, 20))
+    broken = next(trial for trial in trials if kinds_in(trial))  # the late request must arrive within a transaction
+    assert (broken.answer.advised_settings, broken.wrong) == ({"fencing": "true"}, ())
+    fenced = broken.truth.scenario.with_settings(broken.answer.advised_settings)
+    assert trial_with(fenced).answer.summary.verdict == "valid"
+
+
+def test_a_finding_that_is_missing_or_invented_is_noticed():
+    trial = trial_of("pipeline", FORGET)
+    answer = replace(trial.answer, violations=(Finding(CHECK, "never-processed", "transactor-0 skipped input 0"),))
+    noticed = {kind for kind, _ in wrong_transactions(trial.truth, answer)}
+    assert noticed >= {"missed processed-twice", "false never-processed"}
