@@ -29,7 +29,8 @@ class KafkaInContainers(shipped.System):
         other = "zookeeper" if self._has_zookeeper else "controller"
         self.roles = (Role("broker", after=[other], restarts=self._has_zookeeper), Role(other))
         if self._has_zookeeper:
-            self.hand_over = None  # only KRaft forwards the requests to the controller
+            # Only KRaft forwards the requests to the controller.
+            self.hand_over = None  # type: ignore[method-assign, assignment]
             self.election_s += int(survey.settings["zookeeper.session.timeout.ms"]) / 1000
         self.access_by_node = {name: self._access(member, services[name]) for name, member in survey.members.items()}
 
