@@ -25,6 +25,8 @@ EVERYTHING: Final = "*"
 EXTENSION: Final = 2  # how many times the deadline a replica gets in addition, as long as it catches up
 COPYING_S: Final = 5.0
 """Replicas that report unequal amounts are taken to be copying until none of these has changed for so long."""
+LAST_TRY: Final = Duration.seconds(5)
+"""For so long the lab still tries to use a group that did not become Ready, or to read a topic that no replica has."""
 STALLED: Final = 0.25  # part of the deadline: a replica that has not caught up at all for so long is stalled
 
 
@@ -213,13 +215,23 @@ class DrainPhase:
 
     async def _read_back(self, outcome: Outcome, turn: int) -> None:
         outcome.ready = await self._wait_until_ready()
-        budget_ns = self._clock.monotonic_ns() + self._bounds.budget.ns
+        is_gone = not any(outcome.ready.values()) and self._lacks_topic(await self._cluster.views())
+        budget = min(self._bounds.budget, LAST_TRY) if is_gone else self._bounds.budget
+        budget_ns = self._clock.monotonic_ns() + budget.ns
         await self._sentinels(outcome, budget_ns)
         self._waits.note("not everything is read back", budget_ns)
         await self._drain(outcome, budget_ns, turn)
         views = await self._caught_up_views(outcome, budget_ns)
         self._waits.end()
         await self._dumps(views, outcome, turn)
+
+    def _lacks_topic(self, views: Mapping[str, Views]) -> bool:
+        """Return whether every member of every group answers that it does not have the topic. A broker for publish and
+        subscribe still acknowledges an end marker then, which no read will ever return."""
+        answers = [
+            views[group.name].get(node) for group in self._topology.groups for node in self._cluster.members(group)
+        ]
+        return bool(answers) and all(view is not None and view.lacks_topic for view in answers)
 
     # --- D4
 
@@ -309,7 +321,7 @@ class DrainPhase:
             await self._clients.place_sentinels(ready_queues, deadline_ns, self._counter) if ready_queues else ((), ())
         )
         if other_queues:
-            short_deadline_ns = self._clock.monotonic_ns() + Duration.seconds(5).ns
+            short_deadline_ns = self._clock.monotonic_ns() + LAST_TRY.ns
             self._waits.note("a last message is not acknowledged", min(short_deadline_ns, deadline_ns))
             late_sentinels, late_missing = await self._clients.place_sentinels(
                 other_queues, min(short_deadline_ns, deadline_ns), self._counter

@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
+import msgspec
 import pytest
 
 from lab.plans.duration import Duration
@@ -524,3 +525,23 @@ def test_unequal_amounts_are_waited_for_and_prove_nothing(
     ((ok, detail),) = [(ok, detail) for rule, _, ok, detail, _ in steps.all if rule == "D4"]
     assert ok
     assert remark in detail if remark else detail == "ready for 1ms"
+
+
+@pytest.mark.parametrize(("lacking", "waits_long"), [(GROUP.nodes, False), (GROUP.nodes[:1], True)])
+def test_a_topic_that_no_replica_has_is_not_read_for_long(lacking: Collection[str], waits_long: bool) -> None:
+    """A broker for publish and subscribe acknowledges the end marker without a subscription, and keeps nothing."""
+    allowed_s = []
+
+    class Forgetful(FakeCluster):
+        async def views(self) -> Mapping[str, Views]:
+            views = (await super().views())[GROUP.name]
+            emptied = {node: replace(views[node], lacks_topic=True, leads=False) for node in lacking}
+            return {GROUP.name: {**views, **emptied}}
+
+    class Timed(FakeClients):
+        async def drain(self, round_number, sentinels, deadline_ns):
+            allowed_s.append((deadline_ns - LoopClock.monotonic_ns()) / 1e9)
+            return await super().drain(round_number, sentinels, deadline_ns)
+
+    drained(Forgetful(), Timed(), bounds=msgspec.structs.replace(BOUNDS, budget=Duration.parse("1h")))
+    assert [seconds > 60 for seconds in allowed_s] == [waits_long] * 2
