@@ -189,5 +189,6 @@ def redeliveries_text(facts: Facts, records: Sequence[Record]) -> str:
         for fault, count in by_fault.most_common()
     }
     if len(causes) == 1:
-        return f"{many(total, 'message')} came again {next(iter(causes))}."
-    return f"{total:,} messages came again: {joined([f'{count:,} {cause}' for cause, count in causes.items()], 3)}."
+        return f"{many(total, 'message')} {'was' if total == 1 else 'were'} redelivered {next(iter(causes))}."
+    counts = joined([f"{count:,} {cause}" for cause, count in causes.items()], 3)
+    return f"{total:,} messages were redelivered: {counts}."

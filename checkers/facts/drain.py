@@ -218,10 +218,10 @@ def _sentinel_doubts(history: History, sentinel: int | None, last_change: tuple[
     """Return why the sentinel in this row of `Sends` does not mark the end of its queue, if it does not. It proves
     nothing about faults, healings and sends that came after it."""
     if sentinel is None:
-        return [f"D5: no sentinel of this queue was {history.meta.words.acknowledged}"]
+        return [f"D5: no end marker of this queue was {history.meta.words.acknowledged}"]
     changed, change_text = last_change
     if history.time_of(int(history.sends.invoked[sentinel])) < changed:
-        return [f"D5: the sentinel was sent before {change_text}"]
+        return [f"D5: the end marker was sent before {change_text}"]
     return []
 
 
@@ -248,9 +248,9 @@ def _drain_round(history: History, rows: Int, number: int, sentinel: int | None)
         return _Round(attempts, complete, f"D6: drain {number} did not run to its end")
     read = _entry_rows(reads, complete)
     if sentinel is None or not len(hits := read[entries.value[read] == sends.value[sentinel]]):
-        return _Round(attempts, complete, f"D6: drain {number} never saw the sentinel")
+        return _Round(attempts, complete, f"D6: drain {number} never saw the end marker")
     if reads.begin[complete].max() < sends.end[sentinel]:
-        return _Round(attempts, complete, f"D6: drain {number} had begun before the sentinel was answered")
+        return _Round(attempts, complete, f"D6: drain {number} had begun before the end marker was answered")
     return _Round(attempts, complete, sentinel_offset=int(entries.offset[hits].max()))
 
 

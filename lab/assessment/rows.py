@@ -27,7 +27,9 @@ AFTER_HEAL: Final = "after heal"
 NO_OUTAGE: Final = (None, "none visible", "no data")
 PRODUCERS: Final = "producers"
 CONSUMERS: Final = "consumers"
-_ASIDES: Final = re.compile(r"For the same messages |[\d,]+ messages? came again |This machine had no processor ")
+_ASIDES: Final = re.compile(
+    r"For the same messages |[\d,]+ messages? (?:was|were) redelivered |This machine had no processor "
+)
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
 _SHARED_REASON: Final = ("The cluster ", "The brokers ")
 """Begins the sentence that follows the losses of several partitions and names the setting behind them."""

@@ -42,8 +42,8 @@ def count_redeliveries(facts: Facts, groups: Sequence[str], findings: Findings) 
     bound = history.meta.bounds.redelivered
     if bound is not None and total > bound:
         value, event = value_text(history, examples[0][0]), examples[0][1]
-        came = "1 message came" if total == 1 else f"{total:,} messages came"
-        text = f"{came} again, allowed are {bound:,}; the first was {value} at {history.time_of(event) / 1e9:.3f} s"
+        count = "1 redelivery" if total == 1 else f"{total:,} redeliveries"
+        text = f"{count}, allowed are {bound:,}; the first was {value} at {history.time_of(event) / 1e9:.3f} s"
         fault = max(table, key=lambda row: row["messages"])["fault"]
         findings.found(
             Anomaly("redelivered-exceeded", Severity.VIOLATION, text, values=(value,), ops=(event,), core=(event,),
