@@ -19,7 +19,8 @@ from nemesis.world import Pair, RoleReport, World
 
 PROBES_MAX: Final = 12
 NOT_ABANDONED: Final = (
-    "no client gave up a request on a held connection, so none arrived late; a hold must outlast the clients' timeouts"
+    "no client gave up a request by closing its held connection, so none is known to have arrived after its retry; "
+    "a hold must outlast the clients' timeouts"
 )
 ALL_CUT: Final = "other faults cut all its links when it was healed, so no request was seen to arrive late"
 
