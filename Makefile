@@ -30,6 +30,8 @@ HEADLINES += 'tests/live/test_partition_matrix.py::test_only_an_asynchronous_mas
 HEADLINES += 'tests/live/test_other_systems.py::test_a_search_finds_that_a_broker_does_not_sync_as_its_file_promises[False]'
 # synced data survives a power cut
 HEADLINES += 'tests/live/test_power_loss.py::test_what_was_synced_outlives_the_power[synced]'
+# a user's Go program under lab try, red and green
+HEADLINES += tests/live/test_frameworks.py
 # a compose file, with a power cut
 HEADLINES += tests/live/test_compose_runs.py::test_a_power_cut_shows_unsynced_messages_and_the_users_things_are_safe
 
@@ -67,7 +69,7 @@ test-clusters: bytecode
 test-others: bytecode
 	$(LOW_PRIORITY) env $(PYTEST) -n 4 $(OTHERS)
 
-test-headlines: tools ## one real run each of NATS, Kafka, Apache RocketMQ, gRPC load, the partition matrix and a power cut
+test-headlines: tools ## one real run each of NATS, Kafka, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut
 	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 $(HEADLINES)
 
 coverage: tools ## the lines and branches that the tests without clusters reach, in build/coverage/index.html; TESTS=… picks others
