@@ -230,7 +230,8 @@ def participants(facts: Facts, group: str, at: int) -> Participants:
         if change.group == group and change.time <= at:
             voters, quorum = change.voters, change.quorum
     if configured.needed_replicas is not None and configured.needed_replicas != configured.votes:
-        quorum = configured.needed_replicas
+        added = max(0, len(voters) - len(configured.electors))  # more members need not tolerate more failures
+        quorum = min(configured.needed_replicas + added, len(voters))
     elif not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections
         quorum = min(max(quorum, configured.copies), len(voters))
     needed_roles = tuple((tuple(meta.roles.get(role, ())), count) for role, count in configured.needed_roles.items())
