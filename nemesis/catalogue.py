@@ -34,6 +34,7 @@ from typing import Final
 
 from nemesis import vocabulary
 from nemesis.block import Block
+from nemesis.broker_groups import AddGroup, RemoveGroup
 from nemesis.clock import Clock
 from nemesis.corrupt import Corrupt
 from nemesis.degraded_link import DegradedLink, Direction, parse_impairment
@@ -139,7 +140,7 @@ class FaultSpec:
         for name in self.watched:
             if name not in (*nodes, *groups):
                 raise unknown_word(self.text, "target", name, [*nodes, *groups, *WORDS])
-        if self.effects.has(Effect.ADDS_MEMBER):  # nobody has started the new node yet, and its group decides which
+        if self.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP):  # these name no node
             known, words = [*groups], []
         else:
             known, words = [*nodes, *groups], [*WORDS]
@@ -410,6 +411,8 @@ _PARSERS: Final[Mapping[str, Callable[[_Request], FaultSpec]]] = {
     "transfer": lambda request: request.spec(Transfer),
     "add": _parse_add,
     "remove": _parse_remove,
+    "add-group": lambda request: request.spec(lambda _: AddGroup(request.word), {}, (request.word,)),
+    "remove-group": lambda request: request.spec(lambda _: RemoveGroup(request.word), {}, (request.word,)),
 }
 """For each kind, the function that reads its options and builds it."""
 

@@ -48,6 +48,10 @@ class Effect(StrEnum):
     """The target joins a group."""
     REMOVES_MEMBER = "removes-member"
     """The target leaves its group and may be stopped. Its store no longer counts as a copy."""
+    ADDS_GROUP = "adds-group"
+    """The targets are a group of brokers that gets its first queues of the topic."""
+    REMOVES_GROUP = "removes-group"
+    """The targets are a group of brokers that gets no more sends, and is stopped. Its stores stay."""
     FINALIZES_UPGRADE = "finalizes-upgrade"
     """The nodes begin to use what their earlier version lacks, which excuses no failure of the service."""
 
@@ -75,6 +79,8 @@ class Need(StrEnum):
     """The system's leader hands over on request."""
     MEMBERSHIP = "membership"
     """The system can add and remove members of a group."""
+    BROKER_GROUPS = "broker-groups"
+    """Name servers tell the clients which groups of brokers have the topic."""
     FINAL_STEP = "final-step"
     """An upgrade of the system ends with a step that raises the levels of its features."""
 

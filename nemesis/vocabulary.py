@@ -417,6 +417,27 @@ KINDS: Final = (
         effects=Effects.of(*_REMOVAL, permanent=True),
         effects_with={"back=yes": Effects.of(*_REMOVAL)},
     ),
+    Kind(
+        "add-group",
+        "RocketMQ: the topic is created on a further group of brokers, and the clients follow the routes. That group "
+        "is one of cluster.groups, and runs without the topic until then",
+        "",
+        "every name server that answers lists the group as writable",
+        "add-group:broker-b",
+        target="broker-b",
+        effects=Effects.of(Effect.ADDS_GROUP, Need.BROKER_GROUPS, permanent=True),
+    ),
+    Kind(
+        "remove-group",
+        "RocketMQ: a group of brokers loses its write permission, and is stopped when its messages are consumed. After "
+        "the load it is started again to be read",
+        "",
+        "the name servers list the group as read-only, and then not at all",
+        "remove-group:broker-b",
+        target="broker-b",
+        grave=True,
+        effects=Effects.of(Effect.REMOVES_GROUP, Need.BROKER_GROUPS, permanent=True),
+    ),
 )
 """All kinds of faults."""
 

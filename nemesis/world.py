@@ -268,6 +268,34 @@ class Configuration:
     committed: bool = True
 
 
+class BrokerGroups(Protocol):
+    """Groups of brokers that each hold some queues of the load's topic. Levers raise LeverError."""
+
+    def nodes(self, group: str) -> Sequence[str]:
+        """The brokers of a group."""
+        ...
+
+    def is_used(self, group: str) -> bool:
+        """Whether the group has the topic, and was not closed."""
+        ...
+
+    async def routes(self, group: str) -> Mapping[str, str]:
+        """What each name server that answers says about the group's queues; see `nemesis.broker_groups`."""
+        ...
+
+    async def open(self, group: str) -> str:
+        """Create the topic on the group; return what was done."""
+        ...
+
+    async def close(self, group: str) -> str:
+        """Have the name servers route no more sends to the group; return what was done."""
+        ...
+
+    async def await_consumed(self, group: str) -> str:
+        """Wait until a closed group gets no more messages, and consumers have committed all; return how many."""
+        ...
+
+
 class Members(Protocol):
     """Groups that elect their leader by majority: who belongs to them, and who leads. Levers raise LeverError."""
 
@@ -340,6 +368,7 @@ class World:
     ports: PortFilter | None = None  # None: single ports cannot be blocked
     restarts: Restarts | None = None  # None: nodes cannot be restarted as an operator would do it
     holds: HeldConnections | None = None  # None: single connections cannot be held
+    broker_groups: BrokerGroups | None = None  # None: no name servers tell which groups have the topic
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -27,13 +27,15 @@ class Effect(StrEnum):
     TRANSFERS_LEADERSHIP = "transfers-leadership"
     ADDS_MEMBER = "adds-member"
     REMOVES_MEMBER = "removes-member"
+    ADDS_GROUP = "adds-group"
+    REMOVES_GROUP = "removes-group"
     FINALIZES_UPGRADE = "finalizes-upgrade"
 
 
 SILENCES: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS)
 """The target answers nothing until it is started or resumed. A node that was removed may still answer."""
 
-STOPS_WORK: Final = (*SILENCES, Effect.RESTARTS_PROCESS, Effect.REMOVES_MEMBER)
+STOPS_WORK: Final = (*SILENCES, Effect.RESTARTS_PROCESS, Effect.REMOVES_MEMBER, Effect.REMOVES_GROUP)
 """The target may not work at all while the fault lasts."""
 
 TAKES_STORE: Final = (Effect.LOSES_STORE, Effect.REMOVES_MEMBER)

@@ -19,6 +19,7 @@ from typing import Final
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES, SILENCES, STOPS_WORK, TOLERATED, Effect
 from checkers.facts.fault_windows import Proof, Window
+from checkers.facts.group_changes import added_at
 from checkers.facts.observations import SIDE_CHANNEL, Route, Status, parse_integer
 from checkers.history.columns import NEVER
 
@@ -272,6 +273,9 @@ def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> li
     wanted = set(names) | {facts.history.meta.host_of(name) for name in names}
     windows = [window for window in facts.windows if _may_disturb(window, wanted)]
     outages = [(node, exited, ready) for node, exited, ready in exits(facts) if node in wanted]
+    for name, group in facts.history.meta.groups.items():  # without the topic a group serves as little as when down
+        if added := added_at(facts, name):
+            outages += [(node, 0, added) for node in group.nodes if node in wanted]
     states = []
     for low, high in pairwise(_instants_of_change(windows, outages, begin, end)):
         active = [window for window in windows if window.inject_begin < high and last_effect(window) > low]

@@ -11,7 +11,7 @@ from typing import Final
 
 from checkers.claims import Claims
 from checkers.explanation.formatting import many
-from nemesis.effects import Effect, Effects
+from nemesis.effects import Effect, Effects, Need
 from nemesis.vocabulary import BY_WORD, DRAWN, effects_of, kind_of
 
 SLOW_DISK: Final = "disk,how=slow"
@@ -67,7 +67,7 @@ def envelope_for(claims: Claims) -> Envelope:
     alone: set[str] = set()
     for family in (*BY_WORD, SLOW_DISK):
         effects = effects_of(family)
-        if effects.has(Effect.PROMOTES, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER, Effect.FINALIZES_UPGRADE):
+        if effects.has(Effect.PROMOTES, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER, Need.BROKER_GROUPS, Need.FINAL_STEP):
             continue  # the members, their roles and their features are left to the system
         if (reach := _reach(claims, effects)) is None:
             left_out[family] = _why_left_out(claims, effects)

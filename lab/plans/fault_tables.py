@@ -6,7 +6,7 @@ from msgspec import Meta, Struct, field
 
 from lab.plans.duration import Duration
 from lab.plans.key_doc import Setting, key_doc
-from nemesis.effects import Effect
+from nemesis.effects import Effect, Need
 from nemesis.vocabulary import effects_of
 
 FAILOVER: Final = "failover"
@@ -116,8 +116,8 @@ class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 def waits_for_cluster(steps: tuple[FaultStep, ...], nemesis: Nemesis) -> bool:
     """Return whether one of these faults begins or ends when the cluster has reached a state, as a roll does."""
     texts = (*(step.kind for step in steps), *(() if nemesis.adaptive else nemesis.faults))
-    has_roll = any(effects_of(text).has(Effect.RESTARTS_PROCESS) for text in texts)
-    return has_roll or any(step.until or step.await_service is not None for step in steps)
+    takes_long = any(effects_of(text).has(Effect.RESTARTS_PROCESS, Need.BROKER_GROUPS) for text in texts)
+    return takes_long or any(step.until or step.await_service is not None for step in steps)
 
 
 def spec_of(step: FaultStep) -> str:

@@ -1,5 +1,6 @@
 """The nodes and hosts of a plan, by name. Each node has a host of its own, with the same name. Pure."""
 
+import contextlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from string import ascii_lowercase
@@ -9,7 +10,7 @@ import msgspec
 from checkers.explanation.formatting import many, plural
 from lab.plans.fault_tables import spec_of
 from lab.plans.plan import BROKER, CONTROLLER, HELPER, Plan, Setting
-from nemesis.catalogue import effects_of
+from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect, Need
 from nemesis.world import Part, Role
 
@@ -184,6 +185,15 @@ def partition_name(number: int) -> str:
 
 def _numbered(role: str, count: int) -> tuple[str, ...]:
     return tuple(f"{role}-{number + 1}" for number in range(count))
+
+
+def groups_of_faults(plan: Plan, *effects: Effect) -> tuple[str, ...]:
+    """Return the groups of brokers that the plan's own faults with one of these effects name."""
+    names: list[str] = []
+    for text in (text for text in map(spec_of, plan.fault) if effects_of(text).has(*effects)):
+        with contextlib.suppress(CatalogueError):  # the check of that fault reports it
+            names += parse(text).names
+    return tuple(dict.fromkeys(names))
 
 
 def disk_of(plan: Plan) -> str:

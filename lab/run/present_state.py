@@ -58,7 +58,7 @@ class PresentState:
     def is_level(self) -> bool:
         """Return whether every replica answers, follows one leader, and has all that this leader had at some time since
         the last fault."""
-        return all([self._is_level(group) for group in self._cluster.topology.groups])  # noqa: C419 - each sets a goal
+        return all([self._is_level(group) for group in self._cluster.roles.used_groups()])  # noqa: C419 - each sets a goal
 
     def _is_level(self, group: Group) -> bool:
         views = self._views(group)

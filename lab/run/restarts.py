@@ -164,7 +164,7 @@ class NodeRestarts:
         reasons = [
             f"{node} does not answer" for node, port in zip(others, ports, strict=True) if port is not PortState.ANSWERS
         ]
-        for group in topology.groups:
+        for group in roles.used_groups():
             reasons += reasons_not_level(
                 group, roles.members(group), views[group.name], routed, goals, declaration.words,
                 has_leaders=cluster.system.has_leaders,

@@ -6,11 +6,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from lab.generator.threads import client_reports
-from lab.plans.topology import NAMESRV, PROXY, Group, controller_parts
+from lab.plans.topology import NAMESRV, PROXY, Group, controller_parts, groups_of_faults
 from lab.run.readiness import RoutedLeaders, reasons_not_ready
 from lab.run.replica_progress import ReplicaProgress
 from lab.run.running_cluster import RunningCluster
 from lab.systems.contract import View, Views
+from nemesis.effects import Effect
 from nemesis.world import NodeState, Part, Role, RoleReport
 
 KNOWN_ROLES = {NAMESRV: Role.NAME_SERVER, PROXY: Role.PROXY}
@@ -27,9 +28,14 @@ class Roles:
         self.topic = cluster.plan.load.topic  # the one whose leaders count
         self.progress = ReplicaProgress()
         self.left: list[str] = []  # nodes that were removed from their group and not added again
+        self.unused_groups = set(groups_of_faults(cluster.plan, Effect.ADDS_GROUP))  # not added yet, or removed
         self.client_state: Callable[[str], NodeState] = lambda host: NodeState.RUNNING
         self._taken: set[str] = set()  # spares that have been given to a caller
         self._replicas: dict[str, tuple[str, ...]] = {}
+
+    def used_groups(self) -> list[Group]:
+        """Return the groups that shall take sends now."""
+        return [group for group in self._cluster.topology.groups if group.name not in self.unused_groups]
 
     def replicas(self, group: Group) -> tuple[str, ...]:
         """Return the brokers that held a group when the cluster had started."""

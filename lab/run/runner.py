@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from checkers.facts.group_changes import LATE_GROUPS
 from lab.cluster.manifest import clean
 from lab.errors import InterruptedJudgingError, SetupError
 from lab.generator.faults import fault_schedule, with_leader
@@ -376,6 +377,8 @@ class Run:
         meta = meta_value(self.cluster, self.run_id, self.seed, len(self.threads))
         self._gates = meta["gates"]
         self.record.meta(meta)
+        if late := sorted(self.cluster.roles.unused_groups):
+            self.record.note(LATE_GROUPS, late)
 
     async def _start_monitoring(self) -> MonitoringProcess | None:
         """Start the plan's monitoring, if it has one."""

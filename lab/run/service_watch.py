@@ -49,7 +49,7 @@ class SteadyCounts:
             self._first_ns = None
         if now_ns < self._from_ns:
             self._marks = counts
-        elif all(count > self._marks[group] for group, count in counts.items()):
+        elif all(count > self._marks.get(group, 0) for group, count in counts.items()):
             self._marks, self._last_ns = counts, now_ns
             self._first_ns = now_ns if self._first_ns is None else self._first_ns
         return self._first_ns is not None and self._last_ns - self._first_ns >= length_ns
@@ -173,7 +173,7 @@ class ServiceWatch:
         )
 
     def _by_group(self, by_queue: Iterable[Mapping[str, int]]) -> dict[str, int]:
-        totals = dict.fromkeys((group.name for group in self._cluster.topology.groups), 0)
+        totals = dict.fromkeys((group.name for group in self._cluster.roles.used_groups()), 0)
         for counts in by_queue:
             for name, count in counts.items():
                 if (group := Queue.parse(name).group) in totals:

@@ -18,6 +18,7 @@ from lab.plan_checks.simulation import refuse_simulated
 from lab.plans.topology import Group, site_latencies
 from lab.recording.randomness import random_stream
 from lab.recording.rundir import RunDir
+from lab.run.broker_groups import GroupOperator
 from lab.run.guarantees import SendGuarantees
 from lab.run.local_infrastructure import LocalInfrastructure
 from lab.run.members import Members
@@ -120,7 +121,7 @@ class TestCluster:
     def world(self, now_ns: Callable[[], int]) -> World:
         """Return what the nemesis acts on; ``now_ns`` is the clock of the history."""
         infrastructure, active_faults = self.infrastructure, self._active_faults
-        election_logs = self.system.abilities.election_logs
+        election_logs, group_calls = self.system.abilities.election_logs, self.system.abilities.group_calls
         active_faults.worsen(ZONES, self._zone_links())
         return World(
             ledger=active_faults,
@@ -144,6 +145,7 @@ class TestCluster:
             elections=None if election_logs is None else election_logs.feed(),
             watch=NodeWatch(self, self.roles, self.folder.node),
             restarts=self.restarts,
+            broker_groups=None if group_calls is None else GroupOperator(self, self.roles, group_calls),
         )
 
     def _zone_links(self) -> dict[Pair, Impairment]:

@@ -236,6 +236,22 @@ class Listing:
     queues: int
 
 
+class GroupCalls(Protocol):
+    """The ability to take a group of brokers out of the routes of the load's topic."""
+
+    async def access(self, namesrv: str, group: str) -> str | None:
+        """Return how a name server lists the group, in the words of `nemesis.broker_groups`; None without an answer."""
+        ...
+
+    async def refuse_writes(self, namesrv: str, group: str) -> None:
+        """Have a name server list the group as read-only. Raises LeverError."""
+        ...
+
+    async def counts(self, leader: View) -> tuple[int, int]:
+        """Return how many messages a group holds, and how many of them the load's consumers have not committed."""
+        ...
+
+
 class Routes(Protocol):
     """The ability of name servers to tell clients where the leaders are."""
 
@@ -346,6 +362,7 @@ class Abilities:
     step_down: Callable[[str], Awaitable[str]] | None = None
     """Has a leader give up all that it leads to any other node, before its restart. Raises LeverError."""
     routes: Routes | None = None
+    group_calls: GroupCalls | None = None
     consumer_groups: ConsumerGroups | None = None
     consuming_removes: bool = False
     """Whether a consumer group takes the messages that it acknowledges out of their queue."""

@@ -98,6 +98,10 @@ class ClientProcess(ABC):
         self.number = context.first_process + thread
         self.retired = 0
 
+    async def routed_queue(self, planned: Queue) -> Queue:
+        """Return the queue to which a send goes: the planned one, unless a fault has taken its group out of service."""
+        return planned
+
     @abstractmethod
     async def send(self, queue: Queue, body: bytes, *, roaming: bool, is_late: bool) -> Completion:
         """Send one message, and return how that ended. With ``roaming`` the library chooses the queue; a client that

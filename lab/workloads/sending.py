@@ -23,7 +23,7 @@ async def send_loop(process: ClientProcess, load_clock: LoadClock, schedule: Ite
         if not await load_clock.until(op.at_ns):
             return
         value = value_of(process.context.run, process.thread, op.counter)
-        await send_one(process, op.f, op.queue, value, intended=intended_zero + op.at_ns)
+        await send_one(process, op.f, await process.routed_queue(op.queue), value, intended=intended_zero + op.at_ns)
 
 
 async def send_late(process: ClientProcess, load_clock: LoadClock, queue: Queue) -> None:

@@ -18,6 +18,7 @@ from checkers.checks.service.name_server_disagreement import disagreements, list
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.group_changes import added_at
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
 from checkers.facts.serving_conditions import has_unknown_cut, is_process_fault, last_effect
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
@@ -128,8 +129,10 @@ class _Judge:
     def group(self, group: str) -> None:
         """Judge all answers about one group."""
         known = [term for term in self._terms.get(group, ()) if len(term.leaders) == 1 and term.served is not None]
+        added = added_at(self._facts, group)
+        routes = [route for route in self._routes if not added or route.asked - self._bound(route) >= added]
         mine = [
-            route for route in self._routes
+            route for route in routes
             if group in self._meta.topics.get(route.topic, {}) and route.asked >= self._facts.span.load_begin
         ]  # fmt: skip
         self._index_terms(group, known)

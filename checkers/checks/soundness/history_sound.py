@@ -16,6 +16,7 @@ from checkers.facts.client_waits import ClientWaits
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import wanted_faults
+from checkers.facts.group_changes import added_at, is_removed
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
 from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
@@ -316,13 +317,15 @@ def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
     group_of = send_groups(facts)
     for number, name in enumerate(sorted(history.meta.groups)):
         mine = good & (group_of == number)
-        before = int(np.count_nonzero(mine & (when < first)))
+        is_late = added_at(facts, name) > 0  # such a group must show as many sends, but cannot before the first fault
+        before = int(np.count_nonzero(mine if is_late else mine & (when < first)))
+        period = "after its addition" if is_late else "before the first fault"
         gate(
             f"warm_send_ok {name}", before, gates.warm_send_ok,
-            message=f"before the first fault only {before} sends to {name} were {history.meta.words.acknowledged}; "
+            message=f"{period} only {before} sends to {name} were {history.meta.words.acknowledged}; "
             f"{gates.warm_send_ok:g} are needed",
         )  # fmt: skip
-        if last is not None:
+        if last is not None and not is_removed(facts, name):
             after = int(np.count_nonzero(mine & (when > last) & (when <= facts.span.load_end)))
             gate(
                 f"recovered_send_ok {name}", after, gates.recovered_send_ok,

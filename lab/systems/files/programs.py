@@ -115,6 +115,7 @@ def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
     }
     if plan.load.queues > 1:
         refused = dict.fromkeys(kinds_with(Need.PROMOTION), "the topic has several partitions") | refused
+    refused |= dict.fromkeys(kinds_with(Need.BROKER_GROUPS), "it is for RocketMQ's groups; write add or remove")
     if missing := [method for method in ("features", "finalize") if not file.has(method)]:
         refused |= dict.fromkeys(kinds_with(Need.FINAL_STEP), f"{file.name} has no method {missing[0]}()")
     for node, program in _sample_programs(file, plan):

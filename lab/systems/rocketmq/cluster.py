@@ -22,6 +22,7 @@ from lab.systems.rocketmq.consumer_group_state import ConsumerGroupState
 from lab.systems.rocketmq.description import description
 from lab.systems.rocketmq.dump import ReplicaLogs
 from lab.systems.rocketmq.elections import ElectionFeed
+from lab.systems.rocketmq.group_calls import RocketMQGroups
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.rocketmq.promotion import SlavePromotion
 from lab.systems.rocketmq.proxies import APACHE_STARTS, prepare_proxy
@@ -88,6 +89,7 @@ class RocketMQ:
             membership=None if is_appointed else nodes,
             changes=NodeChanges(topology, nodes),
             routes=nodes,
+            group_calls=RocketMQGroups(plan, nodes),
             consumer_groups=ConsumerGroupState(plan, topology, nodes, logs.dumps),
             election_logs=None if is_appointed else self,
             read_topic=topics.read,

@@ -336,6 +336,17 @@ class PythonSystem:
             return {} if error.code == ResponseCode.TOPIC_NOT_EXIST else None
         return listings(route, self.node_at)
 
+    async def permissions(self, namesrv: str, topic: str) -> dict[str, int] | None:
+        """Return the permission bits of the topic's queues by group; None if the name server does not tell."""
+        route = await answer_of(self._admin().route_data_at(namesrv, topic))
+        return None if route is None else {one["brokerName"]: int(one["perm"]) for one in route.get("queueDatas", [])}
+
+    async def wipe_write_permission(self, namesrv: str, group: str) -> None:
+        """Do what `mqadmin wipeWritePerm` does at one name server. Raises LeverError."""
+        answer = await self._call(namesrv, request(RequestCode.WIPE_WRITE_PERM_OF_BROKER, {"brokerName": group}))
+        if answer is None or answer.code != ResponseCode.SUCCESS:
+            raise LeverError(f"{namesrv} did not take the write permission from {group}")
+
     # --- groups that elect their leader
 
     async def add_member(self, leader: str, node: str) -> str:

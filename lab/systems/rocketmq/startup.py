@@ -4,10 +4,11 @@ import asyncio
 from typing import Final
 
 from lab.plans.plan import MASTER_SLAVE, Plan
-from lab.plans.topology import Group, Topology
+from lab.plans.topology import Group, Topology, groups_of_faults
 from lab.systems.contract import Startup
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.rocketmq.views import count_caught_up
+from nemesis.effects import Effect
 
 TOPICS_PER_STEP: Final = 100
 """How many topics are created before the caller can check its deadline."""
@@ -17,7 +18,8 @@ async def set_up(plan: Plan, topology: Topology, nodes: PythonSystem, startup: S
     """Return when clients can send and slaves follow. Raises SetupError at the time limit."""
     topics, topic = Topics(plan, nodes), plan.load.topic
     is_appointed = plan.cluster.mode == MASTER_SLAVE  # else groups elect, or a controller appoints
-    for group in topology.groups:
+    late = groups_of_faults(plan, Effect.ADDS_GROUP)
+    for group in (group for group in topology.groups if group.name not in late):
         while True:
             began, made = startup.clock.monotonic(), topics.made
             leader = group.master if is_appointed else await _elected_leader(nodes, group)
@@ -29,7 +31,7 @@ async def set_up(plan: Plan, topology: Topology, nodes: PythonSystem, startup: S
             if topics.made == made:
                 await startup.wait(f"the topic {topic} was not accepted: {refusal}")
     for namesrv in topology.namesrvs:
-        while not await nodes.topic_known(namesrv, topic, len(topology.groups)):
+        while not await nodes.topic_known(namesrv, topic, len(topology.groups) - len(late)):
             await startup.wait(f"{namesrv} did not learn the route of {topic}")
     if not is_appointed:
         await startup.until_ready()

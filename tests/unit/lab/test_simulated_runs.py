@@ -193,7 +193,8 @@ EVERY_FAULT = [
 
 
 def test_every_kind_of_fault_is_tried_or_refused():
-    assert {fault.split(":")[0].split(",")[0] for fault in EVERY_FAULT} | {"starve", "finalize", "block"} == set(KINDS)
+    elsewhere = {"starve", "finalize", "block", "add-group", "remove-group"}
+    assert {fault.split(":")[0].split(",")[0] for fault in EVERY_FAULT} | elsewhere == set(KINDS)
 
 
 @pytest.mark.thorough

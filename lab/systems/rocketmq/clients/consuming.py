@@ -77,6 +77,8 @@ class Consumer:
                 await load_clock.rest(pause)
 
     async def _consume(self, queue: Queue, load_clock: LoadClock) -> int | None:
+        if not self._goal and await self.process.is_out_of_service(queue):
+            return 0
         if self._known_number != self.process.number:
             self._position.clear()
             self._seek.clear()

@@ -9,6 +9,7 @@ from typing import Final
 from lab.generator.operations import send_schedule
 from lab.generator.threads import Kind, Thread
 from lab.plans.plan import GRPC, TRANSACTIONS, Plan
+from lab.plans.topology import groups_of_faults
 from lab.systems.rocketmq.clients.consumer_group_member import ConsumerGroupMember
 from lab.systems.rocketmq.clients.consuming import Consumer
 from lab.systems.rocketmq.clients.grpc.consuming import Consuming
@@ -26,6 +27,7 @@ from lab.systems.rocketmq.clients.pop.producing import PopProducing
 from lab.systems.rocketmq.clients.process import RocketMQContext, RocketMQProcess
 from lab.systems.rocketmq.clients.push_consumer import PushConsumerDriver
 from lab.workloads.clients import Clients, ClientsFactory, Clocks, GroupConsumer, Host, Work
+from nemesis.effects import Effect
 
 CLIENT_KINDS: Final = (Kind.SEND, Kind.LOG, Kind.PULL, Kind.READ)
 """Threads that need a client from the beginning. A push consumer makes its own client when it joins its group."""
@@ -51,7 +53,8 @@ class OwnClients(Clients):
 
     def __init__(self, host: Host) -> None:
         shared = {field.name: getattr(host.context, field.name) for field in dataclasses.fields(host.context)}
-        super().__init__(dataclasses.replace(host, context=RocketMQContext(**shared)))
+        changing = groups_of_faults(host.context.plan, Effect.ADDS_GROUP, Effect.REMOVES_GROUP)
+        super().__init__(dataclasses.replace(host, context=RocketMQContext(**shared, changing_groups=changing)))
 
     def process(self, thread: Thread) -> RocketMQProcess:
         """See `Clients`."""

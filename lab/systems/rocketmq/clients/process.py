@@ -23,6 +23,7 @@ from nodes.client.producer import Producer
 from nodes.client.pull_consumer import BrokerChoice, PullConsumer
 from nodes.client.queues import MessageQueue
 from nodes.client.results import CommandFailed, PullResult, PullStatus, SendFailed
+from nodes.client.routes import Routes
 
 PRODUCER_GROUP: Final = "writers"
 DRAIN_GROUP: Final = "drain"  # brokers require a group name in every pull; this group never commits
@@ -49,6 +50,7 @@ class RocketMQContext(WorkerContext):
     """What the processes of one worker share, and the settings and routes of their next client."""
 
     clients_made: int = 0
+    changing_groups: tuple[str, ...] = ()  # those that faults add or remove
 
     def keep_routes(self, client: Client) -> None:
         """Store a client's cached routes for its successors, unless newer ones are stored already."""
@@ -87,6 +89,7 @@ class RocketMQProcess(ClientProcess):
         self._client: Client | None = None
         self._producer: Producer | None = None
         self._puller: PullConsumer | None = None
+        self._detours = 0
 
     async def client(self, *, inherit: bool = True) -> Client:
         """Return the present client, opened if necessary. Without ``inherit`` it starts without cached routes."""
@@ -114,6 +117,29 @@ class RocketMQProcess(ClientProcess):
         if self._puller is None:
             self._puller = PullConsumer(client, self.context.plan.load.group)
         return self._puller
+
+    async def routed_queue(self, planned: Queue) -> Queue:
+        """See `ClientProcess`. As a producer's library does, it takes a queue that its route lists as writable."""
+        if planned.group not in self.context.changing_groups:
+            return planned
+        queues = (await self._routes(planned.topic)).publish_queues(planned.topic)
+        if not queues or message_queue(planned) in queues:
+            return planned
+        self._detours += 1
+        chosen = queues[self._detours % len(queues)]
+        return Queue(planned.topic, chosen.broker_name, chosen.queue_id)
+
+    async def is_out_of_service(self, queue: Queue) -> bool:
+        """Return whether the route lacks a queue whose group a fault adds or removes."""
+        if queue.group not in self.context.changing_groups:
+            return False
+        return message_queue(queue) not in (await self._routes(queue.topic)).subscribe_queues(queue.topic)
+
+    async def _routes(self, topic: str) -> Routes:
+        client = await self.client()
+        with contextlib.suppress(CommandFailed):  # the operation that follows reports it
+            await client.queries.ensure(topic)
+        return client.routes
 
     async def send(self, queue: Queue, body: bytes, *, roaming: bool, is_late: bool) -> Completion:
         """See `ClientProcess`."""

@@ -4,12 +4,14 @@ from collections.abc import Sequence
 
 from lab.errors import PlanError
 from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, Plan
+from lab.plans.topology import groups_of_faults
 from lab.systems.product import NEEDS_OWN_NODES
-from nemesis.catalogue import ELECTED_KINDS, FaultSpec
+from nemesis.catalogue import ELECTED_KINDS, FaultSpec, effects_of
 from nemesis.effects import Effect, Need
 from nemesis.targets import MOMENT_WORDS
 from nemesis.world import Moment
 
+_WHOLE = "; add-group and remove-group change the number of groups"
 _REJOIN = "; with rejoin=yes a destroyed one starts again empty"
 
 
@@ -17,6 +19,8 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
     """Raise PlanError for a fault that RocketMQ does not allow in the plan's mode."""
     if spec.effects.has(Need.FINAL_STEP):
         raise PlanError(f"{spec.text}: an upgrade of RocketMQ has no final step")
+    if spec.effects.has(Need.BROKER_GROUPS):
+        _changed_group(spec, plan)
     if plan.cluster.mode == CONTROLLER:
         _registered_members(spec)
     by_call = spec.effects.has(Need.PROMOTION) and plan.cluster.promote_by != "restart"
@@ -31,7 +35,8 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
     elects = plan.cluster.mode == DLEDGER
     appoints = plan.cluster.mode == CONTROLLER and spec.effects.has(Need.HAND_OVER)
     if spec.kind in ELECTED_KINDS and not elects and not appoints:
-        raise PlanError(f'{spec.text} needs groups that elect their leader: set cluster.mode = "{DLEDGER}"')
+        way_out = f'set cluster.mode = "{DLEDGER}"{_WHOLE if spec.effects.changes_members else ""}'
+        raise PlanError(f"{spec.text} needs groups that elect their leader: {way_out}")
     moments = [
         word for part in fault_words for word in MOMENT_WORDS if part in (word, f"isolate-{word}", f"when={word}")
     ]
@@ -47,11 +52,24 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
         raise PlanError(f"{spec.text}: a DLedger group elects its leader by itself; to hand over, ask for transfer")
 
 
+def _changed_group(spec: FaultSpec, plan: Plan) -> None:
+    """Raise PlanError unless the load can follow a group that comes or goes."""
+    load = plan.load
+    if any(effects_of(text).has(Need.BROKER_GROUPS) for text in plan.nemesis.faults):
+        raise PlanError(f"{spec.text} cannot be drawn; write it as a [[fault]]")
+    if len(groups_of_faults(plan, Effect.ADDS_GROUP)) >= len(plan.cluster.nodes) or len(plan.cluster.nodes) < 2:
+        raise PlanError(f"{spec.text}: another group must have the topic; raise cluster.groups")
+    if (load.workload, load.client, load.pops, load.readers, load.late_clients) != ("queue", "python", False, 0, 0):
+        raise PlanError(
+            f"{spec.text} needs the workload queue and the client python, without pop, readers or late ones"
+        )
+
+
 def _fixed_members(spec: FaultSpec) -> None:
     """Raise PlanError for a change of members. The DLedger group of a release keeps the members of its
     configuration."""
     if spec.effects.changes_members:
-        alternative = _REJOIN if spec.effects.has(Effect.LOSES_STORE) else ""
+        alternative = _REJOIN if spec.effects.has(Effect.LOSES_STORE) else _WHOLE
         raise PlanError(f"{spec.text}: a release's DLedger group keeps the members of its configuration{alternative}")
 
 

@@ -1,0 +1,27 @@
+"""When did a group of brokers have the load's topic? A plan may add a group during the load, or remove one."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.history.columns import NEVER
+
+LATE_GROUPS: Final = "late-groups"
+"""The event that lists the groups which begin without the topic."""
+
+
+def added_at(facts: Facts, group: str) -> int:
+    """Return from when on a group had the topic: 0 if it began with it, and NEVER if it did not get it."""
+    if not any(isinstance(event.value, list) and group in event.value for event in facts.history.lab(LATE_GROUPS)):
+        return 0
+    additions = (window for window in facts.windows if window.has(Effect.ADDS_GROUP) and window.injected.holds)
+    nodes = facts.history.meta.groups[group].nodes
+    return min((window.inject_end for window in additions if window.touches(nodes)), default=int(NEVER))
+
+
+def is_removed(facts: Facts, group: str) -> bool:
+    """Tell whether a group was taken out of service during the load."""
+    nodes = facts.history.meta.groups[group].nodes
+    return any(w.has(Effect.REMOVES_GROUP) and w.injected.holds and w.touches(nodes) for w in facts.windows)

@@ -1,0 +1,90 @@
+"""Puts groups of brokers into service and takes them out of it. Implements ``nemesis.world.BrokerGroups``."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from lab.plans.topology import Group
+from lab.run.roles import Roles
+from lab.run.running_cluster import RunningCluster
+from lab.systems.contract import GroupCalls, View
+from nemesis.world import LeverError
+
+POLL_S: Final = 0.25
+MARGIN_S: Final = 1.0
+
+
+class GroupOperator:
+    """Keeps `Roles.unused_groups` up to date."""
+
+    def __init__(self, cluster: RunningCluster, roles: Roles, calls: GroupCalls) -> None:
+        self._cluster = cluster
+        self._roles = roles
+        self._calls = calls
+
+    def nodes(self, group: str) -> Sequence[str]:
+        """See `BrokerGroups`."""
+        return self._roles.members(self._group(group))
+
+    def is_used(self, group: str) -> bool:
+        """See `BrokerGroups`."""
+        return self._group(group).name not in self._roles.unused_groups
+
+    async def routes(self, group: str) -> Mapping[str, str]:
+        """See `BrokerGroups`."""
+        names = self._cluster.topology.namesrvs
+        answers = await asyncio.gather(*(self._calls.access(namesrv, group) for namesrv in names))
+        return {namesrv: answer for namesrv, answer in zip(names, answers, strict=True) if answer is not None}
+
+    async def open(self, group: str) -> str:
+        """See `BrokerGroups`."""
+        cluster, load = self._cluster, self._cluster.plan.load
+        deadline = cluster.clock.monotonic() + cluster.system.declaration.start_s + cluster.plan.cluster.ready_within.s
+        while True:
+            leader = await self._leader(group)
+            refusal = await cluster.system.create_topic(leader.node, load.topic, load.queues) if leader else "no leader"
+            if not refusal:
+                self._roles.unused_groups.discard(group)
+                return f"created the topic {load.topic} on {group}"
+            if cluster.clock.monotonic() >= deadline:
+                raise LeverError(f"{group} did not get the topic {load.topic}: {refusal}")
+            await asyncio.sleep(POLL_S)
+
+    async def close(self, group: str) -> str:
+        """See `BrokerGroups`."""
+        names = {one.name for one in self._cluster.topology.groups}
+        if not names - {group, *self._roles.unused_groups}:
+            raise LeverError(f"{group} is the last group in use")
+        self._roles.unused_groups.add(group)
+        for namesrv in self._cluster.topology.namesrvs:
+            await self._calls.refuse_writes(namesrv, group)
+        return f"took the write permission from {group}"
+
+    async def await_consumed(self, group: str) -> str:
+        """See `BrokerGroups`. All producers have new routes once the queues have not grown for `route_poll`."""
+        plan, clock = self._cluster.plan, self._cluster.clock
+        quiet_s = plan.load.route_poll.s + MARGIN_S
+        deadline = clock.monotonic() + 2 * quiet_s + plan.drain.consume_within.s
+        stored, since = -1, clock.monotonic()
+        while True:
+            leader = await self._leader(group)
+            now_stored, waiting = await self._calls.counts(leader) if leader else (-1, 0)
+            if now_stored != stored or leader is None:
+                stored, since = now_stored, clock.monotonic()
+            is_quiet = clock.monotonic() - since >= quiet_s
+            if is_quiet and not waiting:
+                consumed = ", and all are consumed" if plan.load.consumes else ""
+                return f"it stays at {stored} messages{consumed}"
+            if clock.monotonic() >= deadline:
+                reason = f"{waiting} of its messages are not consumed" if is_quiet else "it still gets messages"
+                raise LeverError(f"{group} was not stopped: {reason if leader else 'it has no leader'}")
+            await asyncio.sleep(POLL_S)
+
+    async def _leader(self, group: str) -> View | None:
+        leaders = [view for view in (await self._roles.ask_all())[group].values() if view.leads]
+        return leaders[0] if len(leaders) == 1 else None
+
+    def _group(self, name: str) -> Group:
+        if name not in (group.name for group in self._cluster.topology.groups):
+            raise LeverError(f"{name} is no group of brokers")
+        return self._cluster.topology.group(name)

@@ -1,0 +1,100 @@
+"""The faults add-group and remove-group: a topic gets a further group of brokers, or a group is taken out of service.
+
+Both last. What they try is whether producers and consumers follow the routes without losing a message.
+"""
+
+from __future__ import annotations
+
+from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.waiting import poll
+from nemesis.world import BrokerGroups, NodeState, World
+
+WRITABLE = "writable"
+READ_ONLY = "read-only"
+ABSENT = "absent"
+"""What a name server says about the topic's queues in one group."""
+
+
+class _GroupChange:
+    """What both faults have in common. ``asked`` is the name of the group."""
+
+    kind: str
+    permanent = True
+
+    def __init__(self, asked: str) -> None:
+        self.asked = asked
+
+    async def heal(self, world: World) -> Done:
+        """Nothing to heal: the change is meant to last."""
+        return Done((), "nothing to heal: it is meant to last", world.now_ns())
+
+    async def prove_healed(self, world: World) -> Proof:
+        """Nothing was to be healed."""
+        del world
+        return Proof.of(True)
+
+    def _groups(self, world: World) -> BrokerGroups:
+        if world.broker_groups is None:
+            raise UnsupportedError(f"{self.kind}: this system has no groups of brokers")
+        return world.broker_groups
+
+    async def _prove_routes(self, world: World, wanted: str, **evidence: object) -> Proof:
+        """Look until every name server that answers says this about the group; one must answer."""
+        routes: dict[str, str] = {}
+
+        async def shows() -> bool:
+            routes.clear()
+            routes.update(await self._groups(world).routes(self.asked))
+            return set(routes.values()) == {wanted}
+
+        if await poll(world, shows, world.patience.member_s):
+            return Proof.of(True, routes=routes, **evidence)
+        return Proof.of(False, routes=routes, **evidence, reason=f"the name servers do not list it as {wanted}")
+
+
+class AddGroup(_GroupChange):
+    """The topic is created on a group that has had none of its queues."""
+
+    kind = "add-group"
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """Create the topic. Raises FaultError if the group has it already."""
+        del fault_id
+        groups, begun_ns = self._groups(world), world.now_ns()
+        if groups.is_used(self.asked):
+            raise FaultError(f"{self.asked} has the topic already")
+        what = await groups.open(self.asked)
+        return Done(groups.nodes(self.asked), what, world.now_ns(), t_begun_ns=begun_ns)
+
+    async def prove_injected(self, world: World) -> Proof:
+        """The name servers route sends to the group."""
+        return await self._prove_routes(world, WRITABLE)
+
+
+class RemoveGroup(_GroupChange):
+    """A group gets no more sends, and is stopped when its messages are consumed."""
+
+    kind = "remove-group"
+
+    def __init__(self, asked: str) -> None:
+        super().__init__(asked)
+        self._closed = Proof.of(False)
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """Close the group, wait until it is empty, and stop it. Raises FaultError if it is not in use, and LeverError
+        if its messages are not consumed."""
+        groups, begun_ns = self._groups(world), world.now_ns()
+        if not groups.is_used(self.asked) or world.endings is None:
+            raise FaultError(f"{self.asked} is not in use")
+        steps, nodes = [await groups.close(self.asked)], groups.nodes(self.asked)
+        self._closed = await self._prove_routes(world, READ_ONLY)
+        if reason := self._closed.evidence.get("reason"):
+            raise FaultError(f"{self.asked} was not closed: {reason}")
+        steps.append(await groups.await_consumed(self.asked))
+        running = (node for node in reversed(nodes) if world.processes.state(node) is NodeState.RUNNING)
+        steps += [await world.endings.terminate(node, world.patience.end_s, fault_id) for node in running]
+        return Done(nodes, "; ".join(steps), world.now_ns(), t_begun_ns=begun_ns)
+
+    async def prove_injected(self, world: World) -> Proof:
+        """The name servers have listed the group as read-only, and now do not list it."""
+        return await self._prove_routes(world, ABSENT, routes_before_the_stop=self._closed.evidence["routes"])
