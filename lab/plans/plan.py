@@ -455,7 +455,6 @@ class Simulation(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         Duration | None,
         key_doc("how often stores write a checkpoint", "1s", least=Duration.seconds(0.1), without="every 64 MB"),
     ] = None
-
     delete_first_files: Annotated[
         bool, key_doc("brokers delete the log files that are full before the load begins, as if they had expired", True)
     ] = False
