@@ -139,6 +139,7 @@ class NearestGroup(click.Group):
         code: object = 0
         atexit.register(gc.freeze)  # Python would search all objects for garbage several times before it exits
         _prepare_outputs()
+        _add_system_tools()
         kwargs["obj"] = keep_others_from_writing()
         try:
             code = super().main(*args, **{**kwargs, "standalone_mode": False})
@@ -288,6 +289,13 @@ def end(code: int, text: str) -> NoReturn:
     sys.exit(code)
 
 
+def _add_system_tools() -> None:
+    """Append their folders to PATH. That must precede the first trial of an ability, whose result is kept: a default
+    plan has a power cut only if mkfs is found, and --sudo keeps the user's PATH."""
+    folders = os.environ.get("PATH", os.defpath).split(os.pathsep)
+    os.environ["PATH"] = os.pathsep.join([*folders, *(folder for folder in SYSTEM_TOOLS if folder not in folders)])
+
+
 def enter_namespace(*, or_go_on: bool = False) -> None:
     """Without root, start this command again inside a user namespace. Exits if that or a needed program is missing.
 
@@ -295,8 +303,7 @@ def enter_namespace(*, or_go_on: bool = False) -> None:
     """
     from lab.cluster.userns import NoPrivilegeError, ensure
 
-    folders = os.environ.get("PATH", os.defpath).split(os.pathsep)
-    os.environ["PATH"] = os.pathsep.join([*folders, *(folder for folder in SYSTEM_TOOLS if folder not in folders)])
+    _add_system_tools()
     try:
         ensure()
     except NoPrivilegeError as error:

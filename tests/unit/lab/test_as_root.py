@@ -7,9 +7,12 @@ import subprocess
 import sys
 
 import pytest
+from click.testing import CliRunner
 
 from lab.cluster.manifest import boot_id, start_ticks
+from lab.commands.cli import main
 from lab.commands.users_files import handed_back
+from lab.errors import PlanError
 
 PROGRAM = """
 import os, sys
@@ -42,6 +45,15 @@ def test_sudo_is_called_only_on_request_and_the_variables_stay(tmp_path, options
 def test_a_refusal_of_sudo_is_no_verdict(tmp_path):
     assert "SetupError: sudo has not started the lab" in called(tmp_path, "exit 1", "--sudo").stderr
     assert os.listdir(tmp_path) == ["sudo"]
+
+
+def test_the_default_plan_finds_mkfs_although_the_users_path_lacks_its_folder(monkeypatch):
+    def tell_path():
+        raise PlanError(os.environ["PATH"])
+
+    monkeypatch.setenv("PATH", "/usr/bin")
+    monkeypatch.setattr("lab.systems.compose.system.can_cut_power", tell_path)
+    assert "/usr/bin:/usr/sbin:/sbin" in CliRunner().invoke(main, ["run", "compose.yml"]).output
 
 
 @pytest.fixture
