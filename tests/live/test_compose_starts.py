@@ -76,7 +76,8 @@ def test_a_sentinel_that_an_engine_has_run_before_stops_the_lab(tmp_path, monkey
     (tmp_path / "watch" / "sentinel.conf").write_text("sentinel monitor main 172.21.0.2 6379 1\n")
     judged = run(tmp_path, USED_SENTINEL)
     assert judged.code == 2, str(judged)
-    assert "172.21.0.2, which is no running service's address; that stands in watch/sentinel.conf" in judged.err
+    assert "172.21.0.2, which is no running service's address; that stands in " in judged.err
+    assert "watch/sentinel.conf" in judged.err
 
 
 def test_the_message_about_a_server_that_dies_begins_with_the_cause(tmp_path, monkeypatch):

@@ -67,9 +67,9 @@ class SystemOfServices(SystemOfFile):
         self._watches: list[asyncio.Future[None]] = []
 
     def brokers(self) -> tuple[Node, ...]:
-        """Return the brokers with their stores as the lab sees them. A client may need what a container has written
-        there, such as the cookie of RabbitMQ."""
-        return tuple(replace(node, store=self.store_of(node.name)) for node in super().brokers())
+        """Return the brokers, each with a link as its store. A client may need what a container has written there, such
+        as the cookie of RabbitMQ. The clients' processes begin before it is known where the lab sees that disk."""
+        return tuple(replace(node, store=self._store_link(node.name)) for node in super().brokers())
 
     def prepare(self, node: str) -> NodeSpec:
         """See `System`."""
@@ -81,6 +81,9 @@ class SystemOfServices(SystemOfFile):
     async def set_up(self, startup: Startup) -> None:
         """See `System`."""
         assert self._order is not None
+        for name in self._topology.brokers:
+            self._store_link(name).unlink(missing_ok=True)
+            self._store_link(name).symlink_to(self.store_of(name).absolute())
         await super().set_up(startup)
         await self._order.close()
         self._note_failures(self._order)
@@ -114,7 +117,12 @@ class SystemOfServices(SystemOfFile):
             watch.cancel()
         if self._order is not None:
             await self._order.close()
+        for name in self._topology.brokers:
+            self._store_link(name).unlink(missing_ok=True)
         await super().close()
+
+    def _store_link(self, name: str) -> Path:
+        return self._folder.node(name) / "running-store"
 
     def _note_failures(self, order: StartOrder) -> None:
         """Note the helpers that have failed in this start, and watch the jobs that may still fail. The survey is not
