@@ -77,7 +77,8 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
     if remarks:
         lines += ["", *map(visible_line, remarks)]
     if missing:
-        lines += ["", "It cannot run on this machine yet, and was checked only in part:", visible_line(missing)]
+        lines += ["", "It cannot run on this machine yet, and was checked only in part:"]
+        lines += map(visible_line, missing.split("\n"))
     if (text := masked_plan(write_plan(resolved))) != write_plan(resolved):
         lines += ["", "Passwords are masked here; put them in before you run a copy of this text."]
     return text + "\n" + "\n".join(f"# {line}".rstrip() for line in lines)
