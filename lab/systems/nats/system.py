@@ -256,7 +256,9 @@ class System:
         """Before version 2.11 no successor can be named, so leaders step down until this node is chosen."""
         subject = f"STREAM.LEADER.STEPDOWN.{topic}"
         try:
-            await request(leader, subject, {"placement": {"preferred": node.name}}, timeout_s=5)
+            await request(
+                leader, subject, {"placement": {"preferred": node.access.get("server_name", node.name)}}, timeout_s=5
+            )
         except RuntimeError as error:
             if str(error) != "bad request":
                 raise

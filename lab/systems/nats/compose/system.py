@@ -33,6 +33,7 @@ class NatsInContainers(shipped.System):
         self.access_by_node = {
             name: {
                 "port": member.port,
+                "server_name": self._server_names[name],
                 "http_port": member.facts.get("http_port"),
                 "login": login_arguments(logins(services[name])[int(member.facts["login"])]),
             }
