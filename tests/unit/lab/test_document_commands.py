@@ -34,7 +34,7 @@ USERS_FILES = {
     "check.sh": "#!/bin/sh\n",
 }
 """Stand-ins for the files that the manual expects its reader to have."""
-NEEDS_MORE = ("docker-compose.yml", "examples/")
+NEEDS_MORE = ("compose.yml", "examples/")
 """Even a dry run of these needs Compose, or the example's own server and client library."""
 
 
