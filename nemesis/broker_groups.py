@@ -64,7 +64,7 @@ class AddGroup(_GroupChange):
         if groups.is_used(self.asked):
             raise FaultError(f"{self.asked} has the topic already")
         what = await groups.open(self.asked)
-        return Done(groups.nodes(self.asked), what, world.now_ns(), t_begun_ns=begun_ns)
+        return Done(tuple(groups.nodes(self.asked)), what, world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """The name servers route sends to the group."""
@@ -93,7 +93,7 @@ class RemoveGroup(_GroupChange):
         steps.append(await groups.await_consumed(self.asked))
         running = (node for node in reversed(nodes) if world.processes.state(node) is NodeState.RUNNING)
         steps += [await world.endings.terminate(node, world.patience.end_s, fault_id) for node in running]
-        return Done(nodes, "; ".join(steps), world.now_ns(), t_begun_ns=begun_ns)
+        return Done(tuple(nodes), "; ".join(steps), world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """The name servers have listed the group as read-only, and now do not list it."""
