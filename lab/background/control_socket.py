@@ -16,8 +16,6 @@ from typing import Any, Final
 
 from lab.errors import PlanError, SetupError
 from lab.recording.rundir import UP, RunDir
-from nemesis.effects import Effect
-from nemesis.vocabulary import effects_of
 from nodes.pidfd import open_pidfd
 
 STOP_S: Final = 30.0
@@ -49,7 +47,12 @@ def socket_in(folder: RunDir, host: str) -> socket.socket:
 
 def takes_long(command: Mapping[str, Any]) -> bool:
     """Return whether a command is a roll. It ends by time limits of its own, and other faults may come during it."""
-    return command.get("do") == "hurt" and effects_of(str(command.get("fault"))).has(Effect.RESTARTS_PROCESS)
+    if command.get("do") != "hurt":
+        return False
+    from nemesis.effects import Effect  # imported late, so that the other commands start quickly
+    from nemesis.vocabulary import effects_of
+
+    return effects_of(str(command.get("fault"))).has(Effect.RESTARTS_PROCESS)
 
 
 def _exchange(folder: RunDir, command: Mapping[str, Any]) -> tuple[dict[str, Any], socket.socket | None]:

@@ -101,7 +101,7 @@ class Processes:
     def exit(self, node, *, expected=False):
         self.states[node] = NodeState.DEAD
         self.on_start.clear()
-        self.on_exit(SimpleNamespace(node=node, expected=expected))
+        self.on_exit(SimpleNamespace(node=node, expected=expected, incarnation=self.started.count(node)))
 
     async def ready(self, node, timeout_s):
         assert self.states[node] is NodeState.RUNNING

@@ -230,9 +230,9 @@ def test_a_replica_shows_only_committed_transactions():
 
 @pytest.mark.parametrize(
     ("version", "client", "advice"),
-    [("4.1.0", "python", {"--client": "java"}), ("4.1.0", "java", {}), ("3.9.1", "python", {})],
+    [("4.1.0", "python", {"--client": "java"}), ("4.1.0", "java", {}), ("3.9.1", "java", {"--version": "4.1.0"})],
 )
-def test_only_servers_and_a_java_client_from_4_on_are_advised_against_late_commits(version, client, advice):
+def test_the_advice_against_late_commits_is_servers_and_a_java_client_from_4_on(version, client, advice):
     settings = Settings()
     settings.version, settings.library = version, client
     assert kafka.to_be_atomic(settings) == advice
