@@ -52,25 +52,14 @@ Ask = Callable[[Mapping[str, Any]], dict[str, Any]]
 Explain = Callable[[str, Sequence[str], Sequence[str]], Lost]
 
 
-class _KeyedMessage(Message):
-    """A message whose ``properties`` have as their values the keys that the system's client has named."""
-
-    @property
-    def keys(self) -> tuple[str, ...]:
-        return tuple(self.properties.values())
-
-
 def messages_in(topic: str, answer: Mapping[str, Any]) -> list[Message]:
     """Return the messages in an answer to the command ``read``. Each has at least a body, keys, a position
     (``queue_offset``) and a partition (``broker_name``)."""
     messages = []
     for number, (group, position, body, keys, details) in enumerate(answer.get("messages", ())):
-        kind, fields = Message, details
-        if not details:
-            unique_id = f"{topic}/{group}/{number}"  # tells messages with one key apart
-            properties = {str(place): key for place, key in enumerate(keys)}
-            kind, fields = _KeyedMessage, {"properties": properties, "offset_message_id": unique_id}
-        messages.append(kind(topic, base64.b64decode(body), queue_offset=position, broker_name=group, **fields))
+        unique_id = f"{topic}/{group}/{number}"  # tells messages with one key apart
+        fields = details or {"foreign_keys": tuple(keys), "offset_message_id": unique_id}
+        messages.append(Message(topic, base64.b64decode(body), queue_offset=position, broker_name=group, **fields))
     return messages
 
 

@@ -70,6 +70,8 @@ class Message:
     offset_message_id: str = ""
     body_error: str = ""
     """Why `body` could not be decompressed and is still as stored; empty if `body` is what the producer sent."""
+    foreign_keys: tuple[str, ...] = ()
+    """The keys of a message from another system than RocketMQ, which may contain blanks."""
 
     @property
     def message_id(self) -> str:
@@ -84,7 +86,7 @@ class Message:
     @property
     def keys(self) -> tuple[str, ...]:
         """The keys by which the message can be queried."""
-        return tuple(self.properties.get("KEYS", "").split())
+        return self.foreign_keys or tuple(self.properties.get("KEYS", "").split())
 
 
 def compress(body: bytes) -> bytes:

@@ -25,7 +25,9 @@ CALLS_S: Final = 30.0
 PULL: Final = 32
 GROUP: Final = "brokerlab-reader"
 DETAILS: Final = tuple(
-    one.name for one in fields(Message) if one.name not in ("topic", "body", "broker_name", "queue_offset")
+    one.name
+    for one in fields(Message)
+    if one.name not in ("topic", "body", "broker_name", "queue_offset", "foreign_keys")
 )
 
 

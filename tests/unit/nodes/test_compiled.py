@@ -105,3 +105,21 @@ def test_no_compiled_function_gives_one_name_to_errors_of_two_types() -> None:
             if len(names) > len(set(names)):
                 clashes.append(f"{module}.{function.name}")
     assert clashes == []
+
+
+def test_no_interpreted_class_inherits_from_a_compiled_one() -> None:
+    """That works with the sources, which the tests use, and raises TypeError once the nodes are compiled."""
+    root = Path(compiled.__file__).parents[1]
+    heirs = []
+    for package in ("brokerlab", "checkers", "lab", "nemesis", "nodes"):
+        for path in (root / package).rglob("*.py"):
+            text = path.read_text()
+            is_compiled = ".".join(path.relative_to(root).with_suffix("").parts) in compiled.MODULES
+            if is_compiled or not any(f"from {module} import" in text for module in compiled.MODULES):
+                continue
+            nodes = list(ast.walk(ast.parse(text)))
+            imports = [node for node in nodes if isinstance(node, ast.ImportFrom) and node.module in compiled.MODULES]
+            names = {alias.asname or alias.name for node in imports for alias in node.names}
+            classes = (node for node in nodes if isinstance(node, ast.ClassDef))
+            heirs += [node.name for node in classes if names & {ast.unparse(base) for base in node.bases}]
+    assert heirs == []
