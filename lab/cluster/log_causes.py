@@ -4,6 +4,8 @@ import re
 from typing import Final
 
 LINES_READ: Final = 400
+LINES_SEARCHED: Final = 4000
+"""For the one line with the cause. The reports of one crash of an Erlang process fill hundreds of lines."""
 LINES_SHOWN: Final = 4
 LINE_CHARS: Final = 400
 _COLOUR: Final = re.compile(r"\x1b\[[\d;]*m")
@@ -22,7 +24,7 @@ _SIGNS: Final = (
         r"|cannot allocate memory|exec format error|(can't|cannot|failed to|unable to) resolve|unbound variable"
         r"|can't handle|incompatible_feature|required feature flag"
     ),
-    re.compile(r"(?i:\bfatal\b|\bpanic:)|\[FTL\]|BOOT FAILED|\w(Exception|Error)(:|$)"),
+    re.compile(r"(?i:\bfatal\b|\bpanic:)|\[FTL\]|BOOT FAILED|\w(Exception|Error)(:|$)| exception (exit|error): "),
     re.compile(r"(?i)\b(error|err|failed|cannot|can't|could not|invalid|refused|not found|no such|is required)\b"),
 )
 """What a line with a cause contains, from the most specific sign on."""
@@ -43,7 +45,7 @@ def cause_text(output: str, name: str) -> str:
 def cause_line(output: str) -> str:
     """Return the one line of an output that tells a cause; empty if none does. Of a heading, and of an error that
     is logged with a Java exception, that is what follows."""
-    lines = _telling_lines(output)
+    lines = _telling_lines(output, LINES_SEARCHED)
     if (number := _cause_number(lines)) is None:
         return ""
     if lines[number].endswith(_HEADING_ENDS) and (below := lines[number + 1 : number + LINES_SHOWN]):
@@ -53,8 +55,8 @@ def cause_line(output: str) -> str:
     return _joined([lines[number + 1 if has_exception else number]])
 
 
-def _telling_lines(output: str) -> list[str]:
-    last_lines = _COLOUR.sub("", output).splitlines()[-LINES_READ:]
+def _telling_lines(output: str, most: int = LINES_READ) -> list[str]:
+    last_lines = _COLOUR.sub("", output).splitlines()[-most:]
     return [line.strip() for line in last_lines if re.search(r"\w", line) and not _FRAME.match(line)]
 
 

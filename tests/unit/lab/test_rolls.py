@@ -8,6 +8,7 @@ import pytest
 from checkers.facts.restarts import failed_starts, rolls
 from checkers.history.builder import load_history
 from checkers.judgement import judge
+from lab.cluster.log_causes import cause_line
 from lab.commands.run_and_judge import tables_to_run
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_plan
@@ -292,3 +293,9 @@ def test_the_consumers_of_an_upgrade_read_from_the_start_unless_the_user_has_cho
     pytest.importorskip("confluent_kafka")
     tables, _ = tables_to_run(None, RunOptions(system="kafka", version="3.9.1", upgrade_to="4.1.0", settings=given))
     assert tables["broker"] == {"auto.offset.reset": in_force}
+
+
+def test_the_exception_of_an_erlang_process_is_found_before_its_long_reports():
+    report = ["[error] <0.676.0> ", *["[error] <0.605.0>     offender: [{pid,<0.676.0>},"] * 500]
+    lines = ["[error] <0.709.0>   crasher:", "[error] <0.709.0>     exception exit: segment_write_failure", *report]
+    assert cause_line("\n".join(lines)).endswith("exception exit: segment_write_failure")
