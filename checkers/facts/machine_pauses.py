@@ -95,10 +95,12 @@ def subtract_spans(spans: Sequence[Span], begin: int, end: int) -> list[Span]:
 
 
 def _poll_schedules(answers: Iterable[tuple[str, int, int]]) -> list[PollSchedule]:
-    polls_by_name: dict[str, list[Span]] = {}
+    """Return the polls of each name. One poll of a node may have an answer for each of its partitions."""
+    polls_by_name: dict[str, dict[int, int]] = {}
     for name, asked, over in answers:
-        polls_by_name.setdefault(name, []).append((asked, over))
-    columns = [np.array(sorted(polls), dtype=np.int64).T for polls in polls_by_name.values() if len(polls) >= MIN_POLLS]
+        polls_by_name.setdefault(name, {})[asked] = over
+    often_polled = (polls for polls in polls_by_name.values() if len(polls) >= MIN_POLLS)
+    columns = [np.array(sorted(polls.items()), dtype=np.int64).T for polls in often_polled]
     return [PollSchedule(asked, over, int(np.median(asked[1:] - over[:-1]))) for asked, over in columns]
 
 

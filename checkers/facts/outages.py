@@ -32,7 +32,8 @@ WAIT_NS: Final = 500_000_000
 class Scope:
     """The operations of one scope, such as the sends to a queue, in any order. `answer` has the kind of each answer
     (`send_answers.py`). `may_wait` is set for reads, which wait for messages without an outage. `is_complete` is set if
-    the operations show all need for the service, so that there is no outage while none is under way."""
+    the operations show all need for the service, so that there is no outage while none is under way. `due` has
+    the time for which each operation was planned, or -1; the sends of one transaction or batch share it."""
 
     name: str
     begin: Int
@@ -40,6 +41,7 @@ class Scope:
     answer: Int
     may_wait: bool = False
     is_complete: bool = False
+    due: Int | None = None
 
     def __len__(self) -> int:
         return len(self.begin)
@@ -165,10 +167,12 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
 
 def _is_lone_last(scope: Scope, faults: Sequence[Window]) -> Mask:
     """Mark the last operation if it alone follows a success that came after all faults. No other one shows whether the
-    service was down, or had only failed this one."""
+    service was down, or had only failed this one. The sends of one transaction or batch count as one operation."""
     is_last: Mask = scope.gap_number == len(scope.done)
     is_back = len(scope.done) > 0 and all(_fault_end(fault) < scope.done[-1] for fault in faults)
-    return is_last & (is_back and not scope.is_complete and int(is_last.sum()) == 1)
+    due = set() if scope.due is None else set(scope.due[is_last].tolist())
+    is_lone = int(is_last.sum()) == 1 or (len(due) == 1 and min(due) >= 0)
+    return is_last & (is_back and not scope.is_complete and is_lone)
 
 
 def _any_within(instants: Int, after: Int, until: Int) -> Mask:

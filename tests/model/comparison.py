@@ -137,6 +137,12 @@ def wrong_words_about_late_messages(truth, answer):
         yield "reader not named", " ".join(answer.summary.why)
 
 
+def wrong_pauses(truth, answer):
+    """Virtual time never stands still."""
+    sentences = (*answer.summary.why, *(violation.text for violation in answer.violations))
+    yield from (("false pause", text) for text in sentences if re.search("machine (was paused|stood still)", text))
+
+
 COMPARISONS = (
     wrong_verdict,
     wrong_violations,
@@ -148,6 +154,7 @@ COMPARISONS = (
     wrong_words_about_late_messages,
     wrong_downtimes,
     wrong_standstills,
+    wrong_pauses,
 )
 
 

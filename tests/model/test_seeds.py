@@ -25,6 +25,7 @@ RARE_SEEDS = {
     "a hang after a skip": 3356,
     "sends of a client that is cut off": 3989,
     "a restart before a power cut": 4969,
+    "the last transaction fails alone": 3175,
 }
 
 
@@ -45,4 +46,4 @@ def test_the_rare_seeds_still_draw_their_cases():
         (one.shape.partitions, one.shape.consumers, one.shape.retention, one.behaviour.batch, one.faults, one.defects)
         for one in map(scenario_of, RARE_SEEDS.values())
     ]
-    assert zlib.crc32(repr(drawn).encode()) == 1852051428
+    assert zlib.crc32(repr(drawn).encode()) == 341918399

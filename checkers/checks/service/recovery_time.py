@@ -142,7 +142,7 @@ def _plain(span: Span) -> list[float | None]:
 def send_scope(facts: Facts, answer: Int) -> Scope:
     """Return the scope of all sends of the load. `answer` is from `send_answers`."""
     load, begin, end, answer = _load_sends(facts, answer)
-    return Scope(ALL_SENDS, begin[load], end[load], answer[load])
+    return Scope(ALL_SENDS, begin[load], end[load], answer[load], due=facts.history.sends.intended[load])
 
 
 def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
@@ -173,10 +173,11 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
         ((group, sends_to(facts, group)) for group in groups),
         ((queue_names[queue], facts.send_queue == queue) for queue in queues),
     )
-    result = [Scope(ALL_SENDS, begin[load], end[load], answer[load])]
+    due = facts.history.sends.intended
+    result = [Scope(ALL_SENDS, begin[load], end[load], answer[load], due=due[load])]
     for name, sends in parts:
         mine = load & sends
-        result.append(Scope(f"send {name}", begin[mine], end[mine], answer[mine]))
+        result.append(Scope(f"send {name}", begin[mine], end[mine], answer[mine], due=due[mine]))
     result += [_deliveries(facts)] if reads_show_outages(facts) else waiting or waiting_scopes(facts)
     return [scope for scope in result if len(scope)]
 

@@ -72,6 +72,19 @@ def test_a_cluster_that_hangs_as_a_whole_stalls():
     assert check_progress(facts).valid is Validity.INVALID
 
 
+def test_a_slow_status_of_several_partitions_is_one_poll():
+    """Taken as several polls, they would seem to be due at once, and every wait for an answer would be a pause."""
+    story = RaftStory()
+    for _ in range(9):
+        story.now += SECOND // 4
+        asked = story.now
+        story.status(A, took=SECOND, t_asked=asked)
+        for partition in ("second", "third"):
+            story.status(A, group=partition, t_asked=asked)
+        story.now += SECOND // 2
+    assert machine_pauses(gather(story.history())) == ()
+
+
 def test_silence_where_no_lab_asks_proves_nothing():
     facts = stopped(lab=False).until(16).facts()
     assert machine_pauses(facts) == ()
