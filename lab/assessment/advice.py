@@ -13,7 +13,7 @@ from checkers.claims import Claims
 from checkers.explanation.formatting import joined
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
-from lab.assessment.rows import lost_in
+from lab.assessment.rows import lost_in, needs_advice
 from lab.assessment.variant import Changes, Variant
 from lab.errors import PlanError
 from lab.stored.outcome import Outcome
@@ -39,11 +39,11 @@ class Trial:
     def avoids_loss(self) -> bool:
         """Whether the run was decided, and no message is missing."""
         outcome = self.outcome
-        return outcome.verdict in (VALID, INVALID) and not lost_in(outcome) and not outcome.undecided
+        return outcome.verdict in (VALID, INVALID) and not needs_advice(outcome) and not outcome.undecided
 
 
 class AdviceSearch:
-    """The search for one event, which has lost messages in the `users` cluster with this `outcome`."""
+    """The search for one event, which has cost messages in the `users` cluster with this `outcome`."""
 
     def __init__(self, event: Event, users: Variant, outcome: Outcome) -> None:
         self.event = event
@@ -56,7 +56,7 @@ class AdviceSearch:
 
     def next_variant(self) -> Variant | None:
         """Return the cluster to try next; None if the search is over. Pass its run to `note`."""
-        if len(self._trials) >= MOST_TRIALS or (self._trials and not lost_in(self._trials[-1].outcome)):
+        if len(self._trials) >= MOST_TRIALS or (self._trials and not needs_advice(self._trials[-1].outcome)):
             return None
         tried = [trial.changes for trial in self._trials]
         untried = (changes for changes in self._candidates() if changes and changes not in tried)
@@ -69,14 +69,14 @@ class AdviceSearch:
     @property
     def changes(self) -> dict[str, str]:
         """What the table with all the advice gets: the last change unless it failed, and what the promise needs."""
-        if not self._trials or lost_in(self._trials[-1].outcome) or not self._trials[-1].outcome.ran:
+        if not self._trials or needs_advice(self._trials[-1].outcome) or not self._trials[-1].outcome.ran:
             return {}
         return {**self._promising, **self._trials[-1].changes}
 
     def advice(self, describe: Describe) -> Advice:
         """Return the result of the search so far."""
         last = self._trials[-1] if self._trials else None
-        if last is None or lost_in(last.outcome):
+        if last is None or needs_advice(last.outcome):
             return self._without_change(describe)
         sentences = [self._failures_text()]
         if not last.avoids_loss:
@@ -98,20 +98,24 @@ class AdviceSearch:
             return Advice(changes, text)
         if self.next_variant() is not None:
             return Advice(text="The search for a change was interrupted.")
+        harm = "loss" if lost_in(self._outcome) else "outage"
         if self._trials:
-            text = f"No known setting avoids this loss. {self._failures_text()}"
+            text = f"No known setting avoids this {harm}. {self._failures_text()}"
             return Advice((), text, False, True, *_run_of(self._trials[-1]))
         if self.event.is_promised(self._users.claims):
-            text = "The settings already promise to survive this, so the loss is a defect of the system."
+            text = f"The settings already promise to survive this, so the {harm} is a defect of the system."
         elif self._users.claims.replicas == 1:
-            text = "No known setting avoids this loss: each message is on one node only."
+            text = f"No known setting avoids this {harm}: each message is on one node only."
         else:
-            text = "No known setting avoids this loss."
+            text = f"No known setting avoids this {harm}."
         return Advice(text=text, is_unavoidable=True)
 
     def _failures_text(self) -> str:
-        failures = [(trial.changes, lost) for trial in self._trials if (lost := lost_in(trial.outcome))]
-        return " ".join(f"With {_listed(changes)} alone it still lost {lost:,}." for changes, lost in failures)
+        failures = [(trial.changes, lost_in(trial.outcome)) for trial in self._trials if needs_advice(trial.outcome)]
+        return " ".join(
+            f"With {_listed(changes)} alone it {f'still lost {lost:,}' if lost else 'did not recover'}."
+            for changes, lost in failures
+        )
 
     def _candidates(self) -> Iterator[Changes]:
         """Yield the changes to try, the smallest first. Each run that loses messages may blame further settings."""

@@ -204,7 +204,14 @@ def _run(runs: TableRuns, cells: Sequence[tuple[CandidateRuns, EventCell]]) -> N
 
     for _, cell in cells:
         cell.write_plan()
-    runs.carry_out([cell.cell for _, cell in cells], plan_of_cell, describe=describe)
+    runs.carry_out([cell.cell for cell in _running_order(cells, runs.jobs)], plan_of_cell, describe=describe)
+
+
+def _running_order(cells: Sequence[tuple[CandidateRuns, EventCell]], jobs: int) -> list[EventCell]:
+    """Return the cells in the order in which they start. The first rows of the table come early. With several jobs the
+    longest events follow, so that none of them runs alone at the end."""
+    first, others = [cell for _, cell in cells[:jobs]], [cell for _, cell in cells[jobs:]]
+    return first + (others if jobs == 1 else sorted(others, key=lambda cell: -cell.longest_s))
 
 
 def _search_advice(candidates: Sequence[CandidateRuns], runs: TableRuns) -> None:

@@ -14,7 +14,7 @@ from checkers.safe_files import replace_file
 from lab.assessment.advice import AdviceSearch, Trial
 from lab.assessment.events import Event, NotApplicableError, events_of
 from lab.assessment.result import Candidate, Change, Row
-from lab.assessment.rows import lost_in, new_copies_text, row_of, stalls_with_fault, untried_row, what_got_worse
+from lab.assessment.rows import needs_advice, new_copies_text, row_of, stalls_with_fault, untried_row, what_got_worse
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell, worst_run
@@ -49,6 +49,12 @@ class EventCell:
     plan: Plan | None = None
     file: Path | None = None
     is_applicable: bool = True
+
+    @property
+    def longest_s(self) -> float:
+        """How long its faults and their waits may last together."""
+        faults = () if self.plan is None else self.plan.fault
+        return sum(time.s for fault in faults for time in (fault.lasting, fault.await_service) if time is not None)
 
     def command(self, seed: int) -> str:
         """Return the command that repeats the run with this seed."""
@@ -108,9 +114,9 @@ class CandidateRuns:
         return self._cells[key]
 
     def begin_searches(self, runs: TableRuns) -> None:
-        """Begin a search for each event that has lost messages with the user's settings."""
+        """Begin a search for each event that has cost messages with the user's settings."""
         for cell in self.cells(self.users):
-            if (trial := trial_of(cell, runs)) is not None and lost_in(trial.outcome):
+            if (trial := trial_of(cell, runs)) is not None and needs_advice(trial.outcome):
                 self.searches[cell.event.name] = AdviceSearch(cell.event, self.users, trial.outcome)
 
     def combine_advice(self) -> None:

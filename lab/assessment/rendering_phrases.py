@@ -72,7 +72,7 @@ def _result(row: Row) -> tuple[Tone, str]:
     if row.lost:
         return "invalid", "loses messages"
     if row.verdict == INVALID:
-        return "invalid", "fails a check"
+        return "invalid", "does not recover" if row.never_recovered else "fails a check"
     if row.exceeds_downtime:
         return "invalid", "stands still too long"
     if row.verdict == NOT_TRIED:
@@ -132,7 +132,8 @@ def advice_text(row: Row) -> str:
     advice, changes = row.advice, listed(f"`{change}`" for change in row.advice.changes)
     if not changes:
         return sentence(advice.text or ("no known setting avoids this loss" if advice.is_unavoidable else "no advice"))
-    tried = f"With {changes} this event lost nothing." if advice.is_confirmed else f"No run has confirmed {changes}."
+    result = "this event lost nothing" if row.lost else "the cluster recovered from this event and lost nothing"
+    tried = f"With {changes} {result}." if advice.is_confirmed else f"No run has confirmed {changes}."
     edits = () if advice.is_confirmed else (change.edit for change in advice.changes)
     return " ".join(filter(None, (tried, sentence(advice.text), *edits)))
 

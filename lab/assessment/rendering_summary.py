@@ -18,6 +18,8 @@ def verdict_text(assessment: Assessment) -> str:
     if assessment.verdict == INVALID:
         if any(row.lost for row in counting):
             return "invalid: messages were lost"
+        if any(row.never_recovered for row in counting):
+            return "invalid: the cluster did not recover"
         if any(row.verdict == INVALID for row in counting):
             return "invalid: a check failed"
         return "invalid: the downtime is too long"
@@ -65,7 +67,9 @@ def _losses(rows: Sequence[Row]) -> str:
     decided = len(losing) + len(failing) + len(valid)
     applicable = sum(row.is_applicable for row in rows)
     events = counted(decided, "event") + (" with a result" if decided < applicable else " tried")
-    failed = f"another check failed {_named(failing)}"
+    dead, others = ([row for row in failing if row.never_recovered is is_dead] for is_dead in (True, False))
+    clauses = {"the cluster did not recover": dead, f"{'another' if losing or dead else 'a'} check failed": others}
+    failed = ", and ".join(f"{what} {_named(where)}" for what, where in clauses.items() if where)
     if losing:
         where = _named(losing, lambda row: f" ({counted(row.lost or 0, 'message')})")
         share = (
@@ -75,7 +79,7 @@ def _losses(rows: Sequence[Row]) -> str:
         )
         return f"Acknowledged messages were lost in {share}: {where}{f'; {failed}' if failing else ''}."
     if failing:
-        return f"No acknowledged message is proven lost, but {failed.replace('another', 'a', 1)}."
+        return f"No acknowledged message is proven lost, but {failed}."
     if not valid:
         return "No event has a result, so nothing is known about losses."
     text = f"No acknowledged message was lost in the {events.replace('1', 'one', 1) if decided == 1 else events}"
@@ -118,11 +122,12 @@ def _never_ended(row: Row) -> bool:
 
 
 def _what_to_do(candidate: Candidate, is_interrupted: bool) -> str:
-    losing = [row for row in candidate.rows if row.lost]
+    losing = [row for row in candidate.rows if row.needs_advice]
     if candidate.changes:
         return _effect_of_advice(candidate)
     if losing and all(row.advice and row.advice.is_unavoidable for row in losing):
-        return f"No known setting avoids {'this loss' if len(losing) == 1 else 'these losses'}."
+        losses = "this loss" if len(losing) == 1 else "these losses"
+        return f"No known setting avoids {losses if all(row.lost for row in losing) else 'this'}."
     if losing and is_interrupted:
         return "The assessment was interrupted before it had advice for all losses."
     untried = [change for row in losing if row.advice for change in row.advice.changes]

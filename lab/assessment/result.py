@@ -92,10 +92,16 @@ class Row:
     exceeds_downtime: bool = False  # producers or consumers stood still for longer than --downtime
     is_accepted: bool = False  # by --accept, so the row does not count for the exit code
     is_applicable: bool = True  # False: no machine can try the event on this cluster, so the row does not count either
-    advice: Advice | None = None  # only of a row that lost messages, and only if advice was asked for
+    advice: Advice | None = None  # only of a row that `needs_advice`, and only if advice was asked for
     report: Path | None = None  # the page of its run
     command: str = ""  # repeats its run
     processor_wait_s: float = 0.0  # so much of the standstill a node waited for a processor of this machine, if much
+    never_recovered: bool = False  # the cluster did not serve again, although every fault was healed
+
+    @property
+    def needs_advice(self) -> bool:
+        """Whether the event has cost messages: they are lost, or in a cluster that does not recover."""
+        return bool(self.lost) or self.never_recovered
 
     @property
     def gate(self) -> str:
@@ -122,6 +128,7 @@ class Row:
             "consumers_down_s": _bounds(self.consumers_down_s),
             "waited_for_healing": list(self.waited_for_healing),
             "processor_wait_s": self.processor_wait_s or None,
+            "never_recovered": self.never_recovered,
             "promised": self.is_promised,
             "promise": self.promise or None,
             "operator": self.operator or None,

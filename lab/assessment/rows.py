@@ -11,7 +11,7 @@ import msgspec
 from checkers.claims import Claims
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.safe_files import read_regular
-from checkers.summary import Interval, outage_text
+from checkers.summary import NEVER_RECOVERED, Interval, outage_text
 from lab.assessment.events import ALL_BROKERS, BACKLOG, CONSUMER, DISK, LAG, LEADER, OPERATOR, Event, promise_text
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Row, RowVerdict
 from lab.recording.rundir import RunDir
@@ -47,7 +47,9 @@ def examined(outcome: Outcome) -> Outcome:
     stored = msgspec.json.decode(read_regular(folder.verdict, folder.path))
     faults = {fault["id"]: _kept(fault) for fault in stored["faults"]}
     unsupported = " ".join(dict.fromkeys(filter(None, (way["unsupported"] for way in stored.get("ways", ())))))
-    outcome = replace(outcome, examined={"faults": faults, **({"unsupported": unsupported} if unsupported else {})})
+    anomalies = {(each["type"], each["severity"]) for record in stored["records"] for each in record["anomalies"]}
+    further = {"unsupported": unsupported, NEVER_RECOVERED: (NEVER_RECOVERED, "violation") in anomalies}
+    outcome = replace(outcome, examined={"faults": faults, **{key: value for key, value in further.items() if value}})
     if outcome.verdict == VALID and (reason := why_nothing_at_risk(outcome, faults)):
         return replace(outcome, verdict=UNKNOWN, passed=False, why=(reason, *outcome.why))
     return outcome
@@ -99,6 +101,16 @@ def lost_in(outcome: Outcome) -> int:
     return (outcome.lost or 0) + (outcome.never_handled or 0)
 
 
+def never_recovered(outcome: Outcome) -> bool:
+    """Return whether the cluster did not serve again, although every fault was healed."""
+    return outcome.verdict == INVALID and bool(outcome.examined.get(NEVER_RECOVERED))
+
+
+def needs_advice(outcome: Outcome) -> bool:
+    """Return whether a run has cost messages. A cluster that does not recover gives none of its messages back."""
+    return bool(lost_in(outcome)) or never_recovered(outcome)
+
+
 def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtime_s: float | None) -> Row:
     """Return the row of an event's run with a cluster that has these claims. `downtime_s` is the allowed standstill."""
     if not outcome.ran:
@@ -125,6 +137,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         notes=tuple(_notes(outcome, faults, claims)),
         report=None if outcome.report is None else Path(outcome.report),
         command=command,
+        never_recovered=never_recovered(outcome),
         processor_wait_s=_longest_processor_wait(faults).get("s", 0.0),
     )
     if unsupported := outcome.examined.get("unsupported"):

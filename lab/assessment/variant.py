@@ -4,14 +4,13 @@ from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any, Final
 
-from msgspec.structs import replace
-
 from checkers.claims import Claims
 from lab.assessment.events import Event, Step, Target
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, CheckedPlan, check_tables
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
+from lab.plans.planfile import without_consumers
 from lab.plans.topology import property_text
 from lab.systems.configuration import Configuration
 from lab.systems.registry import product_of
@@ -65,7 +64,7 @@ class Variant:
         file = product.system_file(plan)
         has_leading_roles = file is not None and file.has("leads")
         return Target(
-            product.claims(replace(plan, load=replace(plan.load, consumers=0))),
+            product.claims(without_consumers(plan)),
             self.checked.topology,
             plan.load.route_poll.s,
             self._no_consumers,

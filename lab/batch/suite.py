@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import ExitStack
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Final, Self
 from urllib.parse import quote
@@ -86,7 +86,6 @@ class TableRuns:
         self._execution = execution
         self._show = show
         self._examine = examine
-        self._executor: Executor | None = None
         self._resources = ExitStack()
         self._results = self._resources.enter_context(ResultFile(path, batch, CellRun, show, fresh=execution.fresh))
         # what the machine refused or Ctrl-C ended in an earlier call says nothing about its cell, and is tried again
@@ -99,6 +98,11 @@ class TableRuns:
         """Where the runs take place, as a phrase."""
         return "the scheduler's workers" if self._execution.scheduler else "this machine"
 
+    @property
+    def jobs(self) -> int:
+        """How many runs go on at a time. The first call starts the executor."""
+        return self._executor.slots
+
     def carry_out(
         self,
         cells: Sequence[Cell],
@@ -108,8 +112,6 @@ class TableRuns:
         describe: Describe = _described,
     ) -> None:
         """Carry out the runs that these cells lack, in their order. Further calls may add cells with other keys."""
-        if self._executor is None:
-            self._executor = self._started_executor()
         carry_out_suite(
             cells, self._results, self._executor, plan_of_cell, repeat=repeat, show=self._show, describe=describe
         )
@@ -122,7 +124,8 @@ class TableRuns:
         """Mark the table as complete, so that the next call starts over."""
         self._results.finish()
 
-    def _started_executor(self) -> Executor:
+    @cached_property
+    def _executor(self) -> Executor:
         execution, out, enter = self._execution, self._out.absolute(), self._resources.enter_context
         if execution.scheduler:
             return enter(DaskExecutor(execution.scheduler, self._out, partial(run_on_worker, examine=self._examine)))

@@ -130,3 +130,8 @@ def value_text(value: Any) -> str:
     if isinstance(value, str):
         return msgspec.json.encode(value).decode()  # TOML's basic strings escape as JSON's do
     return repr(value)
+
+
+def without_consumers(plan: Plan) -> Plan:
+    """Return the plan without its consumer group. The claims for it have only the timers of nodes and producers."""
+    return msgspec.structs.replace(plan, load=msgspec.structs.replace(plan.load, consumers=0))

@@ -5,6 +5,7 @@ Only nodes that the plan destroyed or removed are excluded, and each of them is 
 """
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, Protocol
@@ -147,9 +148,13 @@ class Outcome:
     ready: dict[str, bool] = field(default_factory=dict)
 
 
-def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
-    """Return the time limits of the drain: those of the plan, but longer for nodes that start or elect slowly."""
-    recover_within = max(planned.recover_within, Duration.seconds(system.recover_s))
+def drain_bounds(planned: Bounds, system: Declaration, recovering_s: float = 0.0) -> Bounds:
+    """Return the time limits of the drain: those of the plan, but longer for nodes that start or elect slowly.
+
+    The cluster has had ``recovering_s`` of its system's time already, since the load went on after the last healing.
+    """
+    remaining_s = system.recover_s - (0.0 if planned.restart_all else min(recovering_s, system.recover_s))
+    recover_within = max(planned.recover_within, Duration.seconds(math.ceil(remaining_s)))
     return msgspec.structs.replace(planned, recover_within=recover_within)
 
 

@@ -312,13 +312,13 @@ class Run:
         watch = StatusPoller(cluster, self.record, self._journal.now)
         watch.start()
         faults = asyncio.get_running_loop().create_task(self._run_faults(schedule))
-        await self._end_load(faults, schedule)
+        recovering_s = await self._end_load(faults, schedule)
         self.timings.load_ended = self._since()
         for value in thinned(self.folder.metrics, self._start_ns):
             client_numbers = [thread.number for thread in self.threads.on(value["node"])]
             self.record.note("node-samples", {**value, "clients": client_numbers} if client_numbers else value)
         target = DrainTarget(cluster, schedule, self.record, self._waits)
-        outcome = await self._drain(target)
+        outcome = await self._drain(target, recovering_s)
         await watch.stop()
         if monitoring is not None:
             await monitoring.stop()
@@ -351,24 +351,28 @@ class Run:
             write_plan(faults.schedule(with_copied_system_file(self.plan, self.folder))), "utf-8"
         )
 
-    async def _end_load(self, faults: Awaitable[None], schedule: FaultScheduler) -> None:
-        """Wait for the time limit, for the injections and healings that are under way, and for any overtime."""
+    async def _end_load(self, faults: Awaitable[None], schedule: FaultScheduler) -> float:
+        """Wait for the time limit, for the injections and healings that are under way, and for any overtime. Return
+        for how long that overtime has had no fault and the same running processes."""
         is_whole = await self._load_clock.until(self.plan.time_limit.ns)
         if not is_whole or not self.plan.is_open_ended:
             self._load_clock.stopped.set()
             if not is_whole or not product_of(self.plan).overtime_ns:
                 await faults
-                return
+                return 0.0
             self._load_clock = LoadClock(self._load_clock.begin, self._clock)
         clock = self._load_clock
         self.pool.on_trouble, self._line.is_overtime = clock.stopped.set, True
         await faults
+        healed_s, processes = self._clock.monotonic(), self.cluster.running_nodes()
         if not schedule.open:
             if self._service is not None:
                 await self._service.recovery(clock)
             await self._overtime.wait(clock, self._gates, len(self.topology.groups), self._waits)
         clock.stopped.set()
         self._line.is_overtime = False
+        is_calm = processes.keys() >= set(self.topology.brokers) and processes == self.cluster.running_nodes()
+        return self._clock.monotonic() - healed_s if is_calm else 0.0
 
     def _acknowledged(self) -> int:
         return sum(worker.ok - worker.weak for worker in self.pool.progress.values())
@@ -416,13 +420,13 @@ class Run:
                 for value in logs.events(node, self._start_ns, self.cluster.supervisor.starts.get(node, ())):
                     self.record.note("election", value)
 
-    async def _drain(self, target: DrainTarget) -> Outcome:
+    async def _drain(self, target: DrainTarget, recovering_s: float) -> Outcome:
         self.show.line("load ends; now all faults are healed, the cluster gets ready, and all messages are read back")
         claims = self.cluster.system.claims({group.name: group.nodes for group in self.topology.groups})
         self.record.differences(claims.differences)
         phase = DrainPhase(
             self.topology,
-            drain_bounds(self.plan.drain, self.cluster.system.declaration),
+            drain_bounds(self.plan.drain, self.cluster.system.declaration, recovering_s),
             target,
             PhaseRecordingWorkers(self.pool, self.plan, self.record),
             ShownSteps(self.record, self.show),

@@ -45,7 +45,7 @@ from checkers.facts.serving_conditions import (
 from checkers.facts.text import seconds_text
 from checkers.history.columns import NEVER, Int, Mask
 from checkers.history.meta import GRACE_MOST_S
-from checkers.summary import ENDLESS_STALLS
+from checkers.summary import ENDLESS_STALLS, NEVER_RECOVERED
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = "C15"
@@ -495,7 +495,7 @@ def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
             text = f"{group} did not become ready after everything was healed: {detail}{f'; {why}' if why else ''}"
             text += f"; it served, and was only late: {catching_up}" if catching_up else ""
             severity = Severity.VIOLATION if is_proven and not catching_up else Severity.UNDECIDED
-            findings.found(Anomaly("never-recovered", severity, text, group, ops=tuple(steps), core=tuple(steps)))
+            findings.found(Anomaly(NEVER_RECOVERED, severity, text, group, ops=tuple(steps), core=tuple(steps)))
         elif anomaly := _hang(facts, group):
             ready_groups[group] = False
             findings.found(anomaly)
@@ -550,7 +550,7 @@ def _hang(facts: Facts, group: str) -> Anomaly | None:
     )
     ops = tuple(step.index for step in steps)
     return Anomaly(
-        "never-recovered", Severity.UNDECIDED if excuse else Severity.VIOLATION, text, group, ops=ops, core=ops
+        NEVER_RECOVERED, Severity.UNDECIDED if excuse else Severity.VIOLATION, text, group, ops=ops, core=ops
     )
 
 

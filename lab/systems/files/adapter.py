@@ -19,6 +19,7 @@ from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import PIPELINE, SHIPPED_SYSTEMS, TRANSACTIONAL, Plan
+from lab.plans.planfile import without_consumers
 from lab.plans.system_names import untested_text
 from lab.plans.topology import Group, Queue, Topology, disk_of, partition_name
 from lab.recording.rundir import RunDir
@@ -376,6 +377,8 @@ class SystemOfFile:
     def _declaration(self) -> Declaration:
         file, usual = self.file, ProofTimeouts()
         election_s, refused = file.election_s or 0.0, refused_faults(file, self._plan)
+        # The nodes get ready without the consumers, whose timers may run for minutes.
+        nodes_stall_s = stall_s(file, file.promise(without_consumers(self._plan))) or 0.0
         return Declaration(
             name=f"{self._title()} {self._version}".strip(),
             words=file.words,
@@ -383,7 +386,7 @@ class SystemOfFile:
                 NodeRole(role.name, tuple(role.after), restarts=role.restarts, is_observed=True) for role in file.roles
             ),
             start_s=file.start_s + election_s,
-            recover_s=max(usual.start_s, file.start_s + max(election_s, stall_s(file, self.promise) or 0.0)),
+            recover_s=max(usual.start_s, file.start_s + max(election_s, nodes_stall_s)),
             patience=replace(
                 usual, ask_s=2.0, start_s=max(usual.start_s, file.start_s), elect_s=max(usual.elect_s, election_s)
             ),

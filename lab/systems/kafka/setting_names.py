@@ -12,9 +12,10 @@ from confluent_kafka import KafkaException, Producer
 
 from lab.systems.files.api import Settings
 from lab.systems.kafka.java import settings as java_settings
+from lab.systems.rocketmq.apache.release import UNVERIFIED
 from lab.systems.servers import server_folder
 
-JVM = ("-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-XX:-UsePerfData")
+JVM = ("-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", *UNVERIFIED)
 
 
 SHARED_NAMES = ("compression.type", "message.max.bytes", "fetch.max.bytes", "request.timeout.ms",

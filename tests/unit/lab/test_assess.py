@@ -12,6 +12,7 @@ import pytest
 
 import brokerlab
 from checkers.summary import Cause
+from lab.assessment.rendering_screen import render_text
 from lab.assessment.rows import why_nothing_at_risk
 from lab.errors import PlanError, SetupError
 from lab.plans.planfile import build_plan, read_plan
@@ -117,6 +118,33 @@ def test_each_losing_row_gets_the_fewest_settings_and_the_second_table_all_of_th
     assert all(row.is_promised for row in candidate.advised_rows if row.is_applicable)
     assert list(candidate.worse) == ["lag-then-lose-leader"]
     assert candidate.verdict == "invalid", "the advised settings do not count"
+
+
+def test_a_cluster_that_does_not_recover_gets_advice(runs):
+    examined = SURVIVED.examined | {"never-recovered": True}
+    dead = replace(SURVIVED, verdict="invalid", undecided=900, rto_s=(300.0, None), why=("No.",), examined=examined)
+    runs.outcome_of = lambda plan: SURVIVED if plan.broker.get("min") == "2" else dead
+    assessment = assess(only="lag-then-lose-leader", settings={"acks": "all", "unclean": "false"})
+    assert advised(assessment.rows[0]) == ["min=2"]
+    text = " ".join(render_text(assessment).split())
+    assert "✗ does not recover" in text
+    assert "No acknowledged message is proven lost, but the cluster did not recover when followers fall" in text
+    assert "With `min=2` the cluster recovered from this event and lost nothing." in text
+
+
+def test_a_change_after_which_the_cluster_does_not_recover_is_no_advice(runs):
+    dead = replace(SURVIVED, verdict="invalid", why=("No.",), examined=SURVIVED.examined | {"never-recovered": True})
+    runs.outcome_of = lambda plan: dead if "flush" in plan.broker else losing(50, {"flush": "true"})
+    (candidate,) = assess(only="power-all").candidates
+    assert (candidate.rows[0].advice.is_confirmed, candidate.changes) == (False, ())
+    assert "alone it did not recover" in candidate.rows[0].advice.text
+
+
+def test_with_several_jobs_the_longest_events_start_after_the_first_rows(runs):
+    runs.slots = 2
+    assess(advice=False)
+    started = [plan.name for plan in runs.plans]
+    assert started[:4] == ["kill-leader", "pause-leader", "late-requests", "lag-then-lose-leader"]
 
 
 def test_a_change_that_still_loses_is_no_advice(runs):

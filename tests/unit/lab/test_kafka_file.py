@@ -10,6 +10,9 @@ from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
+from lab.plans.topology import topology_of
+from lab.recording.rundir import RunDir
+from lab.systems.files.adapter import SystemOfFile
 from lab.systems.files.api import Settings
 from lab.systems.files.programs import node_of, program_of
 from lab.systems.files.system_file import system_file_of
@@ -111,6 +114,12 @@ def test_a_stall_may_last_as_long_as_the_timers_say():
     assert promise({"replica.lag.time.max.ms": 10_000}).stall_s == usual - 30
     assert promise({"broker.session.timeout.ms": 100_000}).stall_s > 100
     assert promise(load={"handling": "5ms"}).stall_s == usual + 300, "a consumer may stay with a deposed leader"
+
+
+def test_the_brokers_get_no_time_for_the_timers_of_consumers(tmp_path):
+    plan = plan_with(load={"handling": "5ms"})
+    declaration = SystemOfFile(plan, topology_of(plan), RunDir(tmp_path), mock.Mock()).declaration
+    assert declaration.recover_s == kafka.System.start_s + promise().stall_s
 
 
 def test_each_setting_goes_to_the_server_the_topic_or_the_client(tmp_path):

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from lab.systems.rocketmq.apache.release import Release, java
+from lab.systems.rocketmq.apache.release import UNVERIFIED, Release, java
 
 MAIN: Final[Mapping[str, str]] = {
     "namesrv": "org.apache.rocketmq.namesrv.NamesrvStartup",
@@ -70,6 +70,7 @@ def java_program(release: Release, kind: str, folder: Path, options: Sequence[st
         "-XX:+UseSerialGC",
         "-XX:-OmitStackTraceInFastThrow",
         "-XX:-UsePerfData",
+        *UNVERIFIED,
         # A certificate for each start takes seconds. Only the clients of a proxy use TLS by default.
         f"-Dtls.server.mode={'permissive' if kind == 'proxy' else 'disabled'}",
         f"-Duser.home={home}",

@@ -27,6 +27,8 @@ PARTS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 USUAL_PARTS: Final = ("client", "server")
 """The parts that are downloaded unless one is named. The proxy takes 90 MB more, and 4.x has none."""
+UNVERIFIED: Final = ("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
+"""A JVM starts a quarter sooner if it does not verify the bytecode of a release, whose checksums Maven has checked."""
 COPY_GOAL: Final = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
 """The plugin has a fixed version, so that the jars of a release do not change over time."""
 
