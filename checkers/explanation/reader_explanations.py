@@ -13,17 +13,18 @@ from checkers.verdict import Record, Severity
 
 
 def late_messages_texts(facts: Facts, records: Sequence[Record]) -> tuple[str, ...]:
-    """Return sentences if a reader went past messages that were still being sent, and the final read found them."""
+    """Return sentences if a reader went past messages that were still being sent, and the final read found them, or
+    a limit of the topic had removed them."""
     history, words = facts.history, facts.history.meta.words
     skips = (found for record in records if record.checker == "C6" for found in record.anomalies)
     if not any(skip.type.endswith("poll-skip") and skip.severity is Severity.VIOLATION for skip in skips):
         return ()
-    rows = np.flatnonzero(facts.promised & facts.logs.drained[history.sends.value])
+    lost = facts.lost
+    rows = np.union1d(np.flatnonzero(facts.promised & facts.logs.drained[history.sends.value]), lost.removed)
     reads = skipping_reads(history, facts.send_queue, rows)
     count = int((history.sends.returned[rows[reads >= 0]] > history.reads.invoked[reads[reads >= 0]]).sum())
     if not count or not history.meta.claims.by:
         return ()
-    lost = facts.lost
     beginning = "The" if len(lost.lost) + len(lost.vanished) + len(lost.undecided) else "Nothing is lost, but the"
     skipped = f"skipped {many(count, 'message')} that appeared below its {words.position}"
     return (

@@ -33,7 +33,8 @@ class Scope:
     """The operations of one scope, such as the sends to a queue, in any order. `answer` has the kind of each answer
     (`send_answers.py`). `may_wait` is set for reads, which wait for messages without an outage. `is_complete` is set if
     the operations show all need for the service, so that there is no outage while none is under way. `due` has
-    the time for which each operation was planned, or -1; the sends of one transaction or batch share it."""
+    the time for which each operation was planned, or -1; the sends of one transaction or batch share it. `harmless` has
+    the ids of the faults that cannot begin an outage of this scope."""
 
     name: str
     begin: Int
@@ -42,6 +43,7 @@ class Scope:
     may_wait: bool = False
     is_complete: bool = False
     due: Int | None = None
+    harmless: frozenset[str] = frozenset()
 
     def __len__(self) -> int:
         return len(self.begin)
@@ -157,7 +159,7 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
     ):
         last_success = int(edges[first_gap])
         earlier, until_first = np.searchsorted(injections, [last_success, first + 1]).tolist()
-        struck = faults[earlier:until_first]
+        struck = [fault for fault in faults[earlier:until_first] if fault.id not in scope.harmless]
         certain = min(first, struck[-1].inject_end) if struck and not scope.is_complete else first
         is_only_cause = struck and lasting_until[earlier] < last_success
         possible = struck[0].inject_begin if is_only_cause else last_success

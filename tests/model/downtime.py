@@ -9,7 +9,7 @@ from math import inf
 from tests.model.broker import STEP_S
 from tests.model.record import Period
 from tests.model.scenario import ELECTION_S, TIMEOUT_S
-from tests.model.truth import HEALING_S
+from tests.model.truth import GRACE_S, HEALING_S
 
 RELAPSE_S = 5.0
 """By the manual, an outage goes on if a send fails again within this time."""
@@ -106,7 +106,10 @@ def wrong_standstills(truth, answer):
             continue
         begin_s, end_s = row["from"][0], row["to"][1]
         usual_s = STANDSTILL_S + truth.scenario.handling_s
-        recovered_s = end_s + ELECTION_S + TIMEOUT_S + behaviour.redelivery_s
+        # No history tells whether consumers had stopped already while the broker did not serve.
+        outages = (period for periods in record.down.values() for period in periods if period.overlaps(begin_s, end_s))
+        served_s = min(max((period.end_s for period in outages), default=0.0), end_s + GRACE_S)
+        recovered_s = max(end_s + ELECTION_S, served_s) + TIMEOUT_S + behaviour.redelivery_s
         possible = [period for period in standstills if begin_s - usual_s <= period.begin_s <= recovered_s]
         certain = [p for p in possible if begin_s <= p.begin_s <= row["to"][0] - WAIT_S and p.length_s > WAIT_S]
         certain = [period for period in certain if not _is_backlog(truth, period)]

@@ -57,6 +57,7 @@ class Partition:
         self._election_s = inf
         self._flush_s = self._rng.uniform(0, self._scenario.behaviour.flush_s)
         self._deposing = frozenset()  # the faults behind the last election
+        self._takeover = Fate(frozenset(), -inf)  # the last change of the leader
 
     # --- what clients see
 
@@ -102,7 +103,10 @@ class Partition:
             replica.committed = len(replica.log)
         if node != self.leader:
             message.taken = Fate(frozenset([TAKEOVER]), self.broker.now, self._deposing | self._hits(entry, [node]))
-        elif self._waits:
+            return entry
+        if message.sent_s <= self._takeover.at_s:  # no client knows which of the two leaders has got it
+            message.alibi = self._takeover
+        if self._waits:
             self._replicate()
         return entry
 
@@ -171,11 +175,16 @@ class Partition:
         self.leader, self.term, self._election_s = node, self.term + 1, inf
         new.leads, new.term, new.committed = True, self.term, len(new.log)
         self._deposing = frozenset(self.broker.hits_on([before], self.broker.now - ELECTION_S))
+        if node != before:
+            self._takeover = Fate(frozenset([TAKEOVER]), self.broker.now, self._deposing)
         kept = set(new.log)
+        last_sent = max((entry.message.sent_s for entry in new.log if not entry.is_dropped), default=-inf)
         last_kept = max((entry.stored_s for entry in new.log if not entry.is_dropped), default=-inf)
         for entry in self.entries:
             message = entry.message
-            if entry.stored_s > last_kept and (entry.is_dropped or self._went_unnoticed(entry)):
+            # Without positions, a message is known to be older only if it was acknowledged before the other was sent.
+            may_be_newer = not self._scenario.shape.has_positions and (message.acknowledged_s or inf) >= last_sent
+            if (entry.stored_s > last_kept or may_be_newer) and (entry.is_dropped or self._went_unnoticed(entry)):
                 message.alibi = message.alibi or self._alibi(entry, before, node)
             if entry.stored_s == last_kept and self._scenario.shape.is_work_queue and not message.was_read:
                 entry.alibi = entry.alibi or self._alibi(entry, before, node)

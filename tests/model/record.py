@@ -79,6 +79,9 @@ class Period:
     def length_s(self):
         return self.end_s - self.begin_s
 
+    def overlaps(self, begin_s, end_s):
+        return self.begin_s <= end_s and begin_s <= self.end_s
+
 
 @dataclass
 class Record:

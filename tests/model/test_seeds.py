@@ -26,6 +26,11 @@ RARE_SEEDS = {
     "sends of a client that is cut off": 3989,
     "a restart before a power cut": 4969,
     "the last transaction fails alone": 3175,
+    "a commit that is lost right after a takeover": 6907,
+    "a standstill that a stall has hidden": 7574,
+    "a drop beside a concurrent send, before a power cut": 8008,
+    "an outage that begins during a fault of a client": 8293,
+    "late messages that a limit has removed since": 9430,
 }
 
 
@@ -46,4 +51,4 @@ def test_the_rare_seeds_still_draw_their_cases():
         (one.shape.partitions, one.shape.consumers, one.shape.retention, one.behaviour.batch, one.faults, one.defects)
         for one in map(scenario_of, RARE_SEEDS.values())
     ]
-    assert zlib.crc32(repr(drawn).encode()) == 341918399
+    assert zlib.crc32(repr(drawn).encode()) == 598494598

@@ -142,7 +142,14 @@ def _plain(span: Span) -> list[float | None]:
 def send_scope(facts: Facts, answer: Int) -> Scope:
     """Return the scope of all sends of the load. `answer` is from `send_answers`."""
     load, begin, end, answer = _load_sends(facts, answer)
-    return Scope(ALL_SENDS, begin[load], end[load], answer[load], due=facts.history.sends.intended[load])
+    return _scope_of_sends(facts, ALL_SENDS, load, begin, end, answer)
+
+
+def _scope_of_sends(facts: Facts, name: str, rows: Mask, begin: Int, end: Int, answer: Int) -> Scope:
+    """Return the scope of the marked sends. A fault that only takes clients away keeps no cluster from serving them."""
+    of_clients = frozenset(window.id for window in facts.windows) - {window.id for window in facts.cluster_windows}
+    due = facts.history.sends.intended[rows]
+    return Scope(name, begin[rows], end[rows], answer[rows], due=due, harmless=of_clients)
 
 
 def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
@@ -173,11 +180,8 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
         ((group, sends_to(facts, group)) for group in groups),
         ((queue_names[queue], facts.send_queue == queue) for queue in queues),
     )
-    due = facts.history.sends.intended
-    result = [Scope(ALL_SENDS, begin[load], end[load], answer[load], due=due[load])]
-    for name, sends in parts:
-        mine = load & sends
-        result.append(Scope(f"send {name}", begin[mine], end[mine], answer[mine], due=due[mine]))
+    result = [_scope_of_sends(facts, ALL_SENDS, load, begin, end, answer)]
+    result += [_scope_of_sends(facts, f"send {name}", load & sends, begin, end, answer) for name, sends in parts]
     result += [_deliveries(facts)] if reads_show_outages(facts) else waiting or waiting_scopes(facts)
     return [scope for scope in result if len(scope)]
 
