@@ -137,6 +137,12 @@ def test_pop_loads_are_simulated_and_judged_by_their_checks(workload, flaws, fai
     assert bool(verdict) if failing is None else records[failing].valid.word == "invalid", verdict.why
 
 
+def test_the_transactions_that_a_killed_client_has_left_open_are_rolled_back():
+    load = {**SMALL["load"], "workload": "transactions", "consume": "pop", "transaction_time": "400ms", "clients": 24}
+    verdict = judged(load=load, fault=[{"kind": "kill:consumer", "at": "5s", "for": "1s"}], simulation={})
+    assert verdict, verdict.why
+
+
 @pytest.mark.parametrize(
     ("forgets", "times", "word"),
     [(True, 3, "invalid"), thorough(True, 1, "valid"), thorough(False, 3, "valid")],

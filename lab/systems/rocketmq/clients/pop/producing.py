@@ -9,8 +9,9 @@ rolled back on purpose is the operation `rollback`, since a failed send would co
 import asyncio
 import math
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext
+from itertools import takewhile, tee
 from typing import Final
 
 from lab.generator.operations import Op
@@ -90,6 +91,9 @@ class PopProducing(ABC):
         load, in the run's time."""
         context = self._context
         rng = random_stream(context.seed, "transactions", process.thread)
+        earlier, schedule = tee(schedule)
+        self._roll_back_abandoned(process.thread, takewhile(lambda op: op.at_ns < clock.joined_ns, earlier))
+        del earlier  # it would keep every later operation in memory
         for op in clock.remaining(schedule):
             if clock.too_late(op.at_ns):
                 context.tally.skipped += 1
@@ -109,6 +113,14 @@ class PopProducing(ABC):
             process.complete(f, value, completion, queue=str(op.queue), attempts=self.attempts)
             if f == "send":
                 count_send(context, completion, op.queue)
+
+    def _roll_back_abandoned(self, thread: int, ops: Iterable[Op]) -> None:
+        """Roll back the local transactions that a killed worker may have left open in these operations, as an
+        application's database would. Otherwise no producer could ever answer their check-backs."""
+        for op in ops if self._load.workload == TRANSACTIONS else ():
+            value = value_of(self._context.run, thread, op.counter)
+            if not self._state.has(Mark.PROMISED, value) and not self._state.has(Mark.ROLLED_BACK, value):
+                self._state.add(Mark.ROLLED_BACK, value)
 
     async def _send(self, value: str, thread: int) -> Completion:
         message_group, due_s = f"sender-{thread}" if self._load.workload == ORDERED else "", None
