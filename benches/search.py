@@ -21,7 +21,7 @@ from lab.batch.seed_search import render_counts
 from lab.errors import SetupError
 from lab.version import ROOT, commit
 
-SEEDS_A_TURN: Final = 20
+SEEDS_A_TURN: Final = 40
 DESCRIBE_NODES: Final = "from nodes import compiled; print(compiled.describe_modules())"
 
 
@@ -85,7 +85,7 @@ BENCH: Final = Bench(
     file="bench-search.json",
     options=(
         click.Option(["--plan"], default="search-dledger", show_default=True, help="A shipped plan."),
-        click.Option(["--seeds"], type=click.IntRange(1), default=40, show_default=True, help="How many, from 1 on."),
+        click.Option(["--seeds"], type=click.IntRange(1), default=80, show_default=True, help="How many, from 1 on."),
         click.Option(["--jobs"], type=click.IntRange(1), default=2, show_default=True, help="Runs at a time."),
         click.Option(
             ["--beside"],

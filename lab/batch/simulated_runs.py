@@ -63,7 +63,7 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True):
 def judge_simulated(plan: Plan) -> Verdict:
     """Carry out a simulated plan in this process and judge it, without a report and without keeping its files."""
     with tempfile.TemporaryDirectory(prefix="brokerlab-") as out:
-        run = record_plan(check_plan(plan), Path(out))
+        run = record_plan(check_plan(plan), Path(out), keeps_stores=False)
         if run.interrupted:
             raise KeyboardInterrupt
         merge_journals(run.folder, run.sizes)

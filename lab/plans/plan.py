@@ -19,6 +19,7 @@ from lab.plans.fault_tables import Nemesis as Nemesis
 from lab.plans.fault_tables import waits_for_cluster
 from lab.plans.key_doc import Setting as Setting
 from lab.plans.key_doc import key_doc
+from lab.plans.simulation_table import Simulation as Simulation
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
 from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
@@ -444,22 +445,6 @@ class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     )
 
 
-class Simulation(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """What makes a simulated run harder; `lab search` draws these keys. A real run ignores them."""
-
-    slow_syncs: Annotated[Share, key_doc("the share of syncs that take 5 to 150 ms", 0.1)] = 0.0
-    trial_crashes: Annotated[
-        bool, key_doc("crash copies of the brokers' disks between single calls, and check their recovery", True)
-    ] = False
-    checkpoint_every: Annotated[
-        Duration | None,
-        key_doc("how often stores write a checkpoint", "1s", least=Duration.seconds(0.1), without="every 64 MB"),
-    ] = None
-    delete_first_files: Annotated[
-        bool, key_doc("brokers delete the log files that are full before the load begins, as if they had expired", True)
-    ] = False
-
-
 class Judge(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Additional conditions of the verdict."""
 
@@ -582,6 +567,10 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     versions: Annotated[
         dict[str, str], key_doc("added by a run: the versions that carried it out", {"python": "3.11.2"})
     ] = {}
+
+    def poll_pause_s(self, usual_s: float) -> float:
+        """Return the pause between two requests with which the lab observes a node; a simulation may lengthen it."""
+        return usual_s * self.simulation.slower_polls if self.simulated else usual_s
 
     @property
     def is_open_ended(self) -> bool:

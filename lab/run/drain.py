@@ -180,6 +180,7 @@ class DrainPhase:
         limits: Sequence[str] = (),
         clock: Clock = MACHINE_CLOCK,
         waits: Waits | None = None,
+        poll_s: float = READY_POLL_S,
     ) -> None:
         self._topology = topology
         self._bounds = bounds
@@ -192,6 +193,7 @@ class DrainPhase:
         self._limits = limits
         self._clock = clock
         self._waits = waits or Waits(clock)
+        self._poll_s = poll_s
         self._counter = 0
 
     async def run(self) -> Outcome:
@@ -283,7 +285,7 @@ class DrainPhase:
                 self._waits.note(f"not ready: {missing}", int((deadline if now < deadline else final_deadline) * 1e9))
             else:
                 self._waits.end()
-            await asyncio.sleep(READY_POLL_S)
+            await asyncio.sleep(self._poll_s)
         stayed_ready = ready_since is not None and self._clock.monotonic() - ready_since >= self._bounds.ready_for.s
         for group in self._topology.groups:
             reasons = reasons_by_group[group.name] if not stayed_ready else ()

@@ -34,7 +34,7 @@ from lab.plans.topology import NAMESRV_PORT, has_effect
 from lab.recording.journal import Journal
 from lab.recording.merge import merge_journals, remove_journals
 from lab.recording.rundir import RunDir
-from lab.run.drain import DrainPhase, Outcome, drain_bounds
+from lab.run.drain import READY_POLL_S, DrainPhase, Outcome, drain_bounds
 from lab.run.drain_reporting import PhaseRecordingWorkers, ShownSteps
 from lab.run.drain_target import DrainTarget
 from lab.run.fault_scheduler import FaultRecorder, FaultScheduler
@@ -135,8 +135,10 @@ def record_plan(
     *,
     began: float = 0.0,
     infrastructure_of: Callable[[CheckedPlan, RunDir], Infrastructure] | None = None,
+    keeps_stores: bool = True,
 ) -> "Run":
-    """Do what `run_plan` does before it merges the journals and judges; return the run, which has ended."""
+    """Do what `run_plan` does before it merges the journals and judges; return the run, which has ended. Without
+    ``keeps_stores``, a simulation does not write its disks to the run's folder."""
     show = show or Silent()
     plan = checked.plan
     for remark in checked.remarks:
@@ -153,7 +155,7 @@ def record_plan(
         from lab.simulation.infrastructure import SimulatedInfrastructure  # imported late: it brings the nodes
 
         infrastructure = simulation = SimulatedInfrastructure(plan, checked.topology, folder, checked.seed)
-        pool = simulation.workers
+        pool, simulation.writes_stores = simulation.workers, keeps_stores
         show.line("simulated: all nodes and clients run in this process, and all times are virtual")
     run = Run(checked, folder, show, began, infrastructure, pool)
     if simulation is not None:
@@ -436,6 +438,7 @@ class Run:
             limits=[limit.setting for limit in claims.limits],
             clock=self._clock,
             waits=self._waits,
+            poll_s=self.plan.poll_pause_s(READY_POLL_S),
         )
         return await phase.run()
 

@@ -63,7 +63,7 @@ class StatusPoller:
         async def work() -> None:
             while True:
                 await poll()
-                await asyncio.sleep(every_s)
+                await asyncio.sleep(self._cluster.plan.poll_pause_s(every_s))
 
         task = asyncio.get_running_loop().create_task(work())
         task.add_done_callback(self._ended)

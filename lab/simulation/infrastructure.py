@@ -28,6 +28,7 @@ class SimulatedInfrastructure:
     limits = None
 
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, seed: int) -> None:
+        self.writes_stores = True
         self._folder = folder
         self._deletes_first_files = plan.simulation.delete_first_files
         self.clock = Scheduler(seed)
@@ -74,9 +75,9 @@ class SimulatedInfrastructure:
         """See `begin_sampling`."""
 
     async def close(self) -> None:
-        """End all nodes, and write their stores to the run's folder."""
+        """End all nodes, and write their stores to the run's folder, unless `writes_stores` was reset."""
         self.processes.stop()
-        for node in self.processes.nodes():
+        for node in self.processes.nodes() if self.writes_stores else ():
             store = self.hosts.volumes[node].find(STORE)
             if isinstance(store, Folder):
                 _write_folder(store, self._folder.node(node) / "store")

@@ -76,7 +76,7 @@ class RocketMQ:
             start_s=nodes.ready_s,
             recover_s=nodes.patience.start_s,
             patience=nodes.patience,
-            poll_s=POLL_S,
+            poll_s=plan.poll_pause_s(POLL_S),
             log_patterns=nodes.log_patterns,
             log_files=nodes.log_files,
         )

@@ -47,7 +47,7 @@ class ConsumerGroupState:
                 return True, "everything that was sent back was handled again"
             if cluster.clock.monotonic_ns() >= deadline_ns:
                 return False, "; ".join(unsettled)
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(self._plan.poll_pause_s(POLL_S))
 
     async def _unsettled(self, cluster: RunningCluster, group: Group, goal: Mapping[Queue, int]) -> list[str]:
         """Return why the messages of one broker group are not settled; empty if they are.

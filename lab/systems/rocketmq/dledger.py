@@ -50,8 +50,10 @@ def raft_view(group: Group, body: Mapping[str, Any]) -> RaftView | None:
     if not isinstance(raft, Mapping):
         return None
 
+    nodes = {member_id(node): node for node in reversed((*group.nodes, *group.spares))}
+
     def name(member: object) -> str | None:
-        return node_of(group, str(member)) or str(member) if member else None
+        return nodes.get(str(member), str(member)) if member else None
 
     def names(key: str) -> tuple[str, ...]:
         return tuple(node for member in raft.get(key) or () if (node := name(member)) is not None)

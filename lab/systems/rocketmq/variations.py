@@ -114,6 +114,7 @@ SIMULATION: Final[Choices] = {
     "slow_syncs": (0.0, 0.03, 0.1, 0.3),
     "trial_crashes": (True,),
     "checkpoint_every": ("700ms", "3s", "60s"),
+    "slower_polls": (4,),  # at the usual rate, the polls take a quarter of a seed's time
 }
 DLEDGER_REPLICAS: Final = (3, 3, 3, 3, 5)
 PROMOTION: Final[Choices] = {"promote_as": (SAME,), "promote_by": (SWITCH, "call", "restart")}

@@ -95,14 +95,8 @@ class LabProcessor:
     def _delayed(self) -> int:
         """Return the number of delayed messages that are not yet safely stored again under their own topics."""
         core = self._core
-        return sum(
-            max(
-                0,
-                core.store.queue_bounds(SCHEDULE_TOPIC, scheduled_queue(level))[1]
-                - core.tables.delays.next_offset(level),
-            )
-            for level in range(1, len(core.delay_levels) + 1)
-        )
+        ends = (core.store.queue_end(SCHEDULE_TOPIC, scheduled_queue(n)) for n in range(1, len(core.delay_levels) + 1))
+        return sum(max(0, end - core.tables.delays.next_offset(level)) for level, end in enumerate(ends, 1) if end)
 
     def change_role(self, connection: Connection, command: Command) -> Command | None:
         """Request 19002: become master or slave, durably, without a restart."""

@@ -34,6 +34,7 @@ class FakeCluster:
     def __init__(self) -> None:
         self.topology = self.supervisor = self.system = self.plan = self.load = self.roles = self
         self.topic = "lab"
+        self.poll_pause_s = lambda usual_s: usual_s
         self.groups = (GROUP,)
         self.answers: dict[str, NodeStatus | None] = {node: member(node) for node in GROUP.nodes}
         self.states = dict.fromkeys((*GROUP.nodes, "namesrv-1"), NodeState.RUNNING)
