@@ -341,9 +341,9 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "never-sent": "A consumer received a message that nobody sent, that is damaged, or that was rolled back.",
             "too-early": "A delayed message came more than a second before its time.",
             "too-late": "A delayed message came later after its time than the bound `timer_lateness_s` allows.",
-            "overlap": "A message came again while it was invisible; a note after a fault or an election.",
+            "overlap": "A message was redelivered while it was invisible; a note after a fault or an election.",
             "overtook": "An ordered message came before its predecessor was acknowledged; a note around a fault.",
-            "acknowledged-again": "Note: a message came again after its acknowledgement.",
+            "acknowledged-again": "Note: a message was redelivered after its acknowledgement.",
             "ack-failed": "Note: a call of `ack()` failed.",
         },
     ),
@@ -354,8 +354,8 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "skipped": "The group caught up, and the message was neither handled nor is it a retry or dead letter. "
             "It may have expired by a limit of the topic; the finding then names that limit.",
             "unfinished": "A consumer had received the message and was killed before it had handled it; the message "
-            "never came again. Up to the bound `never_handled`, this and `skipped` are notes.",
-            "redelivered-exceeded": "More messages came again than the bound `redelivered` allows.",
+            "was never redelivered. Up to the bound `never_handled`, this and `skipped` are notes.",
+            "redelivered-exceeded": "More messages were redelivered than the bound `redelivered` allows.",
             "perhaps-handled": "Note: a handler got the message and did not report the outcome. The run is unknown if "
             "the plan sets `load.handling`.",
         },

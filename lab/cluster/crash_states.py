@@ -7,6 +7,9 @@ byte: each one is as the node wrote it, or as the disk had it before.
 ext4 and XFS allow less. They write whole pages, so a file that has grown ends where a page or a write ended, and only
 whole pages are missing from its new part. Only ext4 keeps a new length without the data, up to the end of the old last
 page. The journaled states keep to these rules.
+
+No state leaves a file empty that was truncated and rewritten, although both file systems can: the lab compares
+contents, so it cannot tell that from a file that was overwritten in place.
 """
 
 from __future__ import annotations

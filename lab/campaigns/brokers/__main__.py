@@ -19,7 +19,8 @@ from lab.errors import ExitCode, LabError
 @click.option("--again", is_flag=True, help="Forget the finished assessments of the chosen clusters.")
 @click.option("--page", "path", default="docs/measured/brokers.md", show_default=True, type=click.Path(path_type=Path))
 @click.option("--out", default="runs/brokers", show_default=True, type=click.Path(path_type=Path), help="For the runs.")
-def main(only: tuple[str, ...], again: bool, path: Path, out: Path) -> None:
+@click.option("--jobs", default=1, show_default=True, type=click.IntRange(1), help="Runs at a time.")
+def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int) -> None:
     """Assess the shipped brokers as root on a quiet machine, which takes hours, and write one page about them.
 
     A cluster whose server has not been fetched is named and left out. After an interruption, the same command without
@@ -33,7 +34,7 @@ def main(only: tuple[str, ...], again: bool, path: Path, out: Path) -> None:
         click.echo(f"assessing {CLUSTERS[name].title} {CLUSTERS[name].version}", err=True)
         try:
             unfinished = results[name].with_suffix(".new")
-            unfinished.write_bytes(msgspec.json.encode(_assessed(name, out)))
+            unfinished.write_bytes(msgspec.json.encode(_assessed(name, out, jobs)))
             unfinished.replace(results[name])
         except LabError as error:
             click.echo(f"  left out: {error}", err=True)
@@ -50,12 +51,12 @@ def main(only: tuple[str, ...], again: bool, path: Path, out: Path) -> None:
         sys.exit(ExitCode.SETUP_FAILED)
 
 
-def _assessed(name: str, out: Path) -> Column:
+def _assessed(name: str, out: Path, jobs: int) -> Column:
     """Assess one cluster, or continue its assessment. Raises LabError, and KeyboardInterrupt after Ctrl-C."""
     cluster, load_before = CLUSTERS[name], os.getloadavg()[0]
-    assessment = assess(cluster.write_plan(out / f"{name}.toml"), latency=False, out=out)
+    assessment = assess(cluster.write_plan(out / f"{name}.toml"), latency=False, jobs=jobs, out=out)
     circumstances = (
-        f"The runs ended on {datetime.now(UTC):%Y-%m-%d}, on {os.cpu_count()} processors; "
+        f"The runs ended on {datetime.now(UTC):%Y-%m-%d}, on {os.cpu_count()} processors, {jobs} at a time; "
         f"the load average before them was {load_before:.1f}."
     )
     return column_of(cluster.title, assessment, circumstances)

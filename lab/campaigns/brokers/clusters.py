@@ -43,7 +43,7 @@ brokerRole = "ASYNC_MASTER"
 CLUSTERS: Final[Mapping[str, Cluster]] = {
     "kafka": Cluster("Kafka", "kafka", "4.4.0", _KAFKA),
     "rabbitmq": Cluster("RabbitMQ, quorum queue", "rabbitmq", "4.2.5"),
-    "nats": Cluster("NATS JetStream", "nats", "2.15.4"),
+    "nats": Cluster("NATS JetStream", "nats", "2.15.3"),  # the newest that Go 1.26 builds
     "valkey": Cluster("Valkey with Sentinel", "valkey", "9.1.0", _VALKEY),
     "master-slave": Cluster("Apache RocketMQ, master and slave", "rocketmq", "5.5.0", _MASTER_AND_SLAVE),
     "dledger": Cluster("Apache RocketMQ, DLedger", "rocketmq", "5.5.0", 'mode = "dledger"\nreplicas = 3\n'),

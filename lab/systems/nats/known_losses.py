@@ -23,10 +23,10 @@ KNOWN_LOSSES: Final = (
         ("2.12.1", "2.15.3"), "the rest of a file, after one flipped bit on one node", "nats-bit-flip", "", "#7549"
     ),
     KnownLoss(
-        ("2.15.3", "2.15.4"),
+        ("2.15.0", "2.15.3", "2.15.4"),
         "the rest of a file, when one node loses power while catching up",
         "nats-catch-up",
-        "`--version 2.12.1`",
+        "`--version 2.14.10`",
         "no public report known; probably caused by #8447",
     ),
     KnownLoss(("2.10.22",), "the whole stream, after repeated kills", "nats-kills", "`--version 2.10.23`", "#6888"),
