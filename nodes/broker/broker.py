@@ -66,7 +66,7 @@ _VERIFY_STEPS = 4
 """Steps of the log's verification in one interval, each in its own turn of the event loop: together 1 MB a second."""
 _VERIFY_BUSY_BYTES = 32 << 10
 """If the log has grown by more within an interval, there is only one step, so that sends need not wait for the rest."""
-_VERIFY_PAUSE_S = 2.0
+_VERIFY_PAUSE_S = 0.5
 """The pause after a pass over the whole log, so that a short log is not read again all the time."""
 
 
