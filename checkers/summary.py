@@ -31,9 +31,6 @@ an outage at the healing and at the next fault (the state `censored`)."""
 NOT_RECOVERED: Final = "was not ready again when the run ended"
 """A part of the sentence in `Summary.why` about a group that did not serve again after all healings."""
 
-NEVER_RECOVERED: Final = "never-recovered"
-"""The anomaly of progress-with-quorum for a group that did not serve again after all healings."""
-
 ENDLESS_STALLS: Final = "stalls without an end"
 """The count in the record of progress-with-quorum of the stalls after which the service never came back."""
 

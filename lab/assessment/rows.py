@@ -8,10 +8,11 @@ from typing import Any, Final, cast
 
 import msgspec
 
+from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.claims import Claims
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.safe_files import read_regular
-from checkers.summary import NEVER_RECOVERED, Interval, outage_text
+from checkers.summary import Interval, outage_text
 from lab.assessment.events import ALL_BROKERS, BACKLOG, CONSUMER, DISK, LAG, LEADER, OPERATOR, Event, promise_text
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Row, RowVerdict
 from lab.recording.rundir import RunDir
