@@ -9,25 +9,24 @@ from __future__ import annotations
 
 import zlib
 from struct import Struct
-from typing import Final
+from typing import NamedTuple
 
 import msgspec
 
-from nodes.replication.dledger.frame_types import Envelope, Hello
 from nodes.replication.raft import messages
 from nodes.replication.raft.messages import Message
 
 __all__ = ["FRAME_MAX", "VERSION", "Decoder", "Envelope", "Hello", "WireError", "encode", "encode_hello"]
 
-VERSION: Final = 2
+VERSION = 2
 FRAME_MAX = 48 * 1024 * 1024
 """Bytes of one frame: two fillers and records of the largest size, or the tables of a snapshot."""
 HELLO_MAX = 64 * 1024
 """Bytes of a frame from a peer that has not introduced itself, so that garbage cannot make us buffer much."""
 
-_PREFIX: Final = Struct(">IIBI")
-_LENGTH: Final = Struct(">I")
-_HELLO: Final = 0
+_PREFIX = Struct(">IIBI")
+_LENGTH = Struct(">I")
+_HELLO = 0
 _KINDS: tuple[type[Message], ...] = (
     messages.PreVote,
     messages.PreVoteReply,
@@ -42,20 +41,42 @@ _KINDS: tuple[type[Message], ...] = (
     messages.MembershipQuery,
     messages.NotAMember,
 )
-_NUMBER: Final = {kind: number for number, kind in enumerate(_KINDS, 1)}
-_NUMERIC_FIELDS: Final = tuple(
+_NUMBER = {kind: number for number, kind in enumerate(_KINDS, 1)}
+_NUMERIC_FIELDS = tuple(
     tuple(field.name for field in msgspec.structs.fields(kind) if field.type is int) for kind in _KINDS
 )
-_REPLY: Final = _NUMBER[messages.AppendReply]
-_ENCODER: Final = msgspec.msgpack.Encoder()
+_REPLY = _NUMBER[messages.AppendReply]
+_ENCODER = msgspec.msgpack.Encoder()
 
 
 class WireError(Exception):
     """Bytes that are no frame of ours. The connection that carries them is closed."""
 
 
+class Hello(msgspec.Struct, frozen=True):
+    """Who calls, whom it wants, and what both must have in common."""
+
+    version: int
+    group: str
+    sender: str
+    to: str
+    segment_size: int
+    """mappedFileSizeCommitLog: logs of different segments cannot be copies of one another."""
+    address: str
+    """Where members reach the sender."""
+    broker: str
+    """Where clients reach the sender."""
+
+
+class Envelope(NamedTuple):
+    """A message with the bytes that travel beside it."""
+
+    message: Message
+    data: bytes
+
+
 _DECODERS: tuple[msgspec.msgpack.Decoder[Message], ...] = tuple(msgspec.msgpack.Decoder(kind) for kind in _KINDS)
-_HELLO_DECODER: Final = msgspec.msgpack.Decoder(Hello)
+_HELLO_DECODER = msgspec.msgpack.Decoder(Hello)
 
 
 def encode_hello(hello: Hello) -> bytes:
