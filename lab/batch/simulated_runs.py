@@ -1,15 +1,11 @@
 """Carries out many simulated runs, each in a process that is forked from one that has imported everything."""
 
 import gc
-import multiprocessing
-import os
-import signal
 import tempfile
 import traceback
 from collections.abc import Generator, Iterable
+from functools import partial
 from importlib import import_module
-from multiprocessing.connection import Connection, wait
-from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +14,7 @@ import msgspec
 from checkers.judgement import judge
 from checkers.verdict import Validity, Verdict
 from lab.batch.attempts import plan_digest
+from lab.batch.forked_children import ChildEndedError, ForkedChildren
 from lab.errors import LabError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
@@ -85,68 +82,41 @@ def run_trials(plans: Iterable[Plan], jobs: int) -> Generator[tuple[Plan, Trial]
     Runs that still go on are ended when the iterator is closed.
     """
     prepare_forks()
-    context = multiprocessing.get_context("fork")
     waiting = enumerate(plans)
-    running: dict[Connection, tuple[int, Plan, BaseProcess]] = {}
+    children: ForkedChildren[tuple[int, Plan], Trial] = ForkedChildren()
     finished: dict[int, tuple[Plan, Trial]] = {}
     due = 0
-    with tempfile.TemporaryDirectory(prefix="brokerlab-") as scratch:
-        try:
-            while True:
-                while len(running) < jobs and (numbered := next(waiting, None)) is not None:
-                    reader, writer = context.Pipe(duplex=False)
-                    process = context.Process(target=_child, args=(numbered[1], scratch, writer), daemon=True)
-                    process.start()
-                    writer.close()
-                    running[reader] = (*numbered, process)
-                if not running:
-                    return
-                ready = wait(list(running))
-                for reader in [reader for reader in running if reader in ready]:
-                    number, plan, child = running.pop(reader)
-                    finished[number] = plan, _result(plan, reader, child)
-                while due in finished:
-                    yield finished.pop(due)
-                    due += 1
-        finally:
-            for reader, (_, _, child) in running.items():
-                child.kill()
-                child.join()
-                reader.close()
+    with tempfile.TemporaryDirectory(prefix="brokerlab-") as scratch, children:
+        while True:
+            while len(children) < jobs and (numbered := next(waiting, None)) is not None:
+                children.start(numbered, partial(_trial, numbered[1], scratch))
+            if not children:
+                return
+            for (number, plan), result in children.ended():
+                finished[number] = plan, _crash(plan, str(result)) if isinstance(result, ChildEndedError) else result
+            while due in finished:
+                yield finished.pop(due)
+                due += 1
 
 
-def _result(plan: Plan, reader: Connection, child: BaseProcess) -> Trial:
-    with reader:
-        try:
-            trial: Trial | None = reader.recv()
-        except EOFError:
-            trial = None
-    child.join()
-    return trial or _crash(plan, f"the process of the run ended with {child.exitcode} and no result")
-
-
-def _child(plan: Plan, scratch: str, writer: Connection) -> None:
-    os.setpgid(0, 0)  # Ctrl-C reaches only the parent, which then ends this process
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+def _trial(plan: Plan, scratch: str) -> Trial:
+    """Carry out and judge a plan in a child process, whose settings this changes."""
     tempfile.tempdir = scratch
     gc.set_threshold(COLLECT_AFTER)  # also after the simulation: this process ends soon, with all its garbage
     try:
         verdict = judge_simulated(plan)
     except LabError as error:
-        writer.send(_crash(plan, str(error)))
+        return _crash(plan, str(error))
     except Exception:
-        writer.send(_crash(plan, traceback.format_exc()))
-    else:
-        failed = [record.checker for record in verdict.records if record.valid is Validity.INVALID]
-        writer.send(
-            Trial(
-                plan=plan_digest(plan),
-                seed=plan.seed or 0,
-                verdict=verdict.valid.word,
-                checks=(LOSS,) if LOSS in failed else tuple(failed),
-                reason="" if verdict else " ".join(verdict.summary.why[:2]),
-            )
-        )
+        return _crash(plan, traceback.format_exc())
+    failed = [record.checker for record in verdict.records if record.valid is Validity.INVALID]
+    return Trial(
+        plan=plan_digest(plan),
+        seed=plan.seed or 0,
+        verdict=verdict.valid.word,
+        checks=(LOSS,) if LOSS in failed else tuple(failed),
+        reason="" if verdict else " ".join(verdict.summary.why[:2]),
+    )
 
 
 def _crash(plan: Plan, error: str) -> Trial:

@@ -153,7 +153,7 @@ def test_modules_of_the_current_folder_are_not_run(shared: Shared) -> None:
     def lab(*words: str, codes: tuple[int, ...] = (0,)) -> str:
         done = shared.lab(*words, folder=folder)
         assert not shared.executed.exists(), (words, shared.executed.read_text())
-        assert done.returncode in codes, (words, done.stdout, done.stderr)
+        assert done.returncode in codes, f"{words}\n{done.stdout}\n{done.stderr}"
         return done.stdout
 
     lab("doctor")
