@@ -1,15 +1,19 @@
 """Imports the modules of the hot path as compiled by mypyc, if `bin/compile.py` has compiled them, and otherwise their
 sources.
 
-The compiled modules lie in a folder of their own, together with a digest of all sources of this package. They are used
-only while the digest matches, so that every change of the sources takes effect. With `BROKERLAB_NODES=sources` they are
-never used.
+The event loops, TCP, disks and invariants of the lab's simulation are compiled into the same library, where they
+call the nodes directly. No node imports them.
+
+The compiled modules lie in a folder of their own, together with a digest of all sources of this package and of the
+simulation. They are used only while the digest matches, so that every change of the sources takes effect. With
+`BROKERLAB_NODES=sources` they are never used.
 
 A module that defines a msgspec struct cannot be among them: mypyc drops the options of the class.
 """
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import os
 import sys
@@ -20,9 +24,30 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final
 
-__all__ = ["FOLDER", "MODULES", "ON_REQUEST", "SETTING", "SOURCES", "STAMP", "activate", "describe_modules", "digest"]
+__all__ = [
+    "FOLDER",
+    "MODULES",
+    "ON_REQUEST",
+    "SETTING",
+    "SOURCES",
+    "STAMP",
+    "activate",
+    "are_in_use",
+    "describe_modules",
+    "digest",
+]
 
 MODULES: Final = (
+    "lab.simulation.disk",
+    "lab.simulation.invariants.broker_watch",
+    "lab.simulation.invariants.disk_log",
+    "lab.simulation.invariants.indexes",
+    "lab.simulation.invariants.raft_group",
+    "lab.simulation.invariants.raft_member",
+    "lab.simulation.invariants.trial_crashes",
+    "lab.simulation.network",
+    "lab.simulation.scheduler",
+    "lab.simulation.tcp",
     "nodes.broker.runtime.acknowledgement",
     "nodes.broker.runtime.pipeline",
     "nodes.broker.requests.send",
@@ -42,6 +67,11 @@ MODULES: Final = (
     "nodes.remoting.message",
     "nodes.remoting.record_check",
     "nodes.remoting.server",
+    "nodes.replication.dledger.entries",
+    "nodes.replication.dledger.links",
+    "nodes.replication.dledger.node",
+    "nodes.replication.dledger.waiting",
+    "nodes.replication.dledger.wire",
     "nodes.replication.master_slave.frames",
     "nodes.replication.master_slave.primary",
     "nodes.replication.master_slave.primary_server",
@@ -49,6 +79,14 @@ MODULES: Final = (
     "nodes.replication.master_slave.replica_client",
     "nodes.replication.master_slave.replica_executor",
     "nodes.replication.master_slave.sent_table",
+    "nodes.replication.raft.base",
+    "nodes.replication.raft.core",
+    "nodes.replication.raft.elections",
+    "nodes.replication.raft.following",
+    "nodes.replication.raft.leading",
+    "nodes.replication.raft.log",
+    "nodes.replication.raft.progress",
+    "nodes.replication.raft.quorum",
     "nodes.store.flush_mark",
     "nodes.store.commit_log",
     "nodes.store.consume_queue",
@@ -57,7 +95,9 @@ MODULES: Final = (
     "nodes.store.key_index",
     "nodes.store.log_sync",
     "nodes.store.message_reader",
+    "nodes.store.opening",
     "nodes.store.queue_set",
+    "nodes.store.recovery",
     "nodes.store.results",
     "nodes.store.store",
 )
@@ -67,6 +107,7 @@ ON_REQUEST: Final = "compiled"
 """The value of the setting with which an installer compiles the nodes. Without it an installation takes seconds."""
 _HOW_TO_COMPILE: Final = f"an installation with {SETTING}={ON_REQUEST} in its environment compiles them"
 _PACKAGE: Final = Path(__file__).parent
+_SIMULATION: Final = "lab/simulation"
 FOLDER: Final = _PACKAGE / "_compiled"
 STAMP: Final = FOLDER / "digest"
 _SUFFIX: Final = EXTENSION_SUFFIXES[0]  # names the interpreter's version and the machine
@@ -98,12 +139,13 @@ class _Compiled:
 
 
 def digest() -> str:
-    """Digest of all sources of this package and of the interpreter's version, which compiled modules must match."""
+    """Digest of the sources of nodes and simulation, and of Python's version, which compiled modules must match."""
     sources_hash = hashlib.blake2b(_SUFFIX.encode(), digest_size=16)
-    paths = [f"{folder}/{name}" for folder, _, names in os.walk(_PACKAGE) for name in names if name.endswith(".py")]
+    folders = [*os.walk(_PACKAGE), *os.walk(_PACKAGE.parent / _SIMULATION)]
+    paths = [f"{folder}/{name}" for folder, _, names in folders for name in names if name.endswith(".py")]
     for path in sorted(paths):
         with open(path, "rb") as file:
-            sources_hash.update(f"\n{path.removeprefix(str(_PACKAGE))}\n".encode())
+            sources_hash.update(f"\n{path.removeprefix(str(_PACKAGE.parent))}\n".encode())
             sources_hash.update(file.read())
     return sources_hash.hexdigest()
 
@@ -113,6 +155,12 @@ def describe_modules() -> str:
     if os.environ.get(SETTING) == SOURCES:
         return f"the sources: {SETTING}={SOURCES}"
     return _matching_modules()[0]
+
+
+@functools.cache
+def are_in_use() -> bool:
+    """Whether this process uses the compiled modules. Simulated runs ask, whose nodes are in this process."""
+    return describe_modules() == COMPILED
 
 
 def activate() -> None:

@@ -22,6 +22,7 @@ from lab.recording.merge import merge_journals
 from lab.run.runner import record_plan
 from lab.simulation.scheduler import COLLECT_AFTER
 from lab.version import commit
+from nodes import compiled
 
 CRASHED: Final = "crashed"
 """Replaces the verdict of a run that ended with an error: its cluster did not start, or the lab has a defect."""
@@ -72,6 +73,7 @@ def prepare_forks() -> None:
     for module in PRELOADED:
         import_module(module)
     commit()  # asks git, and remembers the answer
+    compiled.are_in_use()  # reads all sources of the nodes, and remembers the answer
     bytes(LARGE_BLOCK)
     gc.freeze()  # collections in a child would otherwise copy all pages of its parent
 

@@ -3,3 +3,5 @@
 Nodes, clients, faults, proofs and checks are the code of real runs. This package replaces what they stand on (see
 `lab.infrastructure`): event loops, TCP, disks and clocks.
 """
+
+import nodes  # noqa: F401 - from here on, compiled modules are found, also those of this package

@@ -50,8 +50,7 @@ class Inode:
     __slots__ = ("changes", "seen", "stable", "synced")
 
     def __init__(self, content: bytes | bytearray = b"") -> None:
-        self.seen = bytearray(content)
-        self.stable = bytearray(content)
+        self.seen = self.stable = bytearray(content)  # until the first change: most copies of files are only read
         self.changes: list[tuple[int, bytes | None]] = []  # (offset, bytes) of a write, (size, None) of a truncation
         self.synced = 0  # how many earlier changes there were
 
@@ -63,11 +62,14 @@ class Inode:
     def copy(self) -> Inode:
         """Return an independent file in the same state."""
         copy = Inode(self.stable)
-        copy.seen, copy.changes = self.seen.copy(), self.changes.copy()
+        if self.changes:
+            copy.seen, copy.changes = self.seen.copy(), self.changes.copy()
         return copy
 
     def change(self, offset: int, data: bytes | None) -> None:
         """Write bytes at an offset; without bytes, make the offset the file's length."""
+        if self.seen is self.stable:
+            self.stable = self.seen.copy()
         _apply(self.seen, offset, data)
         self.changes.append((offset, data))
 

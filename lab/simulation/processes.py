@@ -82,6 +82,7 @@ class SimulatedProcesses(NodeTable[_Process]):
         super().__init__()
         self.invariants = Invariants(hosts, tries_crashes=settings.trial_crashes)
         self._checkpoint_every = settings.checkpoint_every
+        self._slower_polls = settings.slower_polls
         self.on_exit: Callable[[NodeExit], None] = lambda _: None
         self._hosts = hosts
         self._scheduler = hosts.scheduler
@@ -136,6 +137,7 @@ class SimulatedProcesses(NodeTable[_Process]):
             clock=self._hosts.clocks[spec.host],
             rng=self._scheduler.random("node", spec.name, process.incarnation),
         )
+        broker.verification_pause_s *= self._slower_polls
         self.invariants.watch(spec.name, broker, process.loop)
         await broker.open()
         process.broker = broker

@@ -236,7 +236,9 @@ class ProcessLoop(asyncio.AbstractEventLoop):
         self._ready.append(handle)
         return handle
 
-    call_soon_threadsafe = call_soon  # type: ignore[assignment]
+    def call_soon_threadsafe(self, callback: Callable[..., object], *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
+        """Do the same as `call_soon`."""
+        return self.call_soon(callback, *args, context=context)
 
     def call_at(self, when: float, callback: Callable[..., object], *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
         """Call at a virtual time."""
@@ -281,8 +283,12 @@ class ProcessLoop(asyncio.AbstractEventLoop):
 
     def add_signal_handler(self, sig: int, callback: Callable[..., object], *args: Any) -> None:  # type: ignore[override]
         """Pass a real signal on, so that Ctrl-C ends a simulated run as it ends a real one."""
+
+        def pass_on(number: int, frame: object) -> None:
+            self.call_soon(callback, *args)
+
         if threading.current_thread() is threading.main_thread():
-            self._signal_handlers[sig] = signal.signal(sig, lambda *_: self.call_soon(callback, *args))
+            self._signal_handlers[sig] = signal.signal(sig, pass_on)
 
     def remove_signal_handler(self, sig: int) -> bool:
         """Undo `add_signal_handler`."""

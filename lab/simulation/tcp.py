@@ -137,7 +137,7 @@ class HostLoop(ProcessLoop):
             connection.close_socket()
 
     async def create_server(  # type: ignore[override]
-        self, protocol_factory: Callable[[], Any], host: object = None, port: int = 0, **_: object
+        self, protocol_factory: Callable[[], Any], host: object = None, port: int = 0, **options: object
     ) -> Listener:
         """Listen on a port of this host."""
         self._listeners.append(Listener(self, protocol_factory, int(port) or self.tcp.free_port()))
@@ -157,13 +157,16 @@ class HostLoop(ProcessLoop):
         return connection, protocol
 
 
-class Connection(asyncio.Transport):
-    """One end of a connection: the transport of its program, and the socket in its kernel."""
+class Connection:
+    """One end of a connection: the transport of its program, and the socket in its kernel.
+
+    It has the methods of `asyncio.Transport` that nodes use; a subclass of that could not be compiled.
+    """
 
     peer: Connection
 
     def __init__(self, loop: HostLoop, pair: tuple[str, str], own: Address, other: Address) -> None:
-        super().__init__({"sockname": own, "peername": other})
+        self._addresses = {"sockname": own, "peername": other}
         self._loop = loop
         self._network = loop.tcp.network
         self._scheduler = loop.scheduler
@@ -192,6 +195,10 @@ class Connection(asyncio.Transport):
         if self._inbox:
             self._loop.call_soon(self._deliver)
 
+    def get_extra_info(self, name: str) -> Address | None:
+        """Return the address `sockname` or `peername`."""
+        return self._addresses.get(name)
+
     def write(self, data: bytes | bytearray | memoryview) -> None:
         """Send bytes."""
         if self._closing or not data:
@@ -213,7 +220,9 @@ class Connection(asyncio.Transport):
         """Close the connection; the kernel still sends what was written."""
         self._end(None)
 
-    abort = close
+    def abort(self) -> None:
+        """Do the same as `close`."""
+        self._end(None)
 
     def is_closing(self) -> bool:
         """Return whether the connection has ended for its program."""

@@ -66,8 +66,6 @@ _VERIFY_STEPS = 4
 """Steps of the log's verification in one interval, each in its own turn of the event loop: together 1 MB a second."""
 _VERIFY_BUSY_BYTES = 32 << 10
 """If the log has grown by more within an interval, there is only one step, so that sends need not wait for the rest."""
-_VERIFY_PAUSE_S = 0.5
-"""The pause after a pass over the whole log, so that a short log is not read again all the time."""
 
 
 _ACCOUNTS_INTERVAL_MS = 2000
@@ -114,6 +112,8 @@ class Broker:
         self.config = config
         self.log = log
         self.port = 0
+        self.verification_pause_s = 0.5
+        """The pause after a pass over the whole log, so that a short log is not read again all the time."""
         self._config_path = config_path
         self._disk: Disk = disk if disk is not None else RealDisk()
         self._clock: Clock = clock if clock is not None else SystemClock()
@@ -401,7 +401,7 @@ class Broker:
         )
         for _ in range(1 if grown_bytes > _VERIFY_BUSY_BYTES else _VERIFY_STEPS):
             if self.store.verify_some():
-                await asyncio.sleep(_VERIFY_PAUSE_S)
+                await asyncio.sleep(self.verification_pause_s)
                 return
             await asyncio.sleep(0)
 

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, cast
 
 from nodes.limits import CONNECTIONS_MAX
-from nodes.remoting.server import ListenError
+from nodes.remoting.server import ListenError, listening_port
 
 __all__ = ["Listener", "self_signed_certificate"]
 
@@ -124,7 +124,7 @@ class Listener:
             )
         except OSError as error:
             raise ListenError(f"cannot listen on {host}:{port} (grpcServerPort): {error.strerror}") from None
-        return int(self._server.sockets[0].getsockname()[1])
+        return listening_port(self._server)
 
     def close(self) -> None:
         """Stop listening, and close all connections."""

@@ -78,6 +78,7 @@ HEADS: Final = (_HEAD_44, _HEAD_64, _HEAD_46, _HEAD_66)
 HEAD_V4: Final = _HEAD_44
 """The fixed part, 88 bytes, of a record with two IPv4 hosts: what nearly every record has."""
 SIZE_MAGIC: Final = Struct(">II")
+_unpack_size_and_magic: Final = SIZE_MAGIC.unpack_from  # compiled code would look the method up at each call
 SYS_FLAG: Final = Struct(">i")
 SHORT: Final = Struct(">h")
 _BATCH_HEAD: Final = Struct(">iiiii")
@@ -195,7 +196,7 @@ def encode_filler(size: int) -> bytes:
 
 def peek(buffer: Buffer, position: int = 0) -> tuple[int, int]:
     """(size, magic) of the record or filler at `position`; 8 bytes must be there."""
-    size, magic = SIZE_MAGIC.unpack_from(buffer, position)
+    size, magic = _unpack_size_and_magic(buffer, position)
     return size, magic
 
 

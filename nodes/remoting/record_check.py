@@ -6,11 +6,12 @@ fields that a store needs to index it. Pure: bytes in, values out.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 from zlib import crc32
 
 from nodes.remoting.message import (
-    HEAD_V4,
     HEADS,
     MAGIC_V1,
     MAGIC_V2,
@@ -25,8 +26,11 @@ from nodes.remoting.message import (
 
 # Compiled code looks a method up at each call, so those that every message needs are bound here.
 _new_tuple: Final = tuple.__new__
-_unpack_head: Final = HEAD_V4.unpack_from
-_unpack_short: Final = SHORT.unpack_from
+_unpack_short: Final[Callable[[Buffer, int], tuple[int]]] = SHORT.unpack_from
+_unpack_head: Final[Callable[[Buffer, int], tuple[int, int, int, int, int, int, int, int, int]]] = Struct(
+    ">IIIi4xqqi16xq20xi"
+).unpack_from
+"""Reads `HEAD_V4` without the flag, the born timestamp, the hosts, the reconsume times and the transaction's offset."""
 
 
 class RecordHead(NamedTuple):
@@ -54,8 +58,8 @@ def check_record(
     if room >= RECORD_MIN:
         # Nearly every record is valid and has two IPv4 hosts: these are checked quickly here. All others go to the
         # general check below, which raises an error that names the mistake.
-        size, magic, crc, queue_id, _, queue_offset, record_offset, sys_flag, _, _, _, stored, _, _, _, _, length = (
-            _unpack_head(buffer, position)
+        size, magic, crc, queue_id, queue_offset, record_offset, sys_flag, stored, length = _unpack_head(
+            buffer, position
         )
         at = position + 88
         body_end = at + length
@@ -134,9 +138,7 @@ def measure_record(
     message. Raises RecordError, UnexpectedMessage.
     """
     if len(buffer) - position >= RECORD_MIN:
-        size, magic, crc, queue_id, _, queue_offset, record_offset, sys_flag, _, _, _, _, _, _, _, _, length = (
-            _unpack_head(buffer, position)
-        )
+        size, magic, crc, queue_id, queue_offset, record_offset, sys_flag, _, length = _unpack_head(buffer, position)
         end = position + size
         at = position + 88
         body_end = at + length
@@ -156,7 +158,7 @@ def measure_record(
                     )
                 )
             ):
-                return int(size)
+                return size
     head = check_record(buffer, position, offset_log=offset_log, check_crc=check_crc)
     if expected_message is not None and (head.topic, head.queue_id, head.queue_offset) != (
         expected_message[0][1:],

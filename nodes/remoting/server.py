@@ -21,7 +21,7 @@ from nodes.log import EventLog
 from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection, Endpoint, Handler, unsupported
 
-__all__ = ["Connection", "Handler", "ListenError", "RemotingServer", "by_code", "unsupported"]
+__all__ = ["Connection", "Handler", "ListenError", "RemotingServer", "by_code", "listening_port", "unsupported"]
 
 _BACKLOG = 1024
 _STOP_PATIENCE_S = 1.0
@@ -29,6 +29,12 @@ _STOP_PATIENCE_S = 1.0
 
 class ListenError(Exception):
     """The server cannot listen on the configured address. The text names the address and the reason."""
+
+
+def listening_port(server: asyncio.AbstractServer) -> int:
+    """Return the port of a server that listens."""
+    listening: Any = server  # uvloop's has a list of sockets, which compiled code would refuse in place of a tuple
+    return int(listening.sockets[0].getsockname()[1])
 
 
 def by_code(handlers: Mapping[int, Handler]) -> Handler:
@@ -106,8 +112,7 @@ class RemotingServer:
             await self._endpoint.close_all(0)
             reason = os.strerror(error.errno) if error.errno and error.errno > 0 else str(error)
             raise ListenError(f"cannot listen on {host}:{port}: {reason}") from None
-        listening: Any = self._server  # uvloop's has a list of sockets where asyncio's has a tuple
-        real: int = listening.sockets[0].getsockname()[1]
+        real = listening_port(self._server)
         self._log.event("listening", host=host, port=real)
         return real
 

@@ -24,7 +24,7 @@ _ZEROS: Final = bytes(FILL_AHEAD)
 
 def segment_name(offset: int) -> str:
     """File name of the segment (or queue file) that starts at `offset`."""
-    return f"{offset:020d}"
+    return str(offset).zfill(20)
 
 
 class Segment:

@@ -23,12 +23,13 @@ from nodes.store.disk import Disk
 from nodes.store.errors import RESTORE_REMEDY, StoreCorrupt
 from nodes.store.flush_mark import FlushMark
 
-VERIFY_MAX: Final = 64 << 20
+# The three limits are not Final, so that tests can lower them in the compiled module, too.
+VERIFY_MAX = 64 << 20
 """Bytes at the end of the log that every start verifies, even where nothing has to be indexed. Older records were
 verified by earlier starts, and every record is verified again when it is read."""
-REWRITE_MAX: Final = 256 << 20
+REWRITE_MAX = 256 << 20
 """A start writes the unflushed bytes of the log again if there are no more than this."""
-LOST_TAIL_MAX: Final = 1 << 20
+LOST_TAIL_MAX = 1 << 20
 """Flushed bytes that may be missing at the end of the log before the store refuses to start."""
 _WINDOW: Final = 4 << 20
 _ZEROS: Final = bytes(8192)

@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from lab.plans.planfile import tables_text
 from nodes import compiled
 from tests import COMPILED
 from tests.examples import THOROUGH
+from tests.simulated import SMALL, history_digest
 from tests.unit.nodes.test_compiled import state_of_a_new_process
 
 TESTS = Path(__file__).parents[1]
@@ -64,13 +66,33 @@ ONCE = "not (Keep.NOTHING or Keep.EVERYTHING or Keep.PREFIX or Keep.ZEROS)"
 """What a disk keeps of a crash is decided by the tests' own disk: one way shows what is compiled."""
 REAL_CLUSTERS = ("live/test_judged_runs.py", "live/test_hurt_machines.py")
 """Files whose nodes are processes on uvloop. `make test-all` runs all live tests on compiled nodes anyway."""
+SIMULATED_FAULTS = ("power:leader,tail=torn", "kill:consumer", "partition:isolate-leader", "remove:follower,back=yes")
 
 
-def test_compiled_modules_pass_the_tests_of_their_sources() -> None:
+@pytest.fixture(autouse=True)
+def nodes_are_compiled() -> None:
     description = compiled.describe_modules()
     if description != compiled.COMPILED and not os.environ.get("CI"):
         pytest.skip(f"compiled-nodes: {description}")
     assert description == compiled.COMPILED
+
+
+def test_a_simulation_has_the_same_history_as_with_the_sources(tmp_path: Path) -> None:
+    """The history includes how often each invariant was checked."""
+    faults = [{"kind": kind, "at": f"{2 * turn}s", "for": "1s"} for turn, kind in enumerate(SIMULATED_FAULTS, 1)]
+    tables = {**SMALL, "time_limit": "12s", "simulation": {"trial_crashes": True, "slow_syncs": 0.1}, "fault": faults}
+    (tmp_path / "plan.toml").write_text(tables_text(tables))
+    for nodes in (compiled.SOURCES, compiled.ON_REQUEST):
+        argv = [sys.executable, "-m", "lab", "run", "plan.toml", "--simulated", "--out", nodes]
+        env = {**os.environ, compiled.SETTING: nodes}
+        finished = subprocess.run(argv, cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
+        assert finished.returncode == 0, finished.stdout + finished.stderr
+    assert history_digest(tmp_path / compiled.ON_REQUEST / "latest") == history_digest(
+        tmp_path / compiled.SOURCES / "latest"
+    )
+
+
+def test_compiled_modules_pass_the_tests_of_their_sources() -> None:
     assert state_of_a_new_process().split()[0].endswith(".so")
     files = [f"unit/nodes/{name}.py" for name in (WITHOUT_DOUBLES if THOROUGH else USUAL)]
     files += () if THOROUGH else REAL_CLUSTERS

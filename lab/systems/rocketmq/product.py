@@ -73,7 +73,8 @@ class RocketMQProduct(Product):
 
         refuse_missing_proxy(plan)
         load = plan.load
-        versions = {"nodes": "compiled" if compiled.describe_modules() == compiled.COMPILED else "sources"}
+        is_compiled = compiled.are_in_use() if plan.simulated else compiled.describe_modules() == compiled.COMPILED
+        versions = {"nodes": "compiled" if is_compiled else "sources"}
         versions |= self._release_versions(plan)
         if load.client == GRPC:
             versions["grpc-client"] = grpc_client_version()

@@ -92,14 +92,14 @@ WORKLOADS: Final[Sequence[Choices]] = (
     {"consume": (POP,), "workload": (TIMERS,)},
 )
 """Most seeds have plain sends, which cost half as much as the others."""
-POP_LOAD: Final[Choices] = {"queues": (1,), "retries": (0,)}
+POP_LOAD: Final[Choices] = {"queues": (1,), "retries": (0,), "invisible_for": ("2s", "2s", "4s")}
+"""With short invisible times, redeliveries meet the faults, and the drain does not wait long for them."""
 REDELIVERIES: Final[Sequence[Choices]] = (
     {},
     {"reconsume_share": (0.05,)},
-    *2 * ({"reconsume_share": (0.05, 0.2), "reconsume_times": (3,), "invisible_for": ("2s",)},),
+    *2 * ({"reconsume_share": (0.05, 0.2), "reconsume_times": (3,)},),
 )
-"""What POP consumers leave unacknowledged: nothing, first deliveries, or also redeliveries, which then come soon enough
-to meet the faults."""
+"""What POP consumers leave unacknowledged: nothing, first deliveries, or also redeliveries."""
 CONSUMER_LOAD: Final[Choices] = {"handling": ("0s", "0s", "10ms")}
 """A consumer that takes time for a message can be killed while it holds one."""
 FILLING_TOPICS: Final = 60

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol, cast
 
 from nodes.log import EventLog
-from nodes.remoting.server import ListenError
+from nodes.remoting.server import ListenError, listening_port
 from nodes.replication.dledger.wire import Decoder, Envelope, Hello, WireError, encode_hello
 
 __all__ = ["Handshake", "Links", "Listener"]
@@ -82,7 +82,7 @@ class Links:
         except OSError as error:
             raise ListenError(f"cannot listen for members of the group on {host}:{port}: {error.strerror}") from error
         self._look = loop.call_later(_LOOK_S, self._inspect_connections)
-        return int(self._server.sockets[0].getsockname()[1])
+        return listening_port(self._server)
 
     async def stop(self) -> None:
         """Close everything. What was sent before still leaves."""

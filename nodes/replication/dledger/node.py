@@ -343,8 +343,8 @@ class GroupNode:
         self._schedule_tick()
         try:
             self._notify_broker()
-        except (OSError, StoreFailed) as error:  # what is committed cannot be read: never lead on without it
-            self.disk_failed(str(error))
+        except (OSError, StoreFailed) as read_error:  # what is committed cannot be read: never lead on without it
+            self.disk_failed(str(read_error))
 
     def _notify_broker(self) -> None:
         """Tell the broker what has changed, once everything is carried out: it may append at once.

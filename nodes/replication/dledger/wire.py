@@ -7,26 +7,33 @@ first frame of a connection says who calls whom.
 
 from __future__ import annotations
 
-import zlib
+from collections.abc import Callable
 from struct import Struct
-from typing import NamedTuple
+from typing import Final
+from zlib import crc32
 
 import msgspec
 
+from nodes.replication.dledger.frame_types import Envelope, Hello
 from nodes.replication.raft import messages
 from nodes.replication.raft.messages import Message
 
 __all__ = ["FRAME_MAX", "VERSION", "Decoder", "Envelope", "Hello", "WireError", "encode", "encode_hello"]
 
-VERSION = 2
+VERSION: Final = 2
 FRAME_MAX = 48 * 1024 * 1024
 """Bytes of one frame: two fillers and records of the largest size, or the tables of a snapshot."""
 HELLO_MAX = 64 * 1024
 """Bytes of a frame from a peer that has not introduced itself, so that garbage cannot make us buffer much."""
 
-_PREFIX = Struct(">IIBI")
-_LENGTH = Struct(">I")
-_HELLO = 0
+_PREFIX: Final = Struct(">IIBI")
+_PREFIX_BYTES: Final[int] = _PREFIX.size
+# Compiled code looks a method up at each call, so those that every frame needs are bound here.
+_unpack_prefix: Final[Callable[[bytes, int], tuple[int, int, int, int]]] = _PREFIX.unpack_from
+_pack_length_and_crc: Final = Struct(">II").pack
+_pack_kind_and_length: Final = Struct(">BI").pack
+_new_tuple: Final = tuple.__new__
+_HELLO: Final = 0
 _KINDS: tuple[type[Message], ...] = (
     messages.PreVote,
     messages.PreVoteReply,
@@ -41,42 +48,20 @@ _KINDS: tuple[type[Message], ...] = (
     messages.MembershipQuery,
     messages.NotAMember,
 )
-_NUMBER = {kind: number for number, kind in enumerate(_KINDS, 1)}
-_NUMERIC_FIELDS = tuple(
+_NUMBER: Final = {kind: number for number, kind in enumerate(_KINDS, 1)}
+_NUMERIC_FIELDS: Final = tuple(
     tuple(field.name for field in msgspec.structs.fields(kind) if field.type is int) for kind in _KINDS
 )
-_REPLY = _NUMBER[messages.AppendReply]
-_ENCODER = msgspec.msgpack.Encoder()
+_REPLY: Final = _NUMBER[messages.AppendReply]
+_ENCODER: Final = msgspec.msgpack.Encoder()
 
 
 class WireError(Exception):
     """Bytes that are no frame of ours. The connection that carries them is closed."""
 
 
-class Hello(msgspec.Struct, frozen=True):
-    """Who calls, whom it wants, and what both must have in common."""
-
-    version: int
-    group: str
-    sender: str
-    to: str
-    segment_size: int
-    """mappedFileSizeCommitLog: logs of different segments cannot be copies of one another."""
-    address: str
-    """Where members reach the sender."""
-    broker: str
-    """Where clients reach the sender."""
-
-
-class Envelope(NamedTuple):
-    """A message with the bytes that travel beside it."""
-
-    message: Message
-    data: bytes
-
-
 _DECODERS: tuple[msgspec.msgpack.Decoder[Message], ...] = tuple(msgspec.msgpack.Decoder(kind) for kind in _KINDS)
-_HELLO_DECODER = msgspec.msgpack.Decoder(Hello)
+_HELLO_DECODER: Final = msgspec.msgpack.Decoder(Hello)
 
 
 def encode_hello(hello: Hello) -> bytes:
@@ -90,8 +75,8 @@ def encode(message: Message, data: bytes | memoryview = b"") -> bytes:
 
 
 def _frame(kind: int, header: bytes, data: bytes | memoryview) -> bytes:
-    body = b"".join((bytes((kind,)), _LENGTH.pack(len(header)), header, data))
-    return _LENGTH.pack(len(body) + 4) + _LENGTH.pack(zlib.crc32(body)) + body
+    body = b"".join((_pack_kind_and_length(kind, len(header)), header, data))
+    return _pack_length_and_crc(len(body) + 4, crc32(body)) + body
 
 
 class Decoder:
@@ -99,6 +84,7 @@ class Decoder:
 
     def __init__(self) -> None:
         self._buffer = bytearray()
+        self._missing = 0  # of the frame in the buffer, once its length is known
         self.hello: Hello | None = None
         """The Hello of the sender, once the first frame has come."""
 
@@ -109,19 +95,23 @@ class Decoder:
 
     def feed(self, data: bytes) -> list[Envelope]:
         """The messages that are complete now. Raises WireError."""
-        self._buffer += data
+        if self._missing > len(data):
+            self._buffer += data
+            self._missing -= len(data)
+            return []
+        buffer = b"".join((self._buffer, data)) if self._buffer else data
         envelopes: list[Envelope] = []
-        position = 0
-        buffer = self._buffer
-        while len(buffer) - position >= _PREFIX.size:
-            length, check, kind, header_length = _PREFIX.unpack_from(buffer, position)
+        position = self._missing = 0
+        while len(buffer) - position >= _PREFIX_BYTES:
+            length, check, kind, header_length = _unpack_prefix(buffer, position)
             if not 9 <= length <= (FRAME_MAX if self.hello is not None else HELLO_MAX):
                 raise WireError(f"a frame of {length} bytes")
             end = position + 4 + length
             if len(buffer) < end:
+                self._missing = end - len(buffer)
                 break
-            body = bytes(memoryview(buffer)[position + 8 : end])
-            if zlib.crc32(body) != check:
+            body = buffer[position + 8 : end]
+            if crc32(body) != check:
                 raise WireError("a frame does not match its CRC")
             if header_length > len(body) - 5:
                 raise WireError(f"a header of {header_length} bytes in a frame of {length}")
@@ -129,10 +119,10 @@ class Decoder:
             if self.hello is None:
                 self.hello = self._read_hello(kind, header)
             else:
-                envelopes.append(Envelope(_read(kind, header), data_part))
+                envelopes.append(_new_tuple(Envelope, (_read(kind, header), data_part)))
             position = end
-        if position:
-            del buffer[:position]
+        if position < len(buffer) or self._buffer:
+            self._buffer = bytearray(buffer[position:])
         return envelopes
 
     @staticmethod
@@ -153,7 +143,7 @@ def _read(kind: int, header: bytes) -> Message:
     except Exception as error:  # the core's own values check themselves, each with an error of its own
         raise WireError(f"{_KINDS[kind - 1].__name__}: {error}") from None
     for name in _NUMERIC_FIELDS[kind - 1]:
-        value = getattr(message, name)
+        value: int = getattr(message, name)
         if value < 0 and (value, name, kind) != (-1, "prev", _REPLY):  # -1: not the answer to one Append
             raise WireError(f"{_KINDS[kind - 1].__name__}: {name} is {value}")
     return message

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Any, cast
+from typing import cast
 
 from nodes.flaws import Flaw
 from nodes.log import EventLog
+from nodes.remoting.server import listening_port
 from nodes.replication.master_slave.epoch_history import EpochHistory
 from nodes.replication.master_slave.epochs import Epoch
 from nodes.replication.master_slave.frame_types import Frame, Progress
@@ -100,8 +101,7 @@ class Primary:
         """Listen (haListenPort; 0 chooses one). Returns the port. Raises OSError if it is taken."""
         loop = asyncio.get_running_loop()
         self._server = await loop.create_server(lambda: _PrimaryLink(self), host, port)
-        listening: Any = self._server  # uvloop's has a list of sockets where asyncio's has a tuple
-        port = int(listening.sockets[0].getsockname()[1])
+        port = listening_port(self._server)
         self._timer = loop.call_later(OFFSETS_INTERVAL_S, self._tick)
         self._log.event("replication-listening", host=host, port=port, epoch=self.epoch.number, id=self.epoch.id)
         return port

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+import zstandard
 
 import brokerlab
 from lab.batch.simulated_runs import judge_simulated
@@ -55,6 +56,18 @@ def test_another_process_with_other_hashes_makes_the_same_history(result, tmp_pa
     command = [sys.executable, "-m", "lab", "replay", str(result.folder.path), "--out", str(tmp_path)]
     subprocess.run(command, env={**os.environ, "PYTHONHASHSEED": "7"}, check=True, capture_output=True)
     assert history_digest(tmp_path / "latest") == history_digest(result.folder.path)
+
+
+def test_slower_polls_make_fewer_status_requests_and_leave_the_invariants_on(result, tmp_path):
+    slower = simulate({**SMALL, "fault": FAULTS, "simulation": {"slower_polls": 4}}, tmp_path)
+    assert slower.verdict, slower.verdict.why
+
+    def status_events(run):
+        with zstandard.open(run.folder.history, "rt") as history:
+            return sum(json.loads(line)["f"] == "status" for line in history)
+
+    assert 0 < 2 * status_events(slower) < status_events(result)
+    assert slower.verdict.record("invariants-hold").counts["answers SEND_OK"] > 100
 
 
 def test_a_power_cut_loses_what_an_asynchronous_master_has_acknowledged():
