@@ -51,7 +51,6 @@ def build(folder: Path) -> Path:
     target.mkdir()
     # modules that are only imported may need libraries that a wheel's build lacks, so their errors are ignored
     arguments = ["--follow-imports=silent", *sources()]
-    # a send costs the same processor time with level 2, and compiling twice as much
     modules = mypycify(arguments, opt_level="2", debug_level="0", multi_file=True, target_dir=str(target))
     command: Any = build_ext(Distribution({"name": "brokerlab-nodes", "ext_modules": modules}))
     command.build_lib, command.build_temp = str(folder / "lib"), str(folder / "objects")

@@ -8,7 +8,8 @@ The compiled modules lie in a folder of their own, together with a digest of all
 simulation. They are used only while the digest matches, so that every change of the sources takes effect. With
 `BROKERLAB_NODES=sources` they are never used.
 
-A module that defines a msgspec struct cannot be among them: mypyc drops the options of the class.
+A module that defines a msgspec struct cannot be among them: mypyc drops the options of the class. Nor can one whose
+class gives a method a second name by assignment: mypyc only warns, and the constructor fails in some processes.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ __all__ = [
 ]
 
 MODULES: Final = (
+    "lab.simulation.clocks",
     "lab.simulation.disk",
     "lab.simulation.invariants.broker_watch",
     "lab.simulation.invariants.disk_log",
@@ -45,7 +47,6 @@ MODULES: Final = (
     "lab.simulation.invariants.raft_group",
     "lab.simulation.invariants.raft_member",
     "lab.simulation.invariants.trial_crashes",
-    "lab.simulation.network",
     "lab.simulation.scheduler",
     "lab.simulation.tcp",
     "nodes.broker.runtime.acknowledgement",

@@ -25,5 +25,7 @@ class Simulation(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     slower_polls: Annotated[
         int,
         Meta(ge=1, le=4),
-        key_doc("the lab asks so many times less often for states and routes; invariants still see every step", 4),
+        key_doc(
+            "states and routes are polled, and logs verified, so many times less often; invariants see every step", 4
+        ),
     ] = 1

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
-import posixpath
 import random
 from collections.abc import Callable, Iterator, Sequence
 from enum import StrEnum
@@ -214,6 +213,14 @@ def _release(folder: Folder) -> None:
             entry.stable.clear()
 
 
+def _folder_name(path: str) -> str:
+    return path.rpartition("/")[0]
+
+
+def _own_name(path: str) -> str:
+    return path.rpartition("/")[2]
+
+
 def _error(code: int, path: str) -> OSError:
     return OSError(code, os.strerror(code), path)
 
@@ -284,6 +291,7 @@ class ProcessDisk(ComposedOperations):
         self._loop = loop
         self._kernel = kernel
         self._config_file = config_file
+        self._config_path = str(config_file)
         self._under_way: list[Callable[[], None]] = []  # finish the asynchronous syncs
         self._in_background = False
         self._blocked_until_s = 0.0
@@ -370,15 +378,15 @@ class ProcessDisk(ComposedOperations):
         if entry is None:
             if not create:
                 raise _error(errno.ENOENT, path)
-            folder = self._folder(posixpath.dirname(path))
+            folder = self._folder(_folder_name(path))
             self.begin_write(path, needs_space=False)
-            entry = folder.seen[posixpath.basename(path)] = Inode()
+            entry = folder.seen[_own_name(path)] = Inode()
             self.volume.observer(DiskEvent.CREATED, path, 0)
         return SimulatedFile(self, entry, path)
 
     def exists(self, path: str) -> bool:
         """See ``nodes.store.disk.Disk``."""
-        return path == str(self._config_file) or self.volume.find(path) is not None
+        return path == self._config_path or self.volume.find(path) is not None
 
     def listdir(self, path: str) -> list[str]:
         """See ``nodes.store.disk.Disk``."""
@@ -393,15 +401,15 @@ class ProcessDisk(ComposedOperations):
         if self.exists(path):
             raise _error(errno.EEXIST, path)
         self.begin_write(path, needs_space=True)
-        self._folder(posixpath.dirname(path)).seen[posixpath.basename(path)] = Folder()
+        self._folder(_folder_name(path)).seen[_own_name(path)] = Folder()
 
     def rename(self, source: str, target: str) -> None:
         """See ``nodes.store.disk.Disk``."""
-        old, new = self._folder(posixpath.dirname(source)), self._folder(posixpath.dirname(target))
-        if posixpath.basename(source) not in old.seen:
+        old, new = self._folder(_folder_name(source)), self._folder(_folder_name(target))
+        if _own_name(source) not in old.seen:
             raise _error(errno.ENOENT, source)
         self.begin_write(source, needs_space=False)
-        new.seen[posixpath.basename(target)] = old.seen.pop(posixpath.basename(source))
+        new.seen[_own_name(target)] = old.seen.pop(_own_name(source))
         self.volume.observer(DiskEvent.RENAMED, target, 0)
 
     def remove(self, path: str) -> None:
@@ -410,7 +418,7 @@ class ProcessDisk(ComposedOperations):
         if entry is None or (isinstance(entry, Folder) and entry.seen):
             raise _error(errno.ENOENT if entry is None else errno.ENOTEMPTY, path)
         self.begin_write(path, needs_space=False)
-        del self._folder(posixpath.dirname(path)).seen[posixpath.basename(path)]
+        del self._folder(_folder_name(path)).seen[_own_name(path)]
         self.volume.observer(DiskEvent.REMOVED, path, 0)
 
     def fsync_dir(self, path: str) -> None:
@@ -419,11 +427,11 @@ class ProcessDisk(ComposedOperations):
 
     def read_bytes(self, path: str) -> bytes:
         """See ``nodes.store.disk.Disk``."""
-        return self._config_file.read_bytes() if path == str(self._config_file) else bytes(self.open(path).inode.seen)
+        return self._config_file.read_bytes() if path == self._config_path else bytes(self.open(path).inode.seen)
 
     def replace_atomically(self, path: str, data: bytes) -> None:
         """See ``nodes.store.disk.Disk``."""
-        if path == str(self._config_file):
+        if path == self._config_path:
             if not self._loop.dead:
                 self._config_file.write_bytes(data)
             return

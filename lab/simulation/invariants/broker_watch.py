@@ -300,7 +300,7 @@ class BrokerWatch:
             return
         kind = _kind_of(event)
         before, self._last_event = self._last_event, kind
-        if chooser.is_due((before, kind), self._loop.time()):
+        if chooser.is_due((before, kind), self._loop.time(), len(self._log.records)):
             crash, volume = crashed_volume(self._volume, chooser.rng)
             promised = (0, "") if self._member is None else self._member.promised
             description = f"{crash}, right after it {event}"

@@ -29,6 +29,10 @@ from nodes.store.store import MessageStore
 
 EVERY_S: Final = 10.0
 """The mean time between two trial crashes at moments of one kind, however frequent they are."""
+FREQUENT_S: Final = 1.0
+RECORDS_DOUBLING: Final = 100
+"""A recovery reads the whole log. With so many records, moments that recur within `FREQUENT_S`, such as appends, are
+tried half as often, so that their cost for each second stays the same. Rarer ones, such as votes, are not affected."""
 SHARE_MAX: Final = 0.3
 """The largest share of the moments of one kind at which a crash is tried."""
 KILL_SHARE: Final = 0.2
@@ -42,10 +46,11 @@ class CrashChooser:
         self.rng = rng
         self._last_s: dict[tuple[str, str], float] = {}
 
-    def is_due(self, kind: tuple[str, str], now_s: float) -> bool:
-        """Return whether to try a crash at this moment."""
+    def is_due(self, kind: tuple[str, str], now_s: float, records: int) -> bool:
+        """Return whether to try a crash at this moment, at which the log has so many records."""
         since_s, self._last_s[kind] = now_s - self._last_s.get(kind, 0.0), now_s
-        return self.rng.random() < min(SHARE_MAX, since_s / EVERY_S)
+        every_s = EVERY_S * (1 + records / RECORDS_DOUBLING) if since_s < FREQUENT_S else EVERY_S
+        return self.rng.random() < min(SHARE_MAX, since_s / every_s)
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,8 @@ from nemesis.effects import Effect
 
 TOPICS_PER_STEP: Final = 100
 """How many topics are created before the caller can check its deadline."""
+SIMULATED_TOPICS_AT_ONCE: Final = 20
+"""A broker registers such topics together, which costs less. Real servers get one at a time, as from an operator."""
 
 
 async def set_up(plan: Plan, topology: Topology, nodes: PythonSystem, startup: Startup) -> None:
@@ -57,6 +59,7 @@ class Topics:
     def __init__(self, plan: Plan, system: PythonSystem) -> None:
         self._load = plan.load
         self._more = plan.cluster.more_topics
+        self._at_once = SIMULATED_TOPICS_AT_ONCE if plan.simulated else 1
         self._typed = [topic for topic in plan.cluster.topic_types if topic != plan.load.topic]
         self._groups = {*plan.cluster.ordered_groups, *([plan.load.group] if plan.load.pops else [])}
         self._system = system
@@ -70,11 +73,14 @@ class Topics:
     async def create(self, leader: str) -> str:
         """Create the missing topics; return why not all of them exist yet, empty if they do."""
         while (count := self._made.get(leader, 0)) < self._more:
-            if refusal := await self._system.create_topic(leader, f"{self._load.topic}-{count + 1}", 1):
+            last = min(count + self._at_once, self._more)
+            names = [f"{self._load.topic}-{number}" for number in range(count + 1, last + 1)]
+            refusals = await asyncio.gather(*(self._system.create_topic(leader, name, 1) for name in names))
+            if refusal := next(filter(None, refusals), ""):
                 return refusal
-            self._made[leader] = count + 1
-            if (count + 1) % TOPICS_PER_STEP == 0:
-                return f"{count + 1} of {self._more} more topics are made"
+            self._made[leader] = last
+            if last % TOPICS_PER_STEP == 0:
+                return f"{last} of {self._more} more topics are made"
         for topic in self._typed:
             if refusal := await self._system.create_topic(leader, topic, self._load.queues):
                 return refusal

@@ -81,7 +81,7 @@ LOAD: Final[Choices] = {
     "hosts": (2, 3),
     "message_bytes": (64, 300, 2000),
     "retries": (0, 0, 2),
-    "route_poll": ("1s", "30s"),
+    "route_poll": ("2s", "30s"),
     "poll_pause": ("20ms", "100ms", "250ms"),
     "commit_every": ("200ms", "500ms", "2s"),
 }

@@ -244,7 +244,7 @@ class SharedState:
         """
         log = self.log
         exclusion_seen = (self.hard.told_term, self.hard.told_end)
-        if exclusion_seen == NEVER_TOLD and log.membership.find(self.name) is not None:
+        if exclusion_seen == NEVER_TOLD and self.name in log.membership.names:
             return False  # so it nearly always is
         named = [max(row.end, log.committed) for row in log.live_memberships() if row.membership.find(self.name)]
         return max(((log.table.term_at(end), end) for end in named), default=NEVER_TOLD) <= exclusion_seen

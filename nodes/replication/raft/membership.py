@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cached_property
 from operator import attrgetter
 from typing import TypeAlias
 
@@ -64,7 +65,7 @@ class Remove:
 Change: TypeAlias = AddLearner | Promote | Demote | Remove
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Membership:
     """Voters and learners, each sorted by name."""
 
@@ -83,12 +84,12 @@ class Membership:
         """A membership from bare names."""
         return cls(tuple(Member(name) for name in voters), tuple(Member(name) for name in learners))
 
-    @property
+    @cached_property
     def voter_names(self) -> tuple[str, ...]:
         """Names of those that vote and count for commits, sorted."""
         return tuple(map(_NAME, self.voters))
 
-    @property
+    @cached_property
     def names(self) -> tuple[str, ...]:
         """Names of all, voters first."""
         return tuple(member.name for member in (*self.voters, *self.learners))

@@ -1,5 +1,6 @@
 """The invariants of a simulation: small bugs that no client would notice in these runs, and the correct nodes."""
 
+import random
 from pathlib import Path
 
 import pytest
@@ -9,7 +10,8 @@ from lab.batch.simulated_runs import judge_simulated
 from lab.commands.options import RunOptions
 from lab.commands.search_run import SearchOptions, run_search
 from lab.plans.planfile import build_plan
-from lab.systems.rocketmq.variations import variant
+from lab.simulation.invariants.trial_crashes import CrashChooser
+from lab.systems.rocketmq.variations import FILLING_TOPICS, variant
 from nodes.broker.visibility.pop_progress import Changed, QueueProgress, Taken
 from nodes.replication.dledger.state import GroupFiles
 from nodes.replication.raft.base import SharedState
@@ -52,6 +54,21 @@ def test_correct_nodes_keep_all_invariants_through_a_truncation_and_a_snapshot()
     counts = invariants_of(verdict).counts
     assert all(counts[name] for name in ("votes", "commits", "truncations", "answers SEND_OK", "trial crashes"))
     assert not broken(verdict)
+
+
+def test_the_filling_topics_let_the_first_file_of_the_log_be_deleted(tmp_path):
+    tables = {"cluster": {"mode": "dledger", "more_topics": FILLING_TOPICS}, "simulation": {"delete_first_files": True}}
+    result = simulate({**SMALL, **tables, "broker": {"mappedFileSizeCommitLog": 16_384}}, tmp_path)
+    assert min(int(file.name) for file in (result.folder.node("broker-a-0") / "store" / "commitlog").iterdir()) > 0
+
+
+def test_a_long_log_makes_trial_crashes_rarer_at_frequent_moments_only():
+    def crashes(pause_s, records):
+        chooser = CrashChooser(random.Random(1))
+        return sum(chooser.is_due(("wrote", "synced"), turn * pause_s, records) for turn in range(20_000))
+
+    assert 0 < 5 * crashes(0.1, 1000) < crashes(0.1, 0)
+    assert crashes(2.0, 1000) == crashes(2.0, 0)
 
 
 def test_a_vote_that_leaves_before_it_is_synced_is_recorded_and_explained(monkeypatch, tmp_path):
@@ -97,7 +114,7 @@ def test_a_start_syncs_the_vote_that_a_killed_process_has_only_renamed(monkeypat
     """A kill between the rename of state.json and the sync of its folder: the next process relied on that vote."""
     monkeypatch.setattr("lab.simulation.invariants.trial_crashes.KILL_SHARE", 1.0)
     monkeypatch.setattr(
-        "lab.simulation.invariants.trial_crashes.CrashChooser.is_due", lambda _, kind, now_s: "state.json" in kind[1]
+        "lab.simulation.invariants.trial_crashes.CrashChooser.is_due", lambda _, kind, *__: "state.json" in kind[1]
     )
     assert not broken(judged())
     monkeypatch.setattr(GroupFiles, "sync", lambda files: None)
