@@ -497,6 +497,8 @@ class Run:
 
     def _progress(self) -> None:
         self._note_first_ack()
+        if isinstance(self.show, Silent):
+            return
         statuses = {
             node: status
             for node, status in self.cluster.roles.last.items()

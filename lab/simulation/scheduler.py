@@ -158,10 +158,15 @@ class Scheduler:
                 set_running_loop(loop)
                 current = loop
             try:
-                if handle.context is None:
-                    callback(*handle.args)
+                context, args = handle.context, handle.args
+                if context is None:
+                    callback(*args)
+                elif not args:  # the two cases of asyncio's tasks, for which compiled code then builds no tuple
+                    context.run(callback)
+                elif len(args) == 1:
+                    context.run(callback, args[0])
                 else:
-                    handle.context.run(callback, *handle.args)
+                    context.run(callback, *args)
             except (Exception, asyncio.CancelledError) as error:
                 loop.call_exception_handler({"message": f"Exception in callback {callback!r}", "exception": error})
             if loop.after_step is not None:

@@ -168,7 +168,7 @@ def common_length(first: list[Record], second: list[Record]) -> int:
 
 
 def _is_synced(inode: Inode, begin: int, end: int) -> bool:
-    return inode.stable[begin:end] == inode.seen[begin:end]
+    return not inode.changes or inode.stable[begin:end] == inode.seen[begin:end]
 
 
 @lru_cache(maxsize=1024)

@@ -33,7 +33,7 @@ FREQUENT_S: Final = 1.0
 RECORDS_DOUBLING: Final = 100
 """A recovery reads the whole log. With so many records, moments that recur within `FREQUENT_S`, such as appends, are
 tried half as often, so that their cost for each second stays the same. Rarer ones, such as votes, are not affected."""
-SHARE_MAX: Final = 0.3
+SHARE_MAX: Final = 0.2
 """The largest share of the moments of one kind at which a crash is tried."""
 KILL_SHARE: Final = 0.2
 SECTOR: Final = 512

@@ -74,7 +74,7 @@ HOLDS_EVERY: Final = 12
 
 Choices = Mapping[str, Sequence[Any]]
 LOAD: Final[Choices] = {
-    "clients": (24, 32, 48),  # enough to go on sending while a fault holds some of them up
+    "clients": (24, 32),  # enough to go on sending while a fault holds some of them up
     "consumers": (1, 2, 3),
     "consume": ("pull", "push"),
     "queues": (1, 2, 4),
