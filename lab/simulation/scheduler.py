@@ -158,19 +158,22 @@ class Scheduler:
                 set_running_loop(loop)
                 current = loop
             try:
-                context, args = handle.context, handle.args
-                if context is None:
-                    callback(*args)
-                elif not args:  # the two cases of asyncio's tasks, for which compiled code then builds no tuple
-                    context.run(callback)
-                elif len(args) == 1:
-                    context.run(callback, args[0])
-                else:
-                    context.run(callback, *args)
+                _call(callback, handle.args, handle.context)
             except (Exception, asyncio.CancelledError) as error:
                 loop.call_exception_handler({"message": f"Exception in callback {callback!r}", "exception": error})
             if loop.after_step is not None:
                 loop.after_step()
+
+
+def _call(callback: Callable[..., object], args: tuple[Any, ...], context: Context | None) -> None:
+    if context is None:
+        callback(*args)
+    elif not args:  # the two cases of asyncio's tasks, for which compiled code then builds no tuple
+        context.run(callback)
+    elif len(args) == 1:
+        context.run(callback, args[0])
+    else:
+        context.run(callback, *args)
 
 
 class ProcessLoop(asyncio.AbstractEventLoop):
