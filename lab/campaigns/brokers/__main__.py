@@ -24,7 +24,7 @@ def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int) -
     """Assess the shipped brokers as root on a quiet machine, which takes hours, and write one page about them.
 
     A cluster whose server has not been fetched is named and left out. After an interruption, the same command without
-    --again continues with the run that was under way.
+    --again continues with the run that was under way. Two runs of RocketMQ at a time overload two cores.
     """
     chosen = only or tuple(CLUSTERS)
     results = {name: out / f"{name}-{cluster.version}.json" for name, cluster in CLUSTERS.items()}
