@@ -8,7 +8,7 @@ from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
 from typing import Generic, Self, TypeVar
 
-from lab.batch.termination import INTERRUPTS, interrupts_deferred
+from lab.interrupts import INTERRUPTS, interrupts_deferred
 
 Key = TypeVar("Key")
 Result = TypeVar("Result")

@@ -2,11 +2,7 @@
 
 import contextlib
 import signal
-import threading
 from collections.abc import Iterator
-from typing import Final
-
-INTERRUPTS: Final = (signal.SIGINT, signal.SIGTERM)
 
 
 @contextlib.contextmanager
@@ -29,23 +25,3 @@ def sigterm_as_interrupt() -> Iterator[None]:
     finally:
         if not is_ending:  # otherwise the command is about to exit with its own code
             signal.signal(signal.SIGTERM, previous)
-
-
-@contextlib.contextmanager
-def interrupts_deferred() -> Iterator[None]:
-    """Let Ctrl-C and SIGTERM take effect only at the end of the block.
-
-    A signal mask would not do: a thread of a library would receive the signal, and Python would call the handler.
-    """
-    if threading.current_thread() is not threading.main_thread():  # handlers interrupt only the main thread
-        yield
-        return
-    received: list[int] = []
-    handlers = {number: signal.signal(number, lambda number, _: received.append(number)) for number in INTERRUPTS}
-    try:
-        yield
-    finally:
-        for number, handler in handlers.items():
-            signal.signal(number, handler)
-        for signal_number in received:
-            signal.raise_signal(signal_number)

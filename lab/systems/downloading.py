@@ -6,7 +6,6 @@ import fcntl
 import os
 import re
 import shutil
-import signal
 import subprocess
 import tempfile
 import threading
@@ -18,6 +17,7 @@ from typing import Final, Protocol
 
 from lab.cluster.permissions import OTHERS_WRITE, make_folders
 from lab.errors import SetupError
+from lab.interrupts import interrupts_deferred
 
 VERSION: Final = re.compile(r"\d+(\.\d+)+")
 DOWNLOAD_S: Final = 1200.0
@@ -138,7 +138,7 @@ def tool_output(argv: Sequence[str], folder: Path, env: Mapping[str, str] | None
     time limit ends the command with its children. Their temporary files are in the folder, too."""
     lines = []
     with contextlib.ExitStack() as running:
-        with _interrupts_deferred():  # an interrupt before the clean-up is registered would leave the command running
+        with interrupts_deferred():  # an interrupt before the clean-up is registered would leave the command running
             tool = running.enter_context(subprocess.Popen(
                 argv, cwd=folder, env={**os.environ, "TMPDIR": str(folder), **(env or {})}, stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", umask=OTHERS_WRITE,
@@ -158,23 +158,6 @@ def tool_output(argv: Sequence[str], folder: Path, env: Mapping[str, str] | None
     if code:
         raise ToolFailed("".join(lines))
     return "".join(lines)
-
-
-@contextlib.contextmanager
-def _interrupts_deferred() -> Iterator[None]:
-    """Call the handlers of SIGINT and SIGTERM only after the block. Blocking the signals would not do, since a child
-    inherits that. Handlers run only in the main thread, so other threads need nothing."""
-    is_main = threading.current_thread() is threading.main_thread()
-    handled = [number for number in (signal.SIGINT, signal.SIGTERM) if is_main and callable(signal.getsignal(number))]
-    arrived: list[int] = []
-    handlers = {number: signal.signal(number, lambda number, _: arrived.append(number)) for number in handled}
-    try:
-        yield
-    finally:
-        for number, handler in handlers.items():
-            signal.signal(number, handler)
-        if arrived:
-            signal.raise_signal(arrived[0])
 
 
 def _kill_with_children(tool: subprocess.Popen[str]) -> None:
