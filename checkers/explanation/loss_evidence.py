@@ -186,6 +186,14 @@ def successor(facts: Facts, loss: Loss, after: int | None = None) -> Successor |
     return _successor_from(facts, node, int(time[sends.returned[first]]))
 
 
+def since_first_report(facts: Facts, loss: Loss, next_leader: Successor) -> Successor:
+    """Return the next leader from the time at which it began to call itself so, if that was after the first lost
+    message. Its first acknowledgement comes much later if the clients stay with the deposed leader."""
+    own = [one for one in leaderships(facts, loss.group) if one.node == next_leader.node]
+    reports = [one.first for one in own if loss.sent < one.first < next_leader.since <= one.before]
+    return replace(next_leader, since=min(reports, default=next_leader.since))
+
+
 def reported_successor(facts: Facts, loss: Loss) -> Successor | None:
     """Return the node that called itself the leader after the holder, if the lost messages are the last ones from
     before its time."""

@@ -39,6 +39,7 @@ from checkers.explanation.loss_evidence import (
     proven_faults,
     reported_successor,
     share_queue_offset,
+    since_first_report,
     successor,
 )
 from checkers.explanation.loss_sentences import (
@@ -197,6 +198,12 @@ def _next_leader(facts: Facts, loss: Loss, group: GroupMeta, fault: Window | Non
     next_leader = successor(facts, loss)
     if next_leader is None and fault is not None and destroys_disk(fault):
         return only_other_replica(facts, loss, group.nodes, fault)
+    if (
+        next_leader is not None
+        and fault is None
+        and not absence_reason(facts, loss, next_leader.node, next_leader.since)
+    ):
+        return since_first_report(facts, loss, next_leader)
     return next_leader
 
 
@@ -316,6 +323,31 @@ def _cuts_of_all_copies(facts: Facts, loss: Loss, group: GroupMeta, to_copy: Wea
         if len(nodes) == len(group.nodes) or (is_enough and (is_deposed or not loss.holder or loss.holder in nodes)):
             return cuts
     return []
+
+
+def successor_lost_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """One power cut hit the leader and the follower that took over, just after the messages were acknowledged. No
+    setting is named, since none makes a follower sync before it confirms."""
+    meta, cut = facts.history.meta, fatal_fault(facts, loss, [Effect.LOSES_UNSYNCED])
+    if cut is None or loss.is_anonymous or meta.elects(loss.group) == "majority":
+        return None
+    to_copy, next_leader = responsible_settings(meta, group).to_copy, successor(facts, loss, cut.inject_end)
+    if next_leader is None or next_leader.node not in set(cut.targets) - {loss.holder}:
+        return None
+    absence = absence_reason(facts, loss, next_leader.node, cut.inject_begin)
+    if absence is None or absence.how != "behind" or (meta.claims.synced and to_copy is None):
+        return None
+    if disks_lost(facts, loss, group.nodes):
+        return None
+    nodes = [node for node in group.nodes if node in cut.targets]
+    whose = "all nodes" if len(nodes) == len(group.nodes) else joined(nodes)
+    lacked = "synced" if to_copy is None else "received or not yet synced"
+    story = (
+        f"{sent_text(loss)}, just before the power of {whose} went at {at(cut.inject_end)}.",
+        f"{capitalized(takeover_text(next_leader))}, which had not yet {lacked} {pronoun(loss)}.",
+    )
+    reason = f"{meta.words.acknowledged} without waiting for the disk of a {meta.words.follower}"
+    return LossExplanation("power-lost", story, faults=(cut,), reason=reason)
 
 
 def disk_and_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
@@ -584,6 +616,7 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     power_lost,
     taken_over,
     disk_and_power,
+    successor_lost_power,
     disks_gone,
     allowed_by_setting,
     killed_unsynced,
