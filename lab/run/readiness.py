@@ -30,6 +30,7 @@ def reasons_not_ready(
     (leader,) = leaders
     reasons += [difference for view in answers for difference in _differences(view, leader, members, words)]
     if leader.followers_caught_up is not None and leader.followers_caught_up < len(answers) - 1:
+        reasons += [f"{node} copies from {other}, which is no {words.leader}" for node, other in leader.stray_followers]
         reasons.append(
             f"{leader.followers_caught_up} of {len(answers) - 1} {plural(words.follower)} have acknowledged the "
             f"{words.leader}'s end {leader.end}"

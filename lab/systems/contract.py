@@ -96,6 +96,7 @@ class View:
     waiting_requests: int | None = None
     event: Mapping[str, Any] = field(default_factory=dict)  # the fields of the history's status event
     detail: Any = None  # for the system's own abilities
+    stray_followers: tuple[tuple[str, str], ...] = ()  # of a leader: who copies from another node, and from which
 
 
 Views = Mapping[str, View]

@@ -44,7 +44,7 @@ def view_of(status: NodeStatus, topic: str, group: str) -> View:
         return View(
             status.node, status.master, status.serving, term_id=status.epoch[1], indexed_end=status.indexed_end,
             followers_caught_up=count_caught_up(status) if status.master else None, event=appointed_status(status),
-            **shared,
+            stray_followers=tuple(slave["stray"] for slave in status.slaves if "stray" in slave), **shared,
         )  # fmt: skip
     return View(
         status.node, status.master, status.serving or not status.master, raft.leader or "", commit=raft.commit,

@@ -17,6 +17,7 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
+from lab.run.readiness import reasons_not_ready
 from lab.systems.rocketmq.apache import controller_mode, property_keys, system
 from lab.systems.rocketmq.apache.controller_mode import switches_in
 from lab.systems.rocketmq.apache.controller_port import newest, read_epochs, read_in_sync, read_quorum
@@ -27,8 +28,11 @@ from lab.systems.rocketmq.description import group_value, promise, weakened
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
 from lab.systems.rocketmq.plan_checks.releases import check_controlled
 from lab.systems.rocketmq.send_ok import settings_of
+from lab.systems.rocketmq.views import view_of
+from lab.systems.words import Words
 from nemesis.world import LeverError
 from nodes.remoting.command import Command, request
+from tests.unit.nodes.failover_support import VirtualLoop
 
 NODES = ("broker-a-0", "broker-a-1", "broker-a-2")
 IDS = {NODES[0]: 3, NODES[1]: 2, NODES[2]: 1}
@@ -62,8 +66,12 @@ class Replica(controller_mode.RocketMQWithControllers):
         self.dead_ids: list[tuple[str, int]] = []  # that the set still names, of nodes whose disk was lost
         self.wishes: list[dict[str, str]] = []
         self.appoints = request(0)
+        self.paused: set[str] = set()
 
     async def _call(self, node: str, command: Command, timeout_s: float | None = None, **more: Any) -> Command | None:
+        if node in self.paused:
+            await asyncio.sleep(timeout_s or self.ask_s)
+            return None
         match command.code:
             case 1007:
                 answers = self.told.get(node, [])
@@ -138,6 +146,30 @@ def test_a_master_tells_its_epoch_and_who_is_in_sync_with_it(replica: Replica) -
     assert node_status is not None
     assert [slave["connected"] for slave in node_status.slaves] == [True, False]
     assert node_status.raw["confirm"] == 800, "who is out of sync confirms nothing"
+
+
+@pytest.mark.parametrize("paused", [{NODES[2]}, {"namesrv-2"}, {NODES[2], "namesrv-2"}])
+def test_a_master_is_seen_while_other_nodes_are_paused(replica: Replica, paused: set[str]) -> None:
+    async def read_without_thread(function):
+        return function()
+
+    replica.told = {NODES[0]: [epochs((1, 0))], NODES[1]: [epochs((1, 0), broker_id=2)]}
+    status(replica)
+    replica.paused, replica.leads, replica._read = paused, "namesrv-1", read_without_thread
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        node_status = runner.run(replica.status(NODES[0]))
+    assert node_status is not None
+    assert [slave["connected"] for slave in node_status.slaves] == [True]
+
+
+@pytest.mark.parametrize("of_former_master", [{"10.0.0.2"}, set()])
+def test_a_slave_that_stays_with_the_former_master_is_named(replica: Replica, of_former_master: set[str]) -> None:
+    replica.told = {node: [epochs((1, 0), broker_id=IDS[node] % 3)] for node in NODES}
+    replica._linked = {NODES[0]: {"10.0.0.1"}, NODES[1]: of_former_master, NODES[2]: set()}.get
+    views = {node: view_of(status(replica, node), "lab", "broker-a") for node in NODES}
+    reasons = reasons_not_ready(topology_of(plan_of()).groups[0], NODES, views, {}, Words(leader="master"))
+    assert ("broker-a-2 copies from broker-a-1, which is no master" in reasons) == bool(of_former_master)
+    assert reasons
 
 
 def test_a_node_that_came_back_empty_is_in_sync_by_its_new_id_only(replica: Replica) -> None:

@@ -8,6 +8,7 @@ are plain commit logs.
 import asyncio
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import permutations
 from pathlib import Path
 from typing import Any, Final
 
@@ -27,6 +28,9 @@ from nodes.remoting.codes import ResponseCode
 from nodes.remoting.command import Command
 
 TRIES: Final = 3  # attempts for a status, if the table of epochs changes meanwhile
+PEER_S: Final = 2.0
+"""How long the status of a master waits for other nodes. It has to end within `status_s` although a slave or a
+controller is paused; otherwise the lab would not see who has replaced a paused master."""
 QUORUM: Final = "controllers"  # the name of their DLedger group
 MASTER: Final = "SYNC_MASTER"  # the role that ReplicasManager gives to a master, whatever the file says
 STORE_BYTES: Final = 64 * 1024 * 1024  # the size of a controller's log file, which contains a few small events
@@ -212,23 +216,23 @@ class RocketMQWithControllers(RocketMQSystem):
 
     # --- inside
 
-    async def _epochs(self, node: str) -> controller_port.Epochs | None:
-        return controller_port.read_epochs(await self._call(node, controller_port.ask_epochs()))
+    async def _epochs(self, node: str, timeout_s: float | None = None) -> controller_port.Epochs | None:
+        return controller_port.read_epochs(await self._call(node, controller_port.ask_epochs(), timeout_s))
 
     async def _ends(self, node: str) -> tuple[int, int] | None:
         epochs = await self._epochs(node)
         return None if epochs is None else (await self._read(self._store(node).begin), epochs.end)
 
-    async def _in_sync(self, group: str) -> controller_port.InSync | None:
+    async def _in_sync(self, group: str, timeout_s: float | None = None) -> controller_port.InSync | None:
         """Return the in-sync replicas of a group from the leading controller, which is asked first if it is known."""
         sync_request = controller_port.ask_in_sync([group])
         if self._leader is not None:
-            answer = await self._ask_controller(self._leader, sync_request)
+            answer = await self._ask_controller(self._leader, sync_request, timeout_s)
             in_sync = controller_port.read_in_sync(answer, group)
             if in_sync is not None:
                 return in_sync
         names = self._topology.namesrvs
-        answers = await asyncio.gather(*(self._ask_controller(name, sync_request) for name in names))
+        answers = await asyncio.gather(*(self._ask_controller(name, sync_request, timeout_s) for name in names))
         views = {name: controller_port.read_in_sync(answer, group) for name, answer in zip(names, answers, strict=True)}
         newest = controller_port.newest(views.values())
         self._leader = next((name for name, view in views.items() if view is not None and view == newest), None)
@@ -242,22 +246,30 @@ class RocketMQWithControllers(RocketMQSystem):
             return ()
         slaves = [node for node in group.nodes if node != master]
         linked = self._linked(master)
-        in_sync = await self._in_sync(group.name)
-        epochs = await asyncio.gather(*(self._epochs(node) for node in slaves))
+        of_slaves = asyncio.gather(*(self._epochs(node, PEER_S) for node in slaves))
+        in_sync, epochs = await asyncio.gather(self._in_sync(group.name, PEER_S / 2), of_slaves)  # it may ask twice
         members = frozenset() if in_sync is None else in_sync.members
+        answering = [node for node, table in zip(slaves, epochs, strict=True) if table is not None]
+        # A slave that has reconnected to the former master stays with it, even after it has learned the new address.
+        strays = {
+            node: {"stray": (node, other)}
+            for node, other in permutations(answering, 2)
+            if self._hosts.address(node) not in linked and self._hosts.address(node) in self._linked(other)
+        }
         return tuple(
             {
                 "id": number,
                 "ack": table.end,
                 "connected": self._hosts.address(node) in linked and (self.address(node), table.broker_id) in members,
                 "peer": self._hosts.address(node),
+                **strays.get(node, {}),
             }
             for number, (node, table) in enumerate(zip(slaves, epochs, strict=True), 1)
             if table is not None
         )
 
-    async def _ask_controller(self, namesrv: str, question: Command) -> Command | None:
-        return await self._call(namesrv, question, port=CONTROLLER_PORT)
+    async def _ask_controller(self, namesrv: str, question: Command, timeout_s: float | None = None) -> Command | None:
+        return await self._call(namesrv, question, timeout_s, port=CONTROLLER_PORT)
 
 
 def switches_in(folder: Path, node: str, group: str) -> Iterator[dict[str, Any]]:
