@@ -147,7 +147,7 @@ def _of_rocketmq(meta: _OlderMeta, group: _OlderGroup) -> Claims:
         after_promotion = Remedy({}, because, 1) if group.promoted == "ASYNC_MASTER" else None
     to_sync = Remedy({"flushDiskType": "SYNC_FLUSH"}, " because flushDiskType=ASYNC_FLUSH")
     if meta.mode == "dledger" and meta.system.startswith("rocketmq"):
-        to_sync = Remedy({}, ": a release's DLedger syncs in the background, whatever flushDiskType says")
+        to_sync = Remedy({}, ": Apache's DLedger syncs in the background, whatever flushDiskType says")
     to_write = Remedy({"transientStorePoolEnable": "false"}, " because transientStorePoolEnable=true")
     is_transient = _is_weakened_by(meta, "transientStorePoolEnable")
     return Claims(

@@ -78,6 +78,11 @@ def count_label(name: str, words: Words) -> str:
     return labels.get(name, name)
 
 
+def own_nodes_text(verdict: Verdict) -> str:
+    """Return what keeps a result of the lab's own nodes from being taken for Apache's; empty for other systems."""
+    return "brokerlab's own nodes, not Apache RocketMQ" if verdict.system == "python" else ""
+
+
 def claims_text(verdict: Verdict) -> str:
     """Return which statements of a result rest on the system file alone; empty without such a file."""
     file = verdict.claimed_by

@@ -157,6 +157,11 @@ def _prove(
             raise PlanError(
                 f"--only: no such failure domain; there are {'; '.join(domain.title for domain in all_domains)}"
             )
+    if not options["system"]:
+        notes.append(
+            "the proof ran on brokerlab's own nodes, which keep more promises than Apache's; "
+            "--system rocketmq with --version runs Apache's"
+        )
     power = os.geteuid() == 0 and Path("/dev/loop-control").exists()
     if not power:
         notes.append("without root and loop devices no power can be cut: hosts and data centres are killed instead")

@@ -17,7 +17,7 @@ from checkers.explanation.formatting import many
 from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.report.escaping import visible
-from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, render_check, render_text
+from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, own_nodes_text, render_check, render_text
 from checkers.summary import Summary, outage_text, time_away
 from checkers.verdict import Validity, Verdict
 from lab.recording.rundir import RunDir
@@ -233,6 +233,7 @@ def _footer(verdict: Verdict, summary: Summary, screen: Screen, expected: str, *
         first, *more_lines = screen.wrapped(verdict.promise, " " * NAME_COLUMNS, None if complete else PROMISE_ROWS)
         yield screen.styled("promise:", dim=True) + " " + first.lstrip()
         yield from more_lines
+    rows["system"] = own_nodes_text(verdict) or None
     rows["assumed"] = claims_text(verdict) or None
     rows["sends"] = _answers_text(verdict)
     rows["reading"] = _consumers_text(summary)

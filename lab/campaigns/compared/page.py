@@ -22,6 +22,8 @@ takes the writes, once. Each cell has
 *Client* is the library that applications use, and how often it asks for all routes again; 30 s is RocketMQ's default.
 Python is ours: beside its polls it asks for the route as soon as a broker refuses a request or does not answer. Java is
 RocketMQ's own, which waits for its next poll. Where that is the longest wait, it determines the result of every system.
+
+A SYNC_MASTER of 5.x has `inSyncReplicas=2` here, since by default it waits for no slave.
 """
 USAGE: Final = """## Run it again
 

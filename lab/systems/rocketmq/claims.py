@@ -90,7 +90,7 @@ def _successor(plan: Plan, settings: Mapping[str, str]) -> Successor:
 
 def _to_sync(plan: Plan) -> Remedy:
     if plan.cluster.mode == DLEDGER and plan.cluster.system == ROCKETMQ:
-        return Remedy({}, ": a release's DLedger syncs in the background, whatever flushDiskType says")
+        return Remedy({}, ": Apache's DLedger syncs in the background, whatever flushDiskType says")
     return Remedy({"flushDiskType": "SYNC_FLUSH"}, " because flushDiskType=ASYNC_FLUSH")
 
 

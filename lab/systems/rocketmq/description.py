@@ -43,7 +43,7 @@ RELEASE_PROGRESS: Final = {
     "grace_s": 30.0,
     "window_s": 5.0,
     "because": (
-        "a follower in a release's DLedger may wait 8 s before it votes, a round takes up to 4 s and may fail, "
+        "a follower in Apache's DLedger may wait 8 s before it votes, a round takes up to 4 s and may fail, "
         "and its timers cannot be set; the broker takes over the leader's role later, and pulls may hang for 15 s"
     ),
 }
@@ -144,7 +144,7 @@ def promise(plan: Plan, settings: Mapping[str, str]) -> str:
     if flush_of(settings, plan.cluster) == "SYNC_FLUSH":
         return f"SEND_OK: synced to the disks of {quorum} of {members} replicas"
     reason = (
-        "a release's DLedger syncs in the background, whatever flushDiskType says" if _is_release(plan) else ASYNC_FLUSH
+        "Apache's DLedger syncs in the background, whatever flushDiskType says" if _is_release(plan) else ASYNC_FLUSH
     )
     return (
         f"SEND_OK: written by {quorum} of {members} replicas, and synced by none of them yet ({reason}). This is "

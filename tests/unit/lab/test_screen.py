@@ -59,6 +59,12 @@ def test_whatever_there_is_to_say_fits_one_screen(faults: int, sentences: int, t
         assert f"  {advice[0]}" in lines, "a command is copied whole"
 
 
+@pytest.mark.parametrize("system", ["python", "rocketmq 5.3.3", ""])
+def test_a_result_of_our_own_nodes_says_so(system: str) -> None:
+    shown = render_screen(replace(verdict(Validity.VALID), system=system), summary(Validity.VALID, "Fine."), Screen())
+    assert ("own nodes, not Apache" in shown) == (system == "python")
+
+
 def test_a_promise_is_told_to_its_end() -> None:
     """Of the settings of a release that promise least, beside the faults."""
     settings = {"allAckInSyncStateSet": "false"}

@@ -25,7 +25,7 @@ from nodes.remoting.command import Command
 
 TRIES: Final = 3  # attempts for a status, if the term changes meanwhile
 TRANSFER_TIMEOUT_S: Final = 10.0
-FIXED: Final = "the members of a release's DLedger group are those of its configuration"
+FIXED: Final = "the members of Apache's DLedger group are those of its configuration"
 APPOINTED: Final = ("brokerId", "brokerRole")  # the broker sets both when it is elected
 LOG_FILES: Final = ("broker-release.log", "home/logs/rocketmqlogs/broker_default.log")
 """Where 4.x writes with the lab's logging configuration, and where 5.x writes with its own."""

@@ -70,7 +70,7 @@ def _fixed_members(spec: FaultSpec) -> None:
     configuration."""
     if spec.effects.changes_members:
         alternative = _REJOIN if spec.effects.has(Effect.LOSES_STORE) else _WHOLE
-        raise PlanError(f"{spec.text}: a release's DLedger group keeps the members of its configuration{alternative}")
+        raise PlanError(f"{spec.text}: Apache's DLedger group keeps the members of its configuration{alternative}")
 
 
 def _registered_members(spec: FaultSpec) -> None:
