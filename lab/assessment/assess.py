@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.assessment.candidate_runs import CandidateRuns, EventCell, Gate, seeded_plan, trial_of
-from lab.assessment.latency_cost import measure_latency_cost
+from lab.assessment.latency_cost import measure_latency, measure_latency_cost
 from lab.assessment.reading import configuration_of, configuration_text
 from lab.assessment.rendering import PAGE, render_row, write_page
 from lab.assessment.result import Assessment
@@ -91,13 +91,28 @@ def read_candidates(
     candidates: list[Path | None] = [*sources] or [None]
     configurations, mistakes = [], []
     for source, own in zip(candidates, _version_of_each(version, len(candidates)), strict=True):
+        changed = _settings_of(source, sources, settings)
         try:
-            configurations.append(configuration_of(source, system=system, version=own, settings=settings, topic=topic))
+            configurations.append(configuration_of(source, system=system, version=own, settings=changed, topic=topic))
         except PlanError as error:
             mistakes.append(str(error))
+    if mistakes and settings and configurations:
+        mistakes.append("--set applies to all candidates; --set CANDIDATE:KEY=VALUE applies to one")
     if mistakes:
         raise PlanError("\n".join(mistakes))
     return configurations
+
+
+def _settings_of(source: Path | None, sources: Sequence[Path], settings: Sequence[str]) -> list[str]:
+    """Return the texts KEY=VALUE for one source. "nats/:KEY=VALUE" is only for the source nats/, if there is one."""
+    own = []
+    for text in settings:
+        name, _, assignment = text.partition(":")
+        if not name or "=" in name or Path(name) not in sources:
+            own.append(text)
+        elif Path(name) == source:
+            own.append(assignment)
+    return own
 
 
 def _version_of_each(text: str | None, count: int, option: str = "--version") -> list[str | None]:
@@ -112,7 +127,15 @@ def preview_text(configurations: Sequence[Configuration], request: Request) -> s
     """Return what --dry-run prints. It needs no server, so it cannot know which events a cluster can have."""
     load = common_load(configurations)
     events = ", ".join(request.only) or "all that the cluster can have"
-    return "\n\n".join([*map(configuration_text, configurations), f"Load: {_load_text(load)}\nEvents: {events}"])
+    lines = [f"Load: {_load_text(load)}", f"Events: {events}"]
+    lines += [f"Upgrade to: {request.upgrade_to}"] if request.upgrade_to else []
+    lines += [] if request.gate.downtime_s is None else [f"Allowed downtime: {request.gate.downtime_s:g} s"]
+    lines.append(f"Page: {_folder_of(_distinct_names(configurations), request) / PAGE}")
+    return "\n\n".join([*map(configuration_text, configurations), "\n".join(lines)])
+
+
+def _folder_of(names: Sequence[str], request: Request) -> Path:
+    return request.out / f"assess-{'-'.join(names)}"[:100]
 
 
 def carry_out_assessment(configurations: Sequence[Configuration], request: Request, show: Show) -> Assessment:
@@ -120,7 +143,7 @@ def carry_out_assessment(configurations: Sequence[Configuration], request: Reque
     SetupError."""
     request.execution.refuse_shared_cores()
     names, load = _distinct_names(configurations), common_load(configurations)
-    folder = request.out / f"assess-{'-'.join(names)}"[:100]
+    folder = _folder_of(names, request)
     is_local = request.execution.scheduler is None
     upgrades = _version_of_each(request.upgrade_to, len(configurations), "--upgrade-to")
     candidates = [
@@ -134,7 +157,9 @@ def carry_out_assessment(configurations: Sequence[Configuration], request: Reque
         _run(runs, [(each, cell) for each in candidates for cell in each.cells(each.users)])
         if request.with_advice:
             _search_advice(candidates, runs)
-            _try_all_advice(candidates, runs, show, with_latency=request.with_latency)
+            _try_all_advice(candidates, runs, show)
+            if request.with_latency:
+                _measure_latencies(candidates, runs)
         runs.finish()
     results = tuple(candidate.result(runs) for candidate in candidates)
     assessment = Assessment(
@@ -232,17 +257,24 @@ def _search_advice(candidates: Sequence[CandidateRuns], runs: TableRuns) -> None
                 searches.remove((candidate, search))
 
 
-def _try_all_advice(candidates: Sequence[CandidateRuns], runs: TableRuns, show: Show, *, with_latency: bool) -> None:
+def _try_all_advice(candidates: Sequence[CandidateRuns], runs: TableRuns, show: Show) -> None:
     for candidate in candidates:
         candidate.combine_advice()
     advised = [(candidate, candidate.advised) for candidate in candidates if candidate.advised is not None]
     if advised:
         show.line("trying all events with all the advice")
         _run(runs, [(candidate, cell) for candidate, variant in advised for cell in candidate.cells(variant)])
-    for candidate, variant in advised if with_latency else ():
-        plan_of = partial(_calm_plan, candidate.users, variant)
-        column = candidate.cells(variant)[0].cell.configuration
-        candidate.latency_cost = measure_latency_cost(runs, column, plan_of)
+
+
+def _measure_latencies(candidates: Sequence[CandidateRuns], runs: TableRuns) -> None:
+    """Measure each candidate that can be compared with something: with its advice, or with another candidate."""
+    for candidate in candidates:
+        if (advised := candidate.advised) is not None:
+            column = candidate.cells(advised)[0].cell.configuration
+            candidate.latency_cost = measure_latency_cost(runs, column, partial(_calm_plan, candidate.users, advised))
+            candidate.latency = tuple(each.first for each in candidate.latency_cost.differences)
+        elif len(candidates) > 1:
+            candidate.latency = measure_latency(runs, candidate.name, candidate.users.calm_plan)
 
 
 def _calm_plan(users: Variant, advised: Variant, is_advised: bool, seed: int) -> Plan:

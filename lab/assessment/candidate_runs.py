@@ -3,7 +3,7 @@
 import hashlib
 import os
 import shlex
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.safe_files import replace_file
+from checkers.summary import NOT_RECOVERED
 from lab.assessment.advice import AdviceSearch, Trial
 from lab.assessment.events import Event, NotApplicableError, events_of
 from lab.assessment.result import Candidate, Change, Row
@@ -25,6 +26,7 @@ from lab.plan_checks.upgrade import first_version
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan, write_short_plan
 from lab.stored.outcome import Outcome
+from lab.stored.spread import Spread
 from lab.systems.configuration import Configuration
 from lab.systems.registry import product_of
 
@@ -89,17 +91,19 @@ class CandidateRuns:
         upgrade_to: str | None = None,
     ) -> None:
         self.name = name
-        self.users, assumed = users_variant(configuration, load)
+        self.users, assumed = users_variant(configuration, load, is_upgraded=bool(upgrade_to))
         self.configuration = replace(configuration, assumed=(*configuration.assumed, *assumed))
         upgrade = (first_version(self.users.plan, upgrade_to), upgrade_to) if upgrade_to else None
         self.events: Sequence[Event] = events_of(self.users.target, upgrade)
         self.searches: dict[str, AdviceSearch] = {}
         self.advised: Variant | None = None
         self.latency_cost: Any = None
+        self.latency: tuple[Spread, ...] = ()
+        self._upgrade_to = upgrade_to or ""
         self._folder = folder
         self._gate = gate
         self._is_local = is_local
-        self._notes: list[str] = []
+        self._notes = [*product_of(self.users.plan).assessment_notes(self.users.plan)]
         self._cells: dict[tuple[str, frozenset[tuple[str, str]]], EventCell] = {}
 
     def cells(self, variant: Variant) -> list[EventCell]:
@@ -144,6 +148,8 @@ class CandidateRuns:
         }
         changes: Changes = {} if self.advised is None else self.advised.changes
         title, version = _title_and_version(plan)
+        notes = [*users.claims.caveats, *self._notes, new_copies_text(rows, advised_rows)]
+        notes += _unshown_failures([*self.cells(users), *advised], runs)
         return Candidate(
             self.configuration,
             self.name,
@@ -156,8 +162,10 @@ class CandidateRuns:
             tuple(advised_rows),
             {event: text for event, text in worse.items() if text},
             self.latency_cost,
-            (*users.claims.caveats, *self._notes, *filter(None, [new_copies_text(rows, advised_rows)])),
+            tuple(filter(None, notes)),
             product_of(plan).server_system(plan),
+            self._upgrade_to,
+            self.latency,
         )
 
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:
@@ -206,6 +214,17 @@ def seeded_plan(cell: EventCell, seed: int) -> Plan:
     """Return the plan of a cell that can be tried, with another seed."""
     assert cell.plan is not None, "a cell with an obstacle gets no run"
     return msgspec.structs.replace(cell.plan, seed=seed)
+
+
+def _unshown_failures(cells: Sequence[EventCell], runs: TableRuns) -> Iterator[str]:
+    """Yield a sentence for each run that was repeated because the cluster did not get ready again. Its row shows only
+    the repetition, which would hide a defect that comes in some runs."""
+    for cell in cells:
+        shown, advice = trial_of(cell, runs), " with the advice" if cell.variant.changes else ""
+        if shown is None or any(NOT_RECOVERED in text for text in shown.outcome.why):
+            continue
+        for text in (text for run in runs.of(cell.cell) for text in run.outcome.why if NOT_RECOVERED in text):
+            yield f"In another run of `{cell.event.name}`{advice}, {text.partition('). ')[0]})."
 
 
 def _stalls(cell: EventCell, runs: TableRuns) -> bool:

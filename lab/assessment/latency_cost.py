@@ -1,7 +1,7 @@
 """Measures what advice costs in latency: short runs without faults, in turns with and without the advice."""
 
 import hashlib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -10,7 +10,7 @@ from lab.batch.suite_cells import Cell
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.stored.outcome import LATENCY, Outcome
-from lab.stored.spread import ENOUGH_RUNS, Difference, has_latency, milliseconds, send_differences
+from lab.stored.spread import ENOUGH_RUNS, Difference, Spread, has_latency, milliseconds, send_differences
 
 LOAD_S: Final = 8
 """The time limit for the plans of these runs."""
@@ -59,10 +59,22 @@ def measure_latency_cost(runs: TableRuns, name: str, plan_of: Callable[[bool, in
     `plan_of(is_advised, seed)` returns a plan without faults whose load lasts `LOAD_S`. `name` is the candidate's.
     An interrupted call continues like the other cells of `runs`.
     """
+    return LatencyCost(_differences(runs, name, plan_of, TURNS), runs.machine)
+
+
+def measure_latency(runs: TableRuns, name: str, plan_of: Callable[[int], Plan]) -> tuple[Spread, ...]:
+    """Return the figures of a candidate without advice, the median first, so that it can be compared with others."""
+    differences = _differences(runs, name, lambda _, seed: plan_of(seed), (False,) * ENOUGH_RUNS)
+    return tuple(each.first for each in differences)
+
+
+def _differences(
+    runs: TableRuns, name: str, plan_of: Callable[[bool, int], Plan], turns: Sequence[bool]
+) -> tuple[Difference, ...]:
     outcomes: dict[bool, list[Outcome]] = {False: [], True: []}
-    for number, is_advised in enumerate(TURNS, 1):
+    for number, is_advised in enumerate(turns, 1):
         plan = plan_of(is_advised, len(outcomes[is_advised]) + 1)
-        text = f"latency run {number} of {len(TURNS)}, {'with' if is_advised else 'without'} the advice"
+        text = f"latency run {number} of {len(turns)}, with {'the advice' if is_advised else 'your settings'}"
         fingerprint = hashlib.sha256(write_plan(plan).encode()).hexdigest()  # the files may change between two calls
         cell = Cell(
             f"latency-{number}", text, name, None, plan.seed or 0, plan.load.rate, more_runs=0, fingerprint=fingerprint
@@ -71,7 +83,7 @@ def measure_latency_cost(runs: TableRuns, name: str, plan_of: Callable[[bool, in
         outcomes[is_advised] += [run.outcome for run in runs.of(cell)]
         if not all(map(has_latency, outcomes[is_advised])):
             break  # the remaining runs would be too few
-    return LatencyCost(send_differences(outcomes[False], outcomes[True]), runs.machine)
+    return send_differences(outcomes[False], outcomes[True])
 
 
 def _described(cell: Cell, outcome: Outcome) -> str:

@@ -1,6 +1,5 @@
 """Turns what a user names (configuration files, a compose file, a plan, or options alone) into a `Configuration`."""
 
-import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -63,6 +62,7 @@ def configuration_text(configuration: Configuration) -> str:
         "Assumed": configuration.assumed,
         "Replaced by the lab's values": configuration.replaced,
         "Left out": configuration.left_out,
+        "Missing on this machine": [*filter(None, [configuration.missing])],
     }
     parts = [f"{configuration.name}: {Path(configuration.tables['cluster'].get('system', Cluster().system)).name}"]
     parts += ["\n".join([f"{title}:", *(f"  - {line}" for line in lines)]) for title, lines in lists.items() if lines]
@@ -71,9 +71,11 @@ def configuration_text(configuration: Configuration) -> str:
 
 
 def _checked(configuration: Configuration) -> Configuration:
-    """Raise PlanError for what only the server or its system file can refuse. A missing server is told at the start."""
-    with contextlib.suppress(SetupError):
+    """Raise PlanError for what only the server or its system file can refuse. A missing server is only noted."""
+    try:
         check_tables(configuration.tables, Source(configuration.name, what="files"), may_start=False)
+    except SetupError as error:
+        return replace(configuration, missing=str(error))
     return configuration
 
 

@@ -8,7 +8,7 @@ from markupsafe import Markup, escape
 
 from checkers.report.escaping import template_text
 from checkers.safe_files import replace_file
-from lab.assessment import rendering_phrases, rendering_summary
+from lab.assessment import rendering_phrases, rendering_summary, rendering_tradeoffs
 from lab.assessment.rendering_markdown import markdown_text
 from lab.assessment.rendering_privacy import forwardable
 from lab.assessment.rendering_screen import render_row, render_text
@@ -46,6 +46,7 @@ def render_html(assessment: Assessment, folder: Path = Path()) -> bytes:
         links=_links(assessment, folder),
         phrases=rendering_phrases,
         summary=rendering_summary,
+        costs=rendering_tradeoffs,
         prose=_prose,
         version=VERSION,
     )

@@ -8,6 +8,7 @@ from checkers.report.escaping import markdown_cell, visible_line
 from checkers.report.text_tables import render_markdown
 from lab.assessment import rendering_phrases as phrases
 from lab.assessment import rendering_summary as summary
+from lab.assessment import rendering_tradeoffs as costs
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING
 
@@ -35,6 +36,8 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
             for _, event_title, shown in phrases.side_by_side([candidate.rows for candidate in candidates])
         ]
         blocks.append(_table(("event", *(candidate.name for candidate in candidates)), rows))
+        if tradeoffs := costs.tradeoffs(candidates):
+            blocks += [f"## {costs.TITLE}", _table(costs.HEAD, tradeoffs), costs.METHOD]
     for candidate in candidates:
         blocks += [] if is_alone else [f"## {markdown_cell(candidate.name)}"]
         blocks += _candidate(candidate, links, "##" if is_alone else "###")

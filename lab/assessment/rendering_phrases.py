@@ -185,15 +185,25 @@ def differences_from_files(candidate: Candidate) -> dict[str, Sequence[str]]:
 def known_losses(assessment: Assessment) -> list[tuple[str, list[KnownLoss], str]]:
     """Return for each tested version its name, its known losses, and a sentence about what the list means."""
     found = {}
-    for candidate in assessment.candidates:
+    tested = [(each, each.version) for each in assessment.candidates]
+    tested += [(each, each.upgrade_to) for each in assessment.candidates if each.upgrade_to]
+    for candidate, version in tested:
         if of_system := product_named(candidate.server_system or candidate.system).known_losses():
-            fitting = [loss for loss in of_system if loss.fits(candidate.version)]
+            fitting = [loss for loss in of_system if loss.fits(version)]
             text = "The lab has reproduced these losses with this version, some only with other settings than yours."
             text = text if fitting else "The lab has no record of this version, which does not mean that it has none."
             if others := len(of_system) - len(fitting):
                 text += f" Its manual lists {counted(others, 'loss', 'losses')} seen in other versions."
-            found[f"{candidate.title} {candidate.version}".strip()] = (fitting, text)
+            found[f"{candidate.title} {version}".strip()] = (fitting, text)
     return [(name, losses, text) for name, (losses, text) in found.items()]
+
+
+def losses_of_upgrade(candidate: Candidate) -> list[KnownLoss]:
+    """Return the losses that are known of the version after an upgrade, and not of the one before."""
+    if not candidate.upgrade_to:
+        return []
+    of_system = product_named(candidate.server_system or candidate.system).known_losses()
+    return [loss for loss in of_system if loss.fits(candidate.upgrade_to) and not loss.fits(candidate.version)]
 
 
 def sentence(text: str) -> str:

@@ -9,6 +9,7 @@ from checkers.report.escaping import visible_line
 from checkers.report.text_tables import render_columns
 from lab.assessment import rendering_phrases as phrases
 from lab.assessment import rendering_summary as summary
+from lab.assessment import rendering_tradeoffs as costs
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING
 
@@ -36,6 +37,8 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
         blocks.append([f"{candidate.name}: {phrases.heading(candidate)}", *_items(texts, width)])
     if not is_alone:
         blocks.append(_side_by_side(candidates))
+        if tradeoffs := costs.tradeoffs(candidates):
+            blocks.append([*render_columns([costs.HEAD, *tradeoffs]), *_wrapped(costs.METHOD, width)])
     for candidate in candidates:
         blocks.append([] if is_alone else [f"== {candidate.name}: {phrases.heading(candidate)}"])
         blocks += [_table(candidate.rows, width), [line for row in candidate.rows for line in _details(row, width)]]
@@ -81,7 +84,7 @@ def _details(row: Row, width: int) -> Iterator[str]:
 def _advice(candidate: Candidate, width: int) -> Iterator[list[str]]:
     lines = []
     for change in candidate.changes:
-        lines.append(f"  {change}  (now {'the default' if change.current is None else change.current})")
+        lines.append(f"  {change}  (instead of {'the default' if change.current is None else change.current})")
         for text in (*phrases.places(change), change.edit, change.vendor):
             lines += _wrapped(text, width, INDENT + "  ")
     if lines:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from checkers.summary import Interval
-from lab.assessment.rendering_phrases import counted, listed, sentence
+from lab.assessment.rendering_phrases import counted, listed, losses_of_upgrade, sentence
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Assessment, Candidate, Row
 from lab.stored.formatting import cell
 
@@ -38,7 +38,7 @@ def three_sentences(candidate: Candidate, *, is_interrupted: bool = False) -> tu
 
 
 def open_questions(candidate: Candidate) -> list[str]:
-    """Return sentences that name the events about which the table says nothing, and say if its runs were simulated."""
+    """Return sentences that name what the table says nothing about, and say if its runs were simulated."""
     by_reason: dict[str, list[str]] = {}
     for row in candidate.rows:
         if row.verdict == NOT_TRIED:
@@ -46,6 +46,9 @@ def open_questions(candidate: Candidate) -> list[str]:
     lines = [f"Not tried: what happens {listed(events)}. {sentence(why)}".strip() for why, events in by_reason.items()]
     if undecided := [_when(row) for row in candidate.rows if row.verdict == UNKNOWN and not row.lost]:
         lines.append(f"Undecided: what happens {listed(undecided)}. The lab could neither prove nor exclude a loss.")
+    for loss in losses_of_upgrade(candidate):
+        known = f"A loss is known of {candidate.upgrade_to}, and not of {candidate.version}"
+        lines.append(f"{known}: {loss.what.rstrip('.')} (`lab run {loss.run}`).")
     if candidate.configuration.tables.get("simulated"):
         lines.append("These runs were simulated in virtual time; no real server, disk or network took part.")
     return lines

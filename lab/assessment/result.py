@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final, Literal
 
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
+from lab.stored.spread import Spread
 from lab.systems.configuration import Configuration, Origin
 
 VALID: Final = "valid"
@@ -159,6 +160,8 @@ class Candidate:
     latency_cost: Any = None  # of the changes, from `lab.assessment.latency_cost`; None if it was not measured
     notes: tuple[str, ...] = ()  # what every reader must know, such as the events that this cluster does not have
     server_system: str = ""  # of a compose file: the system of its servers, as plans name it
+    upgrade_to: str = ""  # the version of the events upgrade and rollback
+    latency: tuple[Spread, ...] = ()  # with the user's settings: the median and the 99th percentile of sends
 
     @property
     def verdict(self) -> str:
@@ -181,6 +184,8 @@ class Candidate:
             "changes": [change.to_json() for change in self.changes],
             "advised_rows": [row.to_json() for row in self.advised_rows],
             "worse": dict(self.worse),
+            "upgrade_to": self.upgrade_to or None,
+            "latency_ms": [list(figure.values) for figure in self.latency] or None,
             "latency_cost": None if self.latency_cost is None else self.latency_cost.to_json(),
         }
 

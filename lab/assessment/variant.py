@@ -104,10 +104,13 @@ class Variant:
 _ALL_TABLES: Final = (*_SETTING_TABLES, "topic", "client")
 
 
-def users_variant(configuration: Configuration, load: Mapping[str, Any]) -> tuple[Variant, list[str]]:
+def users_variant(
+    configuration: Configuration, load: Mapping[str, Any], *, is_upgraded: bool = False
+) -> tuple[Variant, list[str]]:
     """Return the user's cluster under the common load, and a sentence for each thing that the lab has assumed for it.
 
-    A compose file is started once to learn its nodes. Raises PlanError and SetupError.
+    A cluster that `is_upgraded` keeps its idle features, since the other version has to read their files, too. A
+    compose file is started once to learn its nodes. Raises PlanError and SetupError.
     """
     tables = dict(configuration.tables)
     tables["load"] = {**OWN_LOAD, **tables.get("load", {}), **load}
@@ -127,6 +130,13 @@ def users_variant(configuration: Configuration, load: Mapping[str, Any]) -> tupl
             f"Your consumer group exists and has stored its progress. The lab's is new, so it runs with {settings}; "
             "otherwise it would skip what is sent before it has joined."
         )
+    for feature in () if is_upgraded else product_of(variant.plan).idle_features(variant.plan):
+        if variant.given_value(feature.setting) is None:
+            tables = _with_settings(tables, {feature.setting: feature.off})
+            assumed.append(
+                f"The servers ran without {feature.name}, which the load does not use. On one machine its work would "
+                f"lengthen every standstill; `--set {feature.setting}={feature.on}` keeps it."
+            )
     return Variant(tables, no_consumers=no_consumers), assumed
 
 

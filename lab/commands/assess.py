@@ -17,13 +17,19 @@ from lab.plans.system_names import names_text
 @click.option("--system", help=f"Without a candidate, or if its files do not tell: {names_text()}.")
 @click.option("--version", metavar="VERSION,…", help="The release of the system, or one for each candidate.")
 @click.option("--upgrade-to", metavar="VERSION", help="Also try the events upgrade and rollback with this release.")
-@click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Overrule a setting; repeatable.")
+@click.option(
+    "--set",
+    "settings",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="Overrule a setting; repeatable. CANDIDATE:KEY=VALUE does so in one candidate.",
+)
 @click.option("--topic", metavar="NAME", help="The topic, stream or queue, if the files have several.")
 @click.option("--only", multiple=True, metavar="EVENT,…", help="Only these events; repeatable.")
 @click.option("--accept", multiple=True, metavar="EVENT,…", help="These rows do not count for the exit code.")
 @click.option("--downtime", metavar="TIME", help="The longest allowed standstill of producers or consumers: 30s.")
 @click.option("--no-advice", is_flag=True, help="Try only your settings, and search for no changes.")
-@click.option("--no-latency", is_flag=True, help="Do not measure what the advice costs in latency.")
+@click.option("--no-latency", is_flag=True, help="Do not measure the latency of the advice and of each candidate.")
 @click.option("--dry-run", is_flag=True, help="Print what was read and assumed; start nothing.")
 @click.option("--jobs", type=click.IntRange(1), default=1, metavar="N", help="Number of parallel runs.")
 @click.option("--scheduler", metavar="ADDRESS", help="Run on the machines of a Dask cluster.")

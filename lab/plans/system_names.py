@@ -25,7 +25,7 @@ ENTRIES: Final[Mapping[str, Entry]] = {
     "valkey": Entry("valkey.product", newest_tested="9.1.0"),
     "kafka": Entry("kafka.product", newest_tested="4.4.0"),
     "rocketmq": Entry(
-        "rocketmq.apache.product", has_system_file=False, remark="a release of Apache RocketMQ", newest_tested="5.5.0"
+        "rocketmq.apache.product", has_system_file=False, remark="a release of Apache RocketMQ", newest_tested="5.5.1"
     ),
     "rabbitmq": Entry("rabbitmq.product", newest_tested="4.2.5"),
 }

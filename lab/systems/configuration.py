@@ -30,3 +30,5 @@ class Configuration:
     """The keys that are not applied, each with the reason."""
     origins: Mapping[str, Sequence[Origin]] = field(default_factory=dict)
     """By the name under which --set takes a setting, and under which advice names it: its places in the files."""
+    missing: str = ""
+    """What this machine lacks to run the cluster of a user's files, such as its server."""

@@ -45,6 +45,15 @@ class Choices(NamedTuple):
     faults: Sequence[str]
 
 
+class IdleFeature(NamedTuple):
+    """A feature of the servers that the load does not use, and whose work would distort the measured times."""
+
+    name: str  # a phrase: "the timer wheel for delayed messages"
+    setting: str
+    off: str
+    on: str
+
+
 class Survey(Protocol):
     """The ability of a product to learn its nodes by starting them once."""
 
@@ -87,6 +96,10 @@ class Product(Protocol):
 
     def known_losses(self) -> Sequence[KnownLoss]:
         """Return the losses that the lab has reproduced, in all versions."""
+        return ()
+
+    def assessment_notes(self, plan: Plan) -> Sequence[str]:
+        """Return sentences that no run shows, and that a reader needs who chooses a cluster by its assessment."""
         return ()
 
     def server_system(self, plan: Plan) -> str:
@@ -148,6 +161,10 @@ class Product(Protocol):
     def with_possible_load(self, plan: Plan) -> Plan:
         """Return the plan without the default clients that the system cannot have."""
         return plan
+
+    def idle_features(self, plan: Plan) -> Sequence[IdleFeature]:
+        """Return what an assessment of a checked plan may switch off, unless the user's settings name it."""
+        return ()
 
     # Rolls that change the version or settings.
 

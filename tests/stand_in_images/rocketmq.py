@@ -2,9 +2,8 @@
 home has the store and is no volume."""
 
 from lab.errors import SetupError
-from lab.systems.rocketmq.apache.jvm_programs import OPENED
+from lab.systems.rocketmq.apache.jvm_programs import OPENED, compiler_options
 from lab.systems.rocketmq.apache.release import ReleaseMissing, resolve
-from lab.systems.rocketmq.apache.system import QUICK_START
 
 VERSION = "4.9.7"  # an idle broker of 5.x takes much more processor time
 USER = 3000
@@ -24,7 +23,7 @@ LOGGING = "<configuration><root level='OFF'/></configuration>\n"  # 4.x needs th
 
 def image(layer, version=VERSION, parts=("server", "client")):
     home = f"home/rocketmq/rocketmq-{version}"
-    options = " ".join(QUICK_START[int(version[0])])
+    options = " ".join(compiler_options(int(version[0]), "broker", {}))
     layer.java()
     layer.accounts(("rocketmq", USER, "/home/rocketmq"))
     for folder in ("home/rocketmq", home, f"{home}/bin", f"{home}/conf"):

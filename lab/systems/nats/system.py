@@ -112,6 +112,7 @@ class System:
             synced=can_sync and interval == "always" and not to_disk,
             written=not to_disk,
             to_sync={sync_key: "always", **to_disk} if can_sync else {},
+            vendor_advice={sync_key: "NATS' manual calls this the safest and the slowest setting."},
             to_copy={"topic.num_replicas": "3"} if replicas < 3 <= node_count else {},
             needs={"broker": node_count // 2 + 1} if replicas < node_count else {},  # for the metadata's Raft group
             reads_committed=True,  # the leader answers, from what a majority has

@@ -43,7 +43,7 @@ RULES: Final = Rules(
         r"|controllerDLeger(Group|SelfId)|jRaft(GroupId|ServerId|InitConf)",
         PATHS: r"storePath\w+|\w+Path|abortFile|storeCheckpoint|rocketmqHome",
         SECURITY: r"aclEnable|(authentication|authorization|initAuth|innerClientAuth|migrateAuth|tls|useTLS)\w*",
-        "The mode of replication": r"enable(DLegerCommitLog|ControllerMode|ControllerInNamesrv)",
+        "The keys of the mode, which stays yours": r"enable(DLegerCommitLog|ControllerMode|ControllerInNamesrv)",
     },
     left_out={
         RUNS_CODE: r"messageStorePlugIn|\w+(Provider|Strategy|ClassName)|filterServerNums",
@@ -74,7 +74,7 @@ NAME_SERVER_KEYS: Final = re.compile(
     r"(?m)^\s*(enableControllerInNamesrv|controllerDLeger\w+|jRaft\w+|kvConfigPath|scanNotActiveBrokerInterval"
     r"|enableElectUncleanMaster|supportActingMaster)\s*[=:]"
 )
-MODE_NAMES: Final = {MASTER_SLAVE: "master and slave", DLEDGER: "DLedger", CONTROLLER: "controllers"}
+MODE_NAMES: Final = {MASTER_SLAVE: "master and slave", DLEDGER: "DLedger", CONTROLLER: "controller mode"}
 
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
@@ -144,7 +144,7 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
     if built.mode == CONTROLLER:
         addresses = {one for broker in brokers for one in broker.settings.get("controllerAddr", "").split(";") if one}
         name_servers = len(addresses) or name_servers
-        reading.assumed.append("Each controller runs in a name server, so there are as many of both.")
+        reading.assumed.append("The lab runs each controller in a name server, so there are as many of both.")
     reading.tables["cluster"] |= {"mode": built.mode, "groups": groups, "namesrvs": name_servers}
     replication = "without a slave" if (built.mode, size) == (MASTER_SLAVE, 1) else MODE_NAMES[built.mode]
     reading.set_nodes(

@@ -11,14 +11,17 @@ from types import SimpleNamespace
 import pytest
 
 import brokerlab
-from checkers.summary import Cause
+from checkers.summary import NOT_RECOVERED, Cause
+from lab.assessment.assess import read_candidates
 from lab.assessment.rendering_screen import render_text
+from lab.assessment.rendering_tradeoffs import tradeoffs
 from lab.assessment.rows import why_nothing_at_risk
 from lab.errors import PlanError, SetupError
 from lab.plans.planfile import build_plan, read_plan
 from lab.stored.outcome import Outcome
 from lab.systems.files.templates import first_system_file
 from tests.released.programs import typed
+from tests.unit.lab.test_latency_cost import measured
 
 PROMISE = """
     election_s = 10.0
@@ -306,3 +309,45 @@ def test_an_event_that_put_nothing_at_risk_is_not_survived(faults, words):
     reason = why_nothing_at_risk(SURVIVED, faults)
     assert words in reason
     assert bool(reason) == bool(words)
+
+
+def test_side_by_side_a_candidate_without_advice_has_a_latency_too(runs):
+    def outcome_of(plan):
+        ms = 4.0 if plan.broker.get("flush") == "true" else 1.0
+        return measured(ms) if plan.name == "latency" else in_sync_system(plan)
+
+    runs.outcome_of = outcome_of
+    Path("safe.toml").write_text(Path("now.toml").read_text() + 'flush = "true"\n')
+    result = brokerlab.assess("now.toml", "safe.toml", only="power-all")
+    assert [line[:3] for line in tradeoffs(result.candidates)] == [
+        ("now", "a loss in 1 event", "1.0 ms (1.0–1.0)"),
+        ("now with the advice", "no loss in 1 event", "4.0 ms (4.0–4.0)"),
+        ("safe", "no loss but no promise in 1 event", "4.0 ms (4.0–4.0)"),
+    ]
+    assert not brokerlab.assess("safe.toml", only="power-all").candidates[0].latency, "nothing to compare it with"
+
+
+def test_a_setting_may_be_for_one_candidate(runs):
+    sources = [Path("now.toml"), Path("pair.toml")]
+    now, pair = read_candidates(sources, None, None, ["./now.toml:flush=a:b", "deleteWhen=04"], None)
+    assert now.tables["broker"] == {"acks": "1", "flush": "a:b", "deleteWhen": "04"}
+    assert pair.tables["broker"] == {"deleteWhen": "04"}
+
+
+def test_a_dry_run_names_a_missing_server_the_upgrade_and_the_page(runs):
+    Path("broker.conf").write_text("brokerName=broker-a\nbrokerId=0\n")
+    options = ("--version", "5.0.99", "--upgrade-to", "5.5.1", "--downtime", "5s", "--dry-run")
+    code, text, _ = typed("lab", "assess", "broker.conf", *options)
+    assert code == 0
+    for part in ("Missing on this machine:", "Upgrade to: 5.5.1", "downtime: 5 s", "/assessment.html"):
+        assert part in text
+
+
+@pytest.mark.parametrize("is_about_the_cluster", [True, False])
+def test_a_valid_repetition_does_not_hide_that_the_cluster_was_not_ready_before(runs, is_about_the_cluster):
+    not_ready = f"broker-a {NOT_RECOVERED} (no leader)."
+    why = f"{not_ready} More time would show." if is_about_the_cluster else "The machine stalled."
+    runs.outcome_of = lambda plan: SURVIVED if runs.plans else replace(SURVIVED, verdict="unknown", why=(why,))
+    (candidate,) = assess(only="pause-leader").candidates
+    assert candidate.rows[0].verdict == "valid"
+    assert candidate.notes == (f"In another run of `pause-leader`, {not_ready}",) * is_about_the_cluster

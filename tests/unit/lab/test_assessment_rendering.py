@@ -9,6 +9,7 @@ from lab.assessment.rendering import render_html, render_markdown, render_text, 
 from lab.assessment.rendering_phrases import shown_row
 from lab.assessment.rendering_summary import three_sentences, verdict_text
 from lab.assessment.result import Advice, Change
+from lab.stored.spread import Spread
 from lab.systems.configuration import Origin
 from tests.assessments import (
     ACKS,
@@ -190,3 +191,21 @@ def test_files_to_forward_have_no_absolute_path_and_no_password(tmp_path, monkey
         assert [word for word in ("alice", "hunter2", str(tmp_path), "secret-project") if word in text] == []
         for kept in ("lab run assessment/plans/x.toml", "runs/one/report.html", "app.yml, line 3", "200 sends/s"):
             assert kept in text
+
+
+@every_form
+def test_an_upgrade_names_the_losses_that_only_the_new_version_has(render):
+    nats = candidate(SAFE, system="nats", title="NATS", version="2.12.1")
+    assert "nats-catch-up" not in render(assessment(nats))
+    text = " ".join(render(assessment(replace(nats, upgrade_to="2.15.3"))).split())
+    assert text.count("A loss is known of 2.15.3, and not of 2.12.1") == 1, "a flipped bit harms both"
+    assert "lab run nats-catch-up" in text
+    assert "Known losses of NATS 2.15.3" in text
+
+
+@every_form
+def test_candidates_side_by_side_have_their_results_beside_their_latency(render):
+    text = render(assessment(advised(), candidate(SAFE, name="other", latency=(Spread((7.0, 7.4)), Spread(())))))
+    assert "a loss in 2 events, no loss in 1 event, no loss but no promise in 1 event, no result in 2 events" in text
+    assert "conf with the advice" in text
+    assert "7.2 ms" in text

@@ -31,6 +31,7 @@ OPENED: Final = tuple(
         ("opens", "jdk.internal.misc"),
     )
 )
+TIMER_WHEEL: Final = "timerWheelEnable"
 _LOGBACK = """<configuration>
   <appender name="file" class="ch.qos.logback.core.FileAppender">
     <file>{file}</file>
@@ -47,6 +48,17 @@ class JavaProgram:
 
     argv: tuple[str, ...]
     env: Mapping[str, str]
+
+
+def compiler_options(line: int, kind: str, settings: Mapping[str, str]) -> tuple[str, ...]:
+    """Return the options that limit a node of RocketMQ 4 or 5 to the first JIT compiler, unless it needs both.
+
+    In a JVM that starts under load, or again after a kill, the second compiler would be busy for longer than a run
+    lasts. A broker with a timer wheel needs it: it compares 37 MB byte by byte every second (TimerWheel.flush), which
+    takes three quarters of a core with the first compiler's code.
+    """
+    has_timer_wheel = line == 5 and kind == "broker" and settings.get(TIMER_WHEEL, "true").lower() == "true"
+    return () if has_timer_wheel else ("-XX:TieredStopAtLevel=1",)
 
 
 def java_program(release: Release, kind: str, folder: Path, options: Sequence[str] = ()) -> JavaProgram:

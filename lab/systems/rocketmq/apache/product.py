@@ -9,10 +9,11 @@ from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import MASTER_SLAVE, ROCKETMQ, Plan
+from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.systems.known_losses import KnownLoss
-from lab.systems.product import RELEASE_TIME_LIMIT, Choices, Review
+from lab.systems.product import RELEASE_TIME_LIMIT, Choices, IdleFeature, Review
 from lab.systems.rocketmq.apache.download import ReleaseDownload
+from lab.systems.rocketmq.apache.jvm_programs import TIMER_WHEEL
 from lab.systems.rocketmq.apache.known_losses import KNOWN_LOSSES
 from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.product import RocketMQProduct
@@ -21,6 +22,12 @@ if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.file_reading import Reader
     from nemesis.restarting import Change
+
+DEPRECATED: Final = "Apache has deprecated DLedger for brokers in 5.5.1, and recommends controllers instead."
+OWN_CLIENT: Final = (
+    "The standstills are those of the lab's own client, which asks for routes as soon as a request fails. RocketMQ's "
+    "Java client asks every 30 s by default, and may stand still so much longer after a failover."
+)
 
 
 class ApacheRocketMQ(RocketMQProduct):
@@ -42,6 +49,10 @@ class ApacheRocketMQ(RocketMQProduct):
     def known_losses(self) -> Sequence[KnownLoss]:
         return KNOWN_LOSSES
 
+    def assessment_notes(self, plan: Plan) -> Sequence[str]:
+        applies = {DEPRECATED: plan.cluster.mode == DLEDGER, OWN_CLIENT: plan.load.client == "python"}
+        return [note for note in applies if applies[note]]
+
     def reader(self) -> Reader:
         from lab.systems.rocketmq.configuration import READER
 
@@ -57,6 +68,13 @@ class ApacheRocketMQ(RocketMQProduct):
         from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
 
         return Review(*setting_mistakes(self._with_release(plan)))
+
+    def idle_features(self, plan: Plan) -> Sequence[IdleFeature]:
+        """A broker of 5.x scans its whole timer wheel every second, and for each of the lab's requests for its status,
+        so that three brokers occupy two cores. Only a load that goes through proxies needs the wheel."""
+        if self.version(plan).startswith("4.") or plan.cluster.proxies:
+            return ()
+        return (IdleFeature("the timer wheel for delayed messages", TIMER_WHEEL, off="false", on="true"),)
 
     def changed(self, plan: Plan, change: Change) -> Plan:
         versions = {name: version for name, version in plan.versions.items() if name != ROCKETMQ}

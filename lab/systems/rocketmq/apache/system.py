@@ -20,7 +20,7 @@ from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology, property_text
 from lab.recording.rundir import RunDir
-from lab.systems.rocketmq.apache.jvm_programs import java_program
+from lab.systems.rocketmq.apache.jvm_programs import compiler_options, java_program
 from lab.systems.rocketmq.apache.property_keys import differences, translated
 from lab.systems.rocketmq.apache.release import Release, release_of
 from lab.systems.rocketmq.apache.store_files import StoreFiles
@@ -51,10 +51,6 @@ PATIENCE: Final = ProofTimeouts(ask_s=2.0, start_s=120.0, resume_s=30.0, promote
 PING_S: Final = 5.0  # long, because a starting JVM also handles requests whose sender no longer waits
 ASK_S: Final = 3.0
 STATUS_S: Final = 4.0  # for all requests of a status: checkers count 5 s without a status as unobserved
-# 4.x uses only the first JIT compiler: in a JVM that starts under load, or again after a kill, the second one would be
-# busy for longer than a run lasts. 5.x needs both: its brokers compare 37 MB byte by byte every second
-# (TimerWheel.flush), which takes three quarters of a core in every broker with the first compiler's code.
-QUICK_START: Final[Mapping[int, tuple[str, ...]]] = {4: ("-XX:TieredStopAtLevel=1",), 5: ()}
 FIRST_REPORT: Final = re.compile(r"slave\[/([\d.]+):\d+\] request offset")
 TYPED_TOPICS_NOT_COPIED: Final = ("5.3.2", "5.3.3")  # SlaveSynchronize fails at the first topic that has an attribute
 TYPED_TOPICS_HINT: Final = (
@@ -122,9 +118,9 @@ class RocketMQSystem(PythonSystem):
         """Write the node's property file with its present role; the store is not changed."""
         folder = self._folder.node(node).resolve()
         folder.mkdir(parents=True, exist_ok=True)
-        kind = self._kind(node)
-        (folder / f"{kind}.conf").write_text(write_properties(self._settings(node)), encoding="utf-8")
-        program = java_program(self.release_on(node), kind, folder, QUICK_START[self.release_on(node).line])
+        kind, release, settings = self._kind(node), self.release_on(node), self._settings(node)
+        (folder / f"{kind}.conf").write_text(write_properties(settings), encoding="utf-8")
+        program = java_program(release, kind, folder, compiler_options(release.line, kind, settings))
         return NodeSpec(
             name=node,
             host=node,

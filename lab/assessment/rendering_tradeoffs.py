@@ -1,0 +1,44 @@
+"""The table that sets the losses of several candidates against their latency, with and without the advice."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+from lab.assessment.rendering_phrases import counted
+from lab.assessment.result import INVALID, VALID, Candidate, Row
+from lab.stored.spread import SEND_FIGURES, Spread
+
+TITLE: Final = "Safety and its cost"
+HEAD: Final = ("candidate", "result", *(f"send: {label}" for label in SEND_FIGURES.values()))
+METHOD: Final = (
+    "A send takes so long until it is acknowledged, in runs without faults; the lowest and the highest run are in "
+    "brackets. The times include each system's client library, and your disks and your network give other figures."
+)
+
+
+def tradeoffs(candidates: Sequence[Candidate]) -> list[tuple[str, ...]]:
+    """Return the rows of the table; none if no latency was measured and nothing was advised."""
+    if not any(candidate.latency or candidate.advised_rows for candidate in candidates):
+        return []
+    table = []
+    for candidate in candidates:
+        table.append(_line(candidate.name, candidate.rows, candidate.latency))
+        if candidate.advised_rows:
+            cost = candidate.latency_cost
+            latency = [] if cost is None else [each.second for each in cost.differences]
+            table.append(_line(f"{candidate.name} with the advice", candidate.advised_rows, latency))
+    return table
+
+
+def _line(name: str, rows: Sequence[Row], latency: Sequence[Spread]) -> tuple[str, ...]:
+    results = Counter(_result(row) for row in rows if row.is_applicable)
+    clauses = [f"{result} in {counted(number, 'event')}" for result, number in sorted(results.items())]
+    return name, ", ".join(clauses), *map(str, latency or [Spread(())] * len(SEND_FIGURES))
+
+
+def _result(row: Row) -> str:
+    if row.lost:
+        return "a loss"
+    if row.verdict == VALID:
+        return "no loss" if row.is_promised else "no loss but no promise"
+    return "another failure" if row.verdict == INVALID else "no result"

@@ -1,0 +1,65 @@
+"""What an assessment changes in a cluster of Apache RocketMQ, and what it tells its reader about it."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from lab.assessment.candidate_runs import CandidateRuns, Gate
+from lab.assessment.variant import COMMON_LOAD
+from lab.systems.configuration import Configuration
+from lab.systems.product import Review
+from lab.systems.rocketmq.apache import product
+from lab.systems.rocketmq.apache.jvm_programs import compiler_options
+from lab.systems.rocketmq.apache.release import Release
+
+
+@pytest.fixture
+def candidate(tmp_path, monkeypatch):
+    """Make candidates without a release on this machine."""
+    monkeypatch.setattr(product, "release_of", lambda plan: Release(plan.cluster.version, tmp_path))
+    monkeypatch.setattr(product.ApacheRocketMQ, "installed_review", lambda self, plan: Review())
+    monkeypatch.setattr("lab.systems.rocketmq.plan_checks.proxies.release_of", lambda plan, part: None)
+
+    def made(version="5.3.3", mode="dledger", upgrade_to=None, proxies=0, **tables):
+        cluster = {"system": "rocketmq", "version": version, "mode": mode, "proxies": proxies}
+        configuration = Configuration("conf", {"cluster": cluster, **tables})
+        return CandidateRuns(
+            configuration, "conf", COMMON_LOAD, tmp_path, Gate(), is_local=False, upgrade_to=upgrade_to
+        )
+
+    return made
+
+
+def test_the_timer_wheel_is_switched_off_and_the_result_says_so(candidate):
+    runs = candidate()
+    for variant in (runs.users, runs.users.changed({"flushDiskType": "SYNC_FLUSH"})):
+        assert variant.given_value("timerWheelEnable") == "false"
+    assert "--set timerWheelEnable=true" in runs.configuration.assumed[-1]
+
+
+@pytest.mark.parametrize(
+    "reason",
+    [
+        {"broker": {"timerWheelEnable": True}},
+        {"version": "4.9.7"},
+        {"upgrade_to": "5.5.1"},
+        {"proxies": 1},
+    ],
+    ids=str,
+)
+def test_the_timer_wheel_is_left_alone_where_it_matters_or_does_not_exist(candidate, reason):
+    runs = candidate(**reason)
+    assert runs.users.given_value("timerWheelEnable") != "false"
+    assert not runs.configuration.assumed
+
+
+def test_only_a_broker_with_a_timer_wheel_gets_the_second_compiler():
+    assert compiler_options(5, "broker", {}) == ()
+    for node in ((4, "broker", {}), (5, "namesrv", {}), (5, "broker", {"timerWheelEnable": "false"})):
+        assert compiler_options(*node) == ("-XX:TieredStopAtLevel=1",)
+
+
+@pytest.mark.parametrize("mode", ["dledger", "controller"])
+def test_only_dledger_is_called_deprecated(candidate, mode):
+    notes = candidate(mode=mode).result(SimpleNamespace(of=lambda cell: [])).notes
+    assert any("deprecated" in note for note in notes) == (mode == "dledger")
