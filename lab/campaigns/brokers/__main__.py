@@ -6,11 +6,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import click
-import msgspec
 
 from lab.assessment.assess import assess
 from lab.campaigns.brokers.clusters import CLUSTERS
-from lab.campaigns.brokers.page import Column, column_of, page
+from lab.campaigns.brokers.column import Column, column_of, read_columns, write_columns
+from lab.campaigns.brokers.page import page
 from lab.errors import ExitCode, LabError
 
 
@@ -23,32 +23,35 @@ from lab.errors import ExitCode, LabError
 def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int) -> None:
     """Assess the shipped brokers as root on a quiet machine, which takes hours, and write one page about them.
 
-    A cluster whose server has not been fetched is named and left out. After an interruption, the same command without
-    --again continues with the run that was under way. Two runs of RocketMQ at a time overload two cores.
+    After an interruption, the same command without --again continues with the run that was under way. A cluster that
+    is not chosen, or whose server has not been fetched, keeps its column from the JSON file beside the page. Two runs
+    of RocketMQ at a time overload two cores.
     """
-    chosen = only or tuple(CLUSTERS)
-    results = {name: out / f"{name}-{cluster.version}.json" for name, cluster in CLUSTERS.items()}
-    for name in chosen if again else ():
-        results[name].unlink(missing_ok=True)
-    for name in (name for name in chosen if not results[name].exists()):
+    chosen, progress, kept = only or tuple(CLUSTERS), out / "columns.json", path.with_suffix(".json")
+    finished = {name: column for name, column in _current_columns(progress).items() if not (again and name in chosen)}
+    write_columns(progress, finished)
+    for name in (name for name in chosen if name not in finished):
         click.echo(f"assessing {CLUSTERS[name].title} {CLUSTERS[name].version}", err=True)
         try:
-            unfinished = results[name].with_suffix(".new")
-            unfinished.write_bytes(msgspec.json.encode(_assessed(name, out, jobs)))
-            unfinished.replace(results[name])
+            finished[name] = _assessed(name, out, jobs)
+            write_columns(progress, finished)
         except LabError as error:
-            click.echo(f"  left out: {error}", err=True)
+            click.echo(f"  not assessed: {error}", err=True)
         except KeyboardInterrupt:
             click.echo("interrupted; the same command without --again continues", err=True)
             sys.exit(ExitCode.UNKNOWN)
-    columns = [msgspec.json.decode(result.read_bytes(), type=Column) for result in results.values() if result.exists()]
-    if columns:
-        path.write_text(
-            page(columns, [CLUSTERS[name].title for name in results if not results[name].exists()]), "utf-8"
-        )
+    if columns := _current_columns(kept) | {name: finished[name] for name in chosen if name in finished}:
+        write_columns(kept, columns)
+        path.write_text(page(columns), "utf-8")
         click.echo(f"{len(columns)} of {len(CLUSTERS)} clusters are in {path}")
-    if not all(results[name].exists() for name in chosen):
+    if not all(name in finished for name in chosen):
         sys.exit(ExitCode.SETUP_FAILED)
+
+
+def _current_columns(path: Path) -> dict[str, Column]:
+    """Return those columns of a file that have the version which the page shall show."""
+    versions = {name: cluster.version for name, cluster in CLUSTERS.items()}
+    return {name: column for name, column in read_columns(path).items() if column.version == versions.get(name)}
 
 
 def _assessed(name: str, out: Path, jobs: int) -> Column:
@@ -59,7 +62,7 @@ def _assessed(name: str, out: Path, jobs: int) -> Column:
         f"The runs ended on {datetime.now(UTC):%Y-%m-%d}, on {os.cpu_count()} processors, {jobs} at a time; "
         f"the load average before them was {load_before:.1f}."
     )
-    return column_of(cluster.title, assessment, circumstances)
+    return column_of(assessment, circumstances)
 
 
 if __name__ == "__main__":

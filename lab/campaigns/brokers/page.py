@@ -1,79 +1,114 @@
-"""Turns assessments into the columns of the page, and renders the page."""
+"""Renders the page from the columns of the assessed clusters."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
 from checkers.report.text_tables import render_markdown
-from lab.assessment import rendering_phrases as phrases
-from lab.assessment.result import Assessment, Row
+from lab.assessment.rendering_phrases import MARKS
+from lab.campaigns.brokers.clusters import CLUSTERS, Cluster
+from lab.campaigns.brokers.column import Cell, Column
 from lab.stored.formatting import NOTHING
 
 HEAD: Final = """# What each broker survives
 
 `make brokers` writes this page from one [assessment](../assess.md) of each broker; do not edit it. The servers have
-their vendors' defaults. The lab's producers always wait for an acknowledgement, also where a client library does not
-by default.
+their vendors' defaults, except that the topic is replicated on all brokers, and for what a broker's section names. The
+lab's producers always wait for an acknowledgement, also where a client library does not by default. Kafka's
+client is librdkafka.
 
-**Each cell is a sample**: one run on a new cluster, on one machine. *No loss* is no proof, and the times depend on
-the machine. A loss need not be a defect, since vendors choose defaults for speed and may say so. Where a vendor's
-manual announces a loss or advises against a remedy, the section of that broker says it.
-"""
+**Each cell is a sample**: one run of [an event](../assess.md#the-events) on a new cluster, on one machine. *No loss* is
+no proof. The number of lost messages follows from the load and the length of the fault, so it does not rank the
+brokers. A loss need not be a defect, since vendors choose defaults for speed; the section of each broker says which
+losses its manual announces."""
+RESULTS: Final = (
+    "*As promised* means that the settings rule out a loss in this event, and *may be luck* that they do not. The "
+    "section of a broker explains each of its other results."
+)
+DOWNTIMES: Final = (
+    "Each cell has the longest standstill of the producers, and below it that of the consumers. It depends on the "
+    "machine and on the clients' timeouts. A standstill *until healed* ended only because the lab ended the fault."
+)
+NOT_ANNOUNCED: Final = "We know of no passage in the vendor's manual that announces this loss."
 
-
-@dataclass(frozen=True, slots=True)
-class Column:
-    """What the page shows of one assessment. It has only texts, so that it can be stored until the others end."""
-
-    title: str
-    conditions: str  # a sentence about the load, the date and the machine
-    as_shipped: Mapping[str, str]  # the cell of each event, by the event's title
-    with_advice: Mapping[str, str]  # empty if the lab advises nothing
-    remarks: Sequence[str]  # the items of the broker's section
-
-
-def column_of(title: str, assessment: Assessment, circumstances: str) -> Column:
-    """Return the column for the assessment of one cluster. `circumstances` says when and where it was made."""
-    (candidate,) = assessment.candidates
-    remarks = [f"Tested: {phrases.heading(candidate)}."]
-    remarks += [f"Advice: `{change}`. {change.vendor}".strip() for change in candidate.changes]
-    for caution, rows_of in phrases.CAUTIONS.items():
-        remarks += [f"{caution}: {event}. {text}" for event, text in rows_of(candidate)]
-    remarks += [f"{row.title}: {phrases.sentence(row.reason)}" for row in candidate.rows if row.reason]
-    remarks += [f"{row.title}: {phrases.sentence(row.operator)}" for row in candidate.rows if row.operator]
-    for _, losses, _ in phrases.known_losses(assessment):
-        remarks += [
-            f"Known loss: {loss.what.rstrip('.')} (`lab run {loss.run}`). Source: {loss.source or 'none known'}."
-            for loss in losses
-        ]
-    conditions = f"{phrases.conditions(assessment)} {circumstances}"
-    return Column(title, conditions, _cells(candidate.rows), _cells(candidate.advised_rows), remarks)
+Cells = Mapping[str, Cell]
 
 
-def _cells(rows: Iterable[Row]) -> dict[str, str]:
-    shown_rows = map(phrases.shown_row, rows)
-    return {shown.row.title: "<br>".join((shown.headline, *shown.other_figures)) for shown in shown_rows}
+def page(columns: Mapping[str, Column]) -> str:
+    """Render the page. `columns` has the keys of `CLUSTERS`; the page names the clusters that it lacks."""
+    return "\n\n".join(_blocks(columns)) + "\n"
 
 
-def page(columns: Sequence[Column], missing: Sequence[str]) -> str:
-    """Render the page. `missing` has the titles of the clusters without an assessment, which it names."""
-    return "\n".join(_blocks(columns, missing))
-
-
-def _blocks(columns: Sequence[Column], missing: Sequence[str]) -> Iterator[str]:
+def _blocks(columns: Mapping[str, Column]) -> Iterator[str]:
+    assessed = [(cluster, columns[name]) for name, cluster in CLUSTERS.items() if name in columns]
     yield HEAD
-    if missing:
-        yield f"Not assessed: {'; '.join(missing)}.\n"
-    yield f"## As shipped\n\n{_table({column.title: column.as_shipped for column in columns})}\n"
-    if advised := {column.title: column.with_advice for column in columns if column.with_advice}:
-        yield f"## With the advice\n\n{_table(advised)}\n"
-    for column in columns:
-        items = "\n".join(f"* {remark}" for remark in column.remarks)
-        yield f"## {column.title}\n\n{column.conditions}\n\n{items}\n"
+    if missing := [cluster.title for name, cluster in CLUSTERS.items() if name not in columns]:
+        yield f"Not assessed: {'; '.join(missing)}."
+    head = ("broker", "as shipped", "the lab's advice", "with the advice")
+    yield render_markdown(head, [_overview(cluster, column) for cluster, column in assessed])
+    as_shipped = {cluster.title: column.as_shipped for cluster, column in assessed}
+    advised = {cluster.title: column.with_advice for cluster, column in assessed if column.with_advice}
+    yield from ("## As shipped", RESULTS, _table(as_shipped, _result), DOWNTIMES, _table(as_shipped, _downtimes))
+    if advised:
+        yield from ("## With the advice", _table(advised, _result), "The standstills:", _table(advised, _downtimes))
+    for cluster, column in assessed:
+        yield from _section(cluster, column)
 
 
-def _table(cells: Mapping[str, Mapping[str, str]]) -> str:
+def _overview(cluster: Cluster, column: Column) -> tuple[str, ...]:
+    with_advice = _findings(column.with_advice) if column.with_advice else NOTHING
+    if column.worse:
+        with_advice += f"<br>{len(column.worse)} of {len(column.with_advice)} events got worse"
+    advice = "<br>".join(f"`{setting}`" for setting, _ in column.advice) or NOTHING
+    return f"{cluster.title} ({column.version})", _findings(column.as_shipped), advice, with_advice
+
+
+def _findings(cells: Cells) -> str:
+    """Return a line for each result but "no loss", with its events, so that an undecided run is never hidden."""
+    survived = (MARKS["valid"], MARKS["unpromised"])
+    others = {event: cell for event, cell in cells.items() if not cell.result.startswith(survived)}
+    results = {event: "✗ loses messages" if cell.lost else cell.result for event, cell in others.items()}
+    lines = [f"{result}: {events}" for result, events in _events_by_text(results)]
+    return "<br>".join(lines) or f"no loss in {len(cells)} events"
+
+
+def _section(cluster: Cluster, column: Column) -> Iterator[str]:
+    yield f"## {cluster.title}"
+    yield " ".join((column.conditions, *column.notes, f"[Its chapter](../{cluster.chapter}) lists further losses."))
+    remarks = []
+    for event, cell in column.as_shipped.items():
+        manual = cluster.announcements.get(event, NOT_ANNOUNCED) if cell.lost else ""
+        if text := " ".join(filter(None, (cell.reason, manual, column.unhelped.get(event)))):
+            remarks.append(f"**{cell.title}.** {text}")
+    operated = {event: cell.operator for event, cell in column.as_shipped.items()}
+    remarks += [f"In {events}: {text}" for text, events in _events_by_text(operated)]
+    remarks += [f"**Advice:** `{setting}`. {vendor}".strip() for setting, vendor in column.advice]
+    advised = {event: cell.reason for event, cell in column.with_advice.items()}
+    remarks += [f"With the advice, in {events}: {text}" for text, events in _events_by_text(advised)]
+    worse = {event: text for event, text in column.worse.items() if not advised[event] or advised[event] not in text}
+    remarks += [f"Worse in {events}: {text}" for text, events in _events_by_text(worse)]
+    if remarks:
+        yield "\n".join(f"* {remark}" for remark in remarks)
+
+
+def _events_by_text(texts: Mapping[str, str]) -> Iterable[tuple[str, str]]:
+    """Return each distinct text that is not empty, with the names of the events that have it."""
+    distinct = dict.fromkeys(filter(None, texts.values()))
+    return [(text, ", ".join(f"`{event}`" for event in texts if texts[event] == text)) for text in distinct]
+
+
+def _result(cell: Cell) -> str:
+    return f"**{cell.result}**" if cell.lost else cell.result
+
+
+def _downtimes(cell: Cell) -> str:
+    return f"{cell.producers_down}<br>{cell.consumers_down}"
+
+
+def _table(columns: Mapping[str, Cells], text_of: Callable[[Cell], str]) -> str:
     """Render a table with a row for each event that any of the clusters has."""
-    events = dict.fromkeys(event for column in cells.values() for event in column)
-    rows = [(event, *(column.get(event, NOTHING) for column in cells.values())) for event in events]
-    return render_markdown(("event", *cells), rows)
+    titles = {event: cell.title for cells in columns.values() for event, cell in cells.items()}
+    rows = [
+        (title, *(text_of(cells[event]) if event in cells else NOTHING for cells in columns.values()))
+        for event, title in titles.items()
+    ]
+    return render_markdown(("event", *columns), rows)

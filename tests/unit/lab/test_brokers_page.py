@@ -1,11 +1,18 @@
 """`make brokers` has plans that the lab accepts, continues after an interruption, and hides no missing cluster."""
 
+import shutil
+from dataclasses import replace
+from pathlib import Path
+
 import pytest
 from click.testing import CliRunner
 
+from lab.assessment.events import EVENTS
 from lab.assessment.reading import configuration_of
 from lab.campaigns.brokers import __main__ as program
 from lab.campaigns.brokers.clusters import CLUSTERS
+from lab.campaigns.brokers.column import column_of, read_columns
+from lab.campaigns.brokers.page import NOT_ANNOUNCED, page
 from lab.errors import ExitCode, SetupError
 from tests.assessments import advised, assessment
 
@@ -15,6 +22,7 @@ def test_each_cluster_is_a_candidate_of_lab_assess(name, tmp_path):
     cluster = CLUSTERS[name]
     tables = configuration_of(cluster.write_plan(tmp_path / f"{name}.toml")).tables
     assert (tables["cluster"]["system"], tables["cluster"]["version"]) == (cluster.system, cluster.version)
+    assert set(cluster.announcements) <= {event.name for event in EVENTS}
 
 
 def make_brokers(tmp_path, monkeypatch, *options, errors=None):
@@ -25,7 +33,7 @@ def make_brokers(tmp_path, monkeypatch, *options, errors=None):
         begun.append(plan.stem)
         if plan.stem in (errors or {}):
             raise errors[plan.stem]
-        return assessment(advised())
+        return assessment(replace(advised(), version=CLUSTERS[plan.stem].version))
 
     monkeypatch.setattr(program, "assess", assess)
     arguments = ["--page", str(tmp_path / "brokers.md"), "--out", str(tmp_path / "runs"), *options]
@@ -48,3 +56,42 @@ def test_a_cluster_whose_server_is_missing_is_named(tmp_path, monkeypatch):
     code, begun = make_brokers(tmp_path, monkeypatch, errors={"kafka": SetupError("lab fetch kafka")})
     assert (code, begun) == (ExitCode.SETUP_FAILED, list(CLUSTERS))
     assert "Not assessed: Kafka.\n" in (tmp_path / "brokers.md").read_text()
+
+
+def test_one_cluster_is_assessed_anew_without_the_runs_of_the_others(tmp_path, monkeypatch):
+    make_brokers(tmp_path, monkeypatch)
+    shutil.rmtree(tmp_path / "runs")
+    assert make_brokers(tmp_path, monkeypatch, "--only", "nats") == (0, ["nats"])
+    assert (tmp_path / "brokers.md").read_text().count("loses 412 of 4,020") == len(CLUSTERS)
+
+
+def test_the_column_of_another_version_is_not_kept(tmp_path, monkeypatch):
+    make_brokers(tmp_path, monkeypatch)
+    monkeypatch.setitem(CLUSTERS, "kafka", replace(CLUSTERS["kafka"], version="9.0.0"))
+    make_brokers(tmp_path, monkeypatch, "--only", "nats")
+    assert "Not assessed: Kafka.\n" in (tmp_path / "brokers.md").read_text()
+    assert make_brokers(tmp_path, monkeypatch) == (0, ["kafka"])
+
+
+def line_of_page(start):
+    lines = page({"kafka": column_of(assessment(advised()), "")}).splitlines()
+    return next(line for line in lines if line.startswith(start))
+
+
+def test_each_loss_says_whether_the_manual_announces_it():
+    assert "Kafka's manual announces" in line_of_page("* **All nodes lose power.")
+    assert NOT_ANNOUNCED in line_of_page("* **The leader is cut off")
+    assert "manual" not in line_of_page("* **The leader hangs.")
+
+
+def test_the_overview_names_every_event_that_was_not_survived():
+    _, _, as_shipped, _, with_advice, _ = line_of_page("| Kafka (4.1.0)").split("|")
+    assert "loses messages: `isolate-leader`, `power-all`" in as_shipped
+    assert "undecided: `pause-leader`" in as_shipped
+    assert "not tried: `disk-full`" in with_advice
+    assert "no recovery: `kill-leader`" in with_advice
+
+
+def test_the_page_of_the_manual_is_that_of_its_stored_columns():
+    path = Path(__file__).parents[3] / "docs/measured/brokers.md"
+    assert path.read_text() == page(read_columns(path.with_suffix(".json")))
