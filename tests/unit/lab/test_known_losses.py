@@ -16,7 +16,7 @@ def table_below(chapter, heading):
 
 
 def loss_of(versions, what, run, avoided_by, source=""):
-    listed = ("4.x", "5.x") if versions == "both" else tuple(versions.split(", "))
+    listed = tuple(versions.split(", "))
     return KnownLoss(listed, what, run.strip("`"), "" if avoided_by == "none known" else avoided_by, source)
 
 
