@@ -30,8 +30,10 @@ PRODUCERS: Final = "producers"
 CONSUMERS: Final = "consumers"
 _ASIDES: Final = re.compile(
     r"For the same messages |[\d,]+ messages? (?:was|were) redelivered |This machine had no processor "
+    r"|[\d,]+ more (?:was|were) stored with a weaker |.* could not be decided\.$"
 )
-"""The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
+"""The sentences of a verdict that only repeat a figure of the row, name further checks beside a failed one, or are
+about messages that were not acknowledged."""
 _SHARED_REASON: Final = ("The cluster ", "The brokers ")
 """Begins the sentence that follows the losses of several partitions and names the setting behind them."""
 

@@ -19,7 +19,7 @@ client is librdkafka.
 **Each cell is a sample**: one run of [an event](../assess.md#the-events) on a new cluster, on one machine. *No loss* is
 no proof. The number of lost messages follows from the load and the length of the fault, so it does not rank the
 brokers. A loss need not be a defect, since vendors choose defaults for speed; the section of each broker says which
-losses its manual announces."""
+losses its manual announces. Its load average includes the lab's own work just before."""
 RESULTS: Final = (
     "*As promised* means that the settings rule out a loss in this event, and *may be luck* that they do not. The "
     "section of a broker explains each of its other results."
@@ -76,9 +76,11 @@ def _section(cluster: Cluster, column: Column) -> Iterator[str]:
     yield " ".join((column.conditions, *column.notes, f"[Its chapter](../{cluster.chapter}) lists further losses."))
     remarks = []
     for event, cell in column.as_shipped.items():
-        manual = cluster.announcements.get(event, NOT_ANNOUNCED) if cell.lost else ""
-        if text := " ".join(filter(None, (cell.reason, manual, column.unhelped.get(event)))):
+        if text := " ".join(filter(None, (cell.reason, column.unhelped.get(event)))):
             remarks.append(f"**{cell.title}.** {text}")
+    losing = [event for event, cell in column.as_shipped.items() if cell.lost]
+    announced = {event: cluster.announcements.get(event, NOT_ANNOUNCED) for event in losing}
+    remarks += [f"**The vendor on {events}:** {text}" for text, events in _events_by_text(announced)]
     operated = {event: cell.operator for event, cell in column.as_shipped.items()}
     remarks += [f"In {events}: {text}" for text, events in _events_by_text(operated)]
     remarks += [f"**Advice:** `{setting}`. {vendor}".strip() for setting, vendor in column.advice]

@@ -79,9 +79,8 @@ def line_of_page(start):
 
 
 def test_each_loss_says_whether_the_manual_announces_it():
-    assert "Kafka's manual announces" in line_of_page("* **All nodes lose power.")
-    assert NOT_ANNOUNCED in line_of_page("* **The leader is cut off")
-    assert "manual" not in line_of_page("* **The leader hangs.")
+    assert "Kafka's manual announces" in line_of_page("* **The vendor on `power-all`:")
+    assert NOT_ANNOUNCED in line_of_page("* **The vendor on `isolate-leader`:")
 
 
 def test_the_overview_names_every_event_that_was_not_survived():

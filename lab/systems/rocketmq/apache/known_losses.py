@@ -37,6 +37,17 @@ KNOWN_LOSSES: Final = (
         "make it a slave with an empty store first",
     ),
     KnownLoss(
+        ("5.5.1",),
+        "With controllers, waiting sends get `SEND_OK` when the last slave drops out, in spite of "
+        "`minInSyncReplicas=2`.",
+        "rocketmq/controller-lone-master",
+    ),
+    KnownLoss(
+        ("5.5.1",),
+        "A master whose disk is suddenly full leaves messages out of its consume queues.",
+        "rocketmq/full-disk",
+    ),
+    KnownLoss(
         ("5.3.3", "5.5.0"),
         "DLedger reuses queue offsets after two of three members were killed.",
         "rocketmq/dledger-majority-killed",
