@@ -30,10 +30,10 @@ PRODUCERS: Final = "producers"
 CONSUMERS: Final = "consumers"
 _ASIDES: Final = re.compile(
     r"For the same messages |[\d,]+ messages? (?:was|were) redelivered |This machine had no processor "
-    r"|[\d,]+ more (?:was|were) stored with a weaker |.* could not be decided\.$"
 )
-"""The sentences of a verdict that only repeat a figure of the row, name further checks beside a failed one, or are
-about messages that were not acknowledged."""
+"""The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
+_BESIDE_A_LOSS: Final = re.compile(r"[\d,]+ more (?:was|were) stored with a weaker |.* could not be decided\.$")
+"""The sentences that would only distract from a proven loss."""
 _SHARED_REASON: Final = ("The cluster ", "The brokers ")
 """Begins the sentence that follows the losses of several partitions and names the setting behind them."""
 
@@ -151,7 +151,8 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
 
 def _reason(outcome: Outcome) -> str:
     """Return the first sentences of a verdict, without those that say what the row's figures say."""
-    if not lost_in(outcome) or not (causes := [text for text in outcome.why[1:] if not _ASIDES.match(text)]):
+    causes = [text for text in outcome.why[1:] if not _ASIDES.match(text) and not _BESIDE_A_LOSS.match(text)]
+    if not lost_in(outcome) or not causes:
         return _paragraph([text for text in outcome.why if not _ASIDES.match(text)])
     shared_reasons = [text for text in causes[REASONS:] if text.startswith(_SHARED_REASON)]
     text = re.sub(r"^It was ", "The lost message was ", " ".join([_paragraph(causes), *shared_reasons]))

@@ -72,6 +72,7 @@ def test_the_setting_behind_the_losses_of_many_partitions_is_named():
 def test_a_loss_without_a_cause_is_not_called_old():
     causes = (Cause("unknown", "lost", 500),)
     why = ("500 are lost.", "They were sent 9–19 s.", "For the same messages read-as-written fails, too.")
+    why += ("delivery could not be decided.", "83 more were stored with a weaker answer than SEND_OK.")
     losing = row(outcome=replace(SURVIVED, verdict="invalid", lost=500, why=why, causes=causes))
     assert (losing.reason, losing.notes) == ("The lost messages were sent 9–19 s.", ())
 
