@@ -68,7 +68,7 @@ def _findings(cells: Cells) -> str:
     others = {event: cell for event, cell in cells.items() if not cell.result.startswith(survived)}
     results = {event: "✗ loses messages" if cell.lost else cell.result for event, cell in others.items()}
     lines = [f"{result}: {events}" for result, events in _events_by_text(results)]
-    return "<br>".join(lines) or f"no loss in {len(cells)} events"
+    return "<br>".join([*lines, f"no loss in {len(cells) - len(others)} of {len(cells)} events"])
 
 
 def _section(cluster: Cluster, column: Column) -> Iterator[str]:
