@@ -17,8 +17,8 @@ from checkers.explanation.formatting import joined
 from checkers.explanation.limit_explanations import eviction_text, removal_text
 from checkers.explanation.loss_consequences import is_open, kind_of, separate_consequences
 from checkers.explanation.loss_evidence import Loss
-from checkers.explanation.loss_explanations import LossExplanation
 from checkers.explanation.loss_faults import explained_losses
+from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.reader_explanations import late_messages_texts
 from checkers.explanation.restart_explanations import failure_texts, failures_found, messages_text, roll_texts

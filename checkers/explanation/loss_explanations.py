@@ -8,8 +8,8 @@ system's own words, and its settings come from `responsible_settings`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 import numpy as np
@@ -33,7 +33,6 @@ from checkers.explanation.loss_evidence import (
     is_topic_missing,
     led_again,
     may_have_lost_disk,
-    may_have_taken,
     may_precede,
     only_other_replica,
     proven_faults,
@@ -52,8 +51,10 @@ from checkers.explanation.loss_sentences import (
     takeover_story,
     takeover_text,
 )
+from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.responsible_settings import Weakness, responsible_settings
 from checkers.explanation.transaction_explanations import advice_for_transactions, has_only_delays
+from checkers.explanation.unsynced_followers import disk_and_power, successor_lost_power
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_COPIES, Effect
@@ -65,27 +66,6 @@ from checkers.summary import TOPIC_GONE
 
 UNKNOWN: Final = "unknown"
 """The name of the cause if none is proven."""
-
-UNSYNCED_NS: Final = 5_000_000_000
-"""How long a replica may keep a message that it has confirmed in memory before it is synced to disk."""
-
-
-@dataclass(frozen=True, slots=True)
-class LossExplanation:
-    """How messages were lost, in sentences, the settings (`change`) that would have kept them, and the `faults` that
-    the sentences blame. `reason` says without a subject why the messages were acknowledged too early."""
-
-    cause: str
-    story: tuple[str, ...]
-    change: Mapping[str, str] = field(default_factory=dict)
-    faults: tuple[Window, ...] = ()
-    reason: str = ""
-    afterword: tuple[str, ...] = ()
-
-    def sentences(self, loss: Loss, *, with_reason: bool = True) -> tuple[str, ...]:
-        """Return all sentences about a loss."""
-        reason = [f"{loss.acknowledger or 'The cluster'} {self.reason}."] if self.reason and with_reason else []
-        return (*self.story, *reason, *self.afterword)
 
 
 def explain_loss(facts: Facts, loss: Loss) -> LossExplanation:
@@ -323,60 +303,6 @@ def _cuts_of_all_copies(facts: Facts, loss: Loss, group: GroupMeta, to_copy: Wea
         if len(nodes) == len(group.nodes) or (is_enough and (is_deposed or not loss.holder or loss.holder in nodes)):
             return cuts
     return []
-
-
-def successor_lost_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """One power cut hit the leader and the follower that took over, just after the messages were acknowledged. No
-    setting is named, since none makes a follower sync before it confirms."""
-    meta, cut = facts.history.meta, fatal_fault(facts, loss, [Effect.LOSES_UNSYNCED])
-    if cut is None or loss.is_anonymous or meta.elects(loss.group) == "majority":
-        return None
-    to_copy, next_leader = responsible_settings(meta, group).to_copy, successor(facts, loss, cut.inject_end)
-    if next_leader is None or next_leader.node not in set(cut.targets) - {loss.holder}:
-        return None
-    absence = absence_reason(facts, loss, next_leader.node, cut.inject_begin)
-    if absence is None or absence.how != "behind" or (meta.claims.synced and to_copy is None):
-        return None
-    if disks_lost(facts, loss, group.nodes):
-        return None
-    nodes = [node for node in group.nodes if node in cut.targets]
-    whose = "all nodes" if len(nodes) == len(group.nodes) else joined(nodes)
-    lacked = "synced" if to_copy is None else "received or not yet synced"
-    story = (
-        f"{sent_text(loss)}, just before the power of {whose} went at {at(cut.inject_end)}.",
-        f"{capitalized(takeover_text(next_leader))}, which had not yet {lacked} {pronoun(loss)}.",
-    )
-    reason = f"{meta.words.acknowledged} without waiting for the disk of a {meta.words.follower}"
-    return LossExplanation("power-lost", story, faults=(cut,), reason=reason)
-
-
-def disk_and_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """The disk with one copy was destroyed, and the next leader had lost its power before it had synced its own
-    copy."""
-    words, next_leader = facts.history.meta.words, successor(facts, loss)
-    disk_fault = disks_lost(facts, loss, [loss.holder]).get(loss.holder)
-    if group.elects is not None or next_leader is None or disk_fault is None:
-        return None
-    power_fault = next(
-        (
-            window
-            for window in facts.windows
-            if window.has(Effect.LOSES_UNSYNCED)
-            and next_leader.node in window.targets
-            and may_have_taken(window, loss)
-            and window.inject_end - loss.first_ack <= UNSYNCED_NS
-        ),
-        None,
-    )
-    if power_fault is None:
-        return None
-    power = f"{next_leader.node} lost its power at {at(power_fault.inject_end)}, before it had synced {pronoun(loss)}"
-    confirms = f"a {words.follower} confirms what it has in memory"
-    why = confirms if group.copies > 1 else f"{words.an_acknowledgement} did not wait for it"
-    disk = f"The disk of {loss.holder} was destroyed at {at(disk_fault.inject_end)}."
-    return LossExplanation(
-        "disk-and-power", (f"{sent_text(loss)}, and {power}: {why}.", disk), faults=(power_fault, disk_fault)
-    )
 
 
 def disks_gone(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:

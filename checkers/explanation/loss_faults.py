@@ -9,8 +9,9 @@ from typing import Final
 from weakref import WeakKeyDictionary
 
 from checkers.explanation.loss_evidence import Loss, destroys_disk, joined_loss, may_have_taken
-from checkers.explanation.loss_explanations import UNKNOWN, LossExplanation, explain_loss, unexplained
+from checkers.explanation.loss_explanations import UNKNOWN, explain_loss, unexplained
 from checkers.explanation.loss_parts import loss_parts
+from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.facts.loss_causes import UNATTRIBUTED, Cause, loss_causes

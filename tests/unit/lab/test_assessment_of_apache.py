@@ -16,9 +16,8 @@ from lab.systems.rocketmq.apache.release import Release
 @pytest.fixture
 def candidate(tmp_path, monkeypatch):
     """Make candidates without a release on this machine."""
-    monkeypatch.setattr(product, "release_of", lambda plan: Release(plan.cluster.version, tmp_path))
     monkeypatch.setattr(product.ApacheRocketMQ, "installed_review", lambda self, plan: Review())
-    monkeypatch.setattr("lab.systems.rocketmq.plan_checks.proxies.release_of", lambda plan, part: None)
+    monkeypatch.setattr("lab.systems.rocketmq.apache.release.release", lambda name, part: Release(name, tmp_path))
 
     def made(version="5.3.3", mode="dledger", upgrade_to=None, proxies=0, **tables):
         cluster = {"system": "rocketmq", "version": version, "mode": mode, "proxies": proxies}
