@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from checkers.explanation.loss_evidence import (
-    Loss,
-)
+from checkers.explanation.loss_evidence import Loss
 from checkers.facts.fault_windows import Window
 
 

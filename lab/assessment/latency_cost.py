@@ -12,8 +12,7 @@ from lab.plans.planfile import write_plan
 from lab.stored.outcome import LATENCY, Outcome
 from lab.stored.spread import ENOUGH_RUNS, Difference, Spread, has_latency, milliseconds, send_differences
 
-LOAD_S: Final = 8
-"""The time limit for the plans of these runs."""
+LIMITS: Final = "The servers had just started. Warm servers, your disks and your network give other figures."
 TURNS: Final = (False, True, True, False) * (ENOUGH_RUNS // 2)
 """For each run, whether it has the advice. In this order a machine that gets steadily slower affects both alike."""
 
@@ -45,7 +44,7 @@ class LatencyCost:
         return (
             f"Measured on {self.machine} in alternating runs without faults, {len(median.first.values)} without the "
             f"advice and {len(median.second.values)} with it; the lowest and the highest run are in brackets. Where "
-            "these ranges overlap, the difference is within the noise. Your disks and your network give other figures."
+            f"these ranges overlap, the difference is within the noise. {LIMITS}"
         )
 
     def to_json(self) -> dict[str, Any]:
@@ -56,7 +55,7 @@ class LatencyCost:
 def measure_latency_cost(runs: TableRuns, name: str, plan_of: Callable[[bool, int], Plan]) -> LatencyCost:
     """Carry out the runs one at a time, whatever --jobs says, and return the cost of the advice.
 
-    `plan_of(is_advised, seed)` returns a plan without faults whose load lasts `LOAD_S`. `name` is the candidate's.
+    `plan_of(is_advised, seed)` returns a short plan without faults. `name` is the candidate's.
     An interrupted call continues like the other cells of `runs`.
     """
     return LatencyCost(_differences(runs, name, plan_of, TURNS), runs.machine)

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
+from lab.assessment.latency_cost import LIMITS
 from lab.assessment.rendering_phrases import counted
 from lab.assessment.result import INVALID, VALID, Candidate, Row
 from lab.stored.spread import SEND_FIGURES, Spread
@@ -12,7 +13,7 @@ TITLE: Final = "Safety and its cost"
 HEAD: Final = ("candidate", "result", *(f"send: {label}" for label in SEND_FIGURES.values()))
 METHOD: Final = (
     "A send takes so long until it is acknowledged, in runs without faults; the lowest and the highest run are in "
-    "brackets. The times include each system's client library, and your disks and your network give other figures."
+    f"brackets. The times include each system's client library. {LIMITS}"
 )
 
 

@@ -71,6 +71,16 @@ def test_a_proof_without_results_does_not_pass(tmp_path: Path, monkeypatch) -> N
         assert CliRunner().invoke(main, arguments).exit_code == code
 
 
+def test_a_proof_says_if_it_did_not_run_on_apaches_servers(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("lab.commands.audit.enter_namespace", lambda: None)
+    monkeypatch.setattr("lab.audit.proof.prove", lambda *_, **__: [ROW])
+    for options, is_marked in (((), True), (("--system", "rocketmq", "--version", "5.3.3"), False)):
+        output = CliRunner().invoke(main, ["audit", str(AUDITED / "one-room.toml"), "--prove", *options]).output
+        assert ROW.thing in output
+        assert ("brokerlab's own nodes" in " ".join(output.split())) is is_marked
+
+
 def test_files_of_another_system_are_sent_to_the_assessment(tmp_path: Path) -> None:
     (tmp_path / "server.properties").write_text("process.roles=broker\n")
     with pytest.raises(PlanError, match=f"lab assess {tmp_path}$"):
