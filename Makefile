@@ -5,6 +5,7 @@ BIN := .venv/bin
 # each of the processes that run tests would compile all of them anew, were they not kept
 PYTEST := PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m pytest
 CLUSTERS := tests/live tests/interop
+CLUSTER_JOBS := 4
 OTHERS := $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
 # collecting all tests would take longer than these do
 PARTITION_TESTS = $(filter-out %/test_partition_matrix.py,$(shell grep -rl --include='*.py' mark.partition tests))
@@ -64,7 +65,7 @@ bytecode: tools
 	@$(PYTEST) --collect-only -qqq >/dev/null || true
 
 test-clusters: bytecode
-	$(PYTEST) -n 4 $(CLUSTERS)
+	$(PYTEST) -n $(CLUSTER_JOBS) $(CLUSTERS)
 
 test-others: bytecode
 	$(LOW_PRIORITY) env $(PYTEST) -n 4 $(OTHERS)
@@ -80,9 +81,10 @@ coverage: tools ## the lines and branches that the tests without clusters reach,
 test-compiled: install ## compile the nodes, and test that they behave like their sources
 	$(PYTEST) tests/compiled
 
+# One part after the other: real servers would leave a test of low priority no processor within its time limit, and
+# four of their clusters at a time overload two cores.
 test-all: install ## all tests, with more examples, seeds and runs for each behaviour: for a night, or before a release
-	@BROKERLAB_THOROUGH=1 $(MAKE) $(ALL_PARTS)
-	@BROKERLAB_THOROUGH=1 $(MAKE) --no-print-directory test-compiled
+	@BROKERLAB_THOROUGH=1 $(MAKE) --no-print-directory --jobs=1 --keep-going CLUSTER_JOBS=2 lint test-others test-clusters test-compiled
 
 test-partition: tools ## tests of partitions, then a run for each shape and configuration, with failovers, and their matrix; SHAPES=ring picks rows
 	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m partition $(PARTITION_TESTS); tests=$$?; \

@@ -33,11 +33,10 @@ if not THOROUGH and hasattr(providers, "_local_constants"):
     providers._get_local_constants = lambda: providers._local_constants
 
 JOINED = {
-    "tests/interop/test_python_client.py": "tests/interop/test_same_answers.py",
     "tests/browser/test_hostile_text.py": "tests/browser/test_report_page.py",
     "tests/browser/test_runs_pages.py": "tests/browser/test_report_page.py",
 }
-"""Files that belong to the group of another one, with which they share Apache's brokers or the browser."""
+"""Files that belong to the group of another one, with which they share the browser."""
 FIRST = (
     "tests/interop/test_java_clients.py",
     "tests/live/test_foreign_folders.py",

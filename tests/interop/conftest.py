@@ -34,9 +34,10 @@ SERVER_VERSIONS = ("4.9.7", "5.3.3")
 """4.9.8 publishes its client for Maven and its servers only as an archive; 4.9.7 is the nearest that does both."""
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def apache_of(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str], ApacheCluster]]:
-    """A running name server and broker of each version that was asked for; all end with the session."""
+    """A running name server and broker of each version that was asked for. All end with the module, since an
+    idle broker of 5.x would take a sixth of a core from all later tests."""
     running: list[ApacheCluster] = []
 
     @cache
@@ -57,7 +58,7 @@ def apache(request: pytest.FixtureRequest, apache_of: Callable[[str], ApacheClus
     return apache_of(request.param)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def ours(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OurCluster]:
     """Our own cluster, for comparisons."""
     cluster = OurCluster(tmp_path_factory.mktemp("ours"))

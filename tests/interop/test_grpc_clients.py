@@ -26,6 +26,7 @@ SOON_ASKED = {"transactionTimeOut": 2000, "transactionCheckInterval": 1000}
 ORDERED_GROUP = "ordered-readers"
 MQADMIN = Path(sys.executable).with_name("mqadmin")
 PATIENCE_S = 240
+BUILD_S = 3600
 thorough = pytest.mark.thorough
 
 
@@ -34,7 +35,7 @@ def built(language, *command):
     if shutil.which(command[0]) is None:
         pytest.skip(f"this machine lacks {command[0]}")
     folder = shutil.copytree(SOURCES / language, BUILT / language, dirs_exist_ok=True)
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False, timeout=BUILD_S)
     if done.returncode:
         pytest.skip(f"this machine lacks the {language} client: {(done.stdout + done.stderr)[-500:]}")
     return folder
@@ -46,7 +47,7 @@ def python():
 
 def java():
     folder = built("java", "mvn", "-q", "-B", COPY_GOAL, "-DoutputDirectory=lib")
-    subprocess.run(["javac", "-cp", "lib/*", "Rounds.java"], cwd=folder, check=True)
+    subprocess.run(["javac", "-cp", "lib/*", "Rounds.java"], cwd=folder, check=True, timeout=BUILD_S)
     return ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", f"{folder}:{folder}/lib/*", "Rounds"]
 
 
@@ -60,7 +61,7 @@ def rust():
 
 def go_remoting():
     source, program = SOURCES.with_name("go"), BUILT / "go" / "rounds"
-    subprocess.run([go_for(source), "build", "-o", program, "./rounds"], cwd=source, check=True)
+    subprocess.run([go_for(source), "build", "-o", program, "./rounds"], cwd=source, check=True, timeout=BUILD_S)
     return [program]
 
 
@@ -131,7 +132,14 @@ def wait_for_round(program, number):
         time.sleep(0.1)
 
 
+@pytest.fixture
+def command(client):
+    """The client's program. Its first build may take longer than a test may, so it is no part of the test's time."""
+    return client()
+
+
 @pytest.mark.interop
+@pytest.mark.timeout(func_only=True)
 @pytest.mark.parametrize(
     ("client", "system"),
     [
@@ -140,11 +148,11 @@ def wait_for_round(program, number):
         for client in (python, java, node, rust, go_remoting)
     ],
 )
-def test_every_type_of_message_arrives_through_a_change_of_master(client, system, tmp_path):
+def test_every_type_of_message_arrives_through_a_change_of_master(command, system, tmp_path):
     pytest.importorskip("rocketmq", reason="this machine lacks the extra grpc")
     if missing := abilities.missing(*abilities.REQUIRED):
         (pytest.fail if os.environ.get("CI") else pytest.skip)(f"this machine lacks {missing}")
-    command, (options, change_master) = client(), system()
+    options, change_master = system()
     with brokerlab.cluster(
         topics=list(TYPES), topic_types=TYPES, ordered_groups=[ORDERED_GROUP], out=tmp_path, **options
     ) as cluster:

@@ -32,5 +32,6 @@ def test_only_an_asynchronous_master_loses_in_a_failover(lab_options: tuple[str,
 
 @pytest.mark.partition
 @pytest.mark.thorough
-def test_the_whole_matrix_holds_in_simulation(tmp_path: Path) -> None:
-    matrix_as_expected(list(CASES), tmp_path, simulated=True)
+@pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
+def test_the_whole_matrix_holds_in_simulation(case: Case, tmp_path: Path) -> None:
+    matrix_as_expected([case], tmp_path, simulated=True)

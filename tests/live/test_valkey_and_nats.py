@@ -80,5 +80,8 @@ def test_the_healing_restarts_a_nats_node_that_gave_up(tmp_path):
 
 def test_a_setting_that_a_nats_stream_does_not_have_is_refused(tmp_path):
     server_or_skip("nats", "2.10.22")
-    with pytest.raises(brokerlab.SetupError, match=r"has no setting 'topic\.max_aeg'"):
-        brokerlab.cluster(system="nats", version="2.10.22", settings={"topic.max_aeg": "1h"}, out=tmp_path).close()
+    nats = {"system": "nats", "version": "2.10.22", "out": tmp_path}
+    with pytest.raises(brokerlab.PlanError, match="did you mean max_age"):
+        brokerlab.cluster(settings={"topic.max_aeg": "1h"}, **nats).close()
+    with pytest.raises(brokerlab.SetupError, match=r"has no setting 'topic\.colour'"):  # only the server can tell
+        brokerlab.cluster(settings={"topic.colour": "red"}, **nats).close()
