@@ -186,7 +186,8 @@ def carry_out_suite(
                 )
             )
             remaining = sum(1 for other_cell in cells if _due(other_cell, results, repeat, {}))
-            show.line(f"{describe(cell, outcome)}; {remaining} of {len(cells)} cells to go")
+            to_go = f"; {remaining} of {len(cells)} cells to go" if len(cells) > 1 else ""
+            show.line(describe(cell, outcome) + to_go)
 
 
 def _started(executor: Executor, plan_of_cell: CellPlan, cell: Cell, seed: int, rate: int) -> "Future[Outcome]":

@@ -39,7 +39,7 @@ def _between(low: float, high: float | None) -> str:
 
 
 def _measure(value: float) -> str:
-    return f"{value:,.1f}" if value >= 1 or not value else f"{value:.2g}"
+    return f"{value:,.1f}" if round(value, 2) >= 1 or not value else f"{value:.2g}"
 
 
 def ago(then: datetime, now: datetime) -> str:
