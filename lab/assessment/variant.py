@@ -1,5 +1,6 @@
 """A user's cluster with or without changed settings: its claims, and its plan for each event. Nothing runs here."""
 
+import math
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any, Final
@@ -23,6 +24,12 @@ COMMON_LOAD: Final = {"rate": 50, "clients": 16, "hosts": 2, "message_bytes": 30
 """The same for all candidates. A cluster that syncs every message keeps up with this rate on a slow disk."""
 OWN_LOAD: Final = {"operation_timeout": "3s"}  # a JVM that has just started needs more than a second
 CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
+CONSUMED_SHARE: Final = 0.6
+"""Where consuming removes a message, the consumers handle at most this share of the rate. If they kept up, the queue
+would be empty at the event, and would lose nothing even with its only disk."""
+LONGEST_HANDLING_S: Final = 10.0  # the limit of load.handling
+BACKLOG_S: Final = 300.0
+"""How much longer such consumers may take after the load."""
 BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart", "returns": EMPTY}
 """An operator gives the promoted node the settings of the old leader. That one comes back with an empty store, since
 the end of its log may differ from the new leader's, and Apache's slaves never repair that."""
@@ -71,13 +78,23 @@ class Variant:
             frozenset(self.checked.topology.others if has_leading_roles else ()),
         )
 
+    @property
+    def needs_backlog(self) -> bool:
+        """Whether the consumers have to be slowed down, so that an event finds messages in the queue."""
+        has_own_pace = self._tables["load"].get("handling") != CONSUMERS["handling"]
+        return self.claims.consuming_removes and self.plan.load.rate > 0 and not has_own_pace
+
     def plan_of(self, event: Event) -> Plan:
         """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
         steps = event.faults(self.target)
         # The consumer catches up with what was sent while the group waited for its dead member.
         consume_within = Drain().consume_within.s + (self.claims.redelivery_s or 0.0) * bool(event.load)
+        load = event.load
+        if self.needs_backlog and not load:
+            handling_s = min(self.plan.load.consumers / (CONSUMED_SHARE * self.plan.load.rate), LONGEST_HANDLING_S)
+            load, consume_within = {"handling": f"{math.ceil(1000 * handling_s)}ms"}, consume_within + BACKLOG_S
         drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
-        return self._checked_plan(event.name, f"{event.title}.", steps, event.load, drain=drain)
+        return self._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain)
 
     def calm_plan(self, seed: int) -> Plan:
         """Return a short plan without faults, which measures latencies."""
@@ -123,6 +140,11 @@ def users_variant(
         no_consumers = "" if variant.plan.load.consumes else "The load has no consumer group."
     except PlanError as error:
         no_consumers = f"The lab has no consumers for this cluster: {error}"
+    if variant.needs_backlog:
+        assumed.append(
+            "The consumers are slower than the producers, since an empty queue has nothing to lose. If a whole queue "
+            "is lost, your loss is as large as your backlog."
+        )
     if from_start := variant.lacking(variant.claims.to_keep_progress):
         tables = _with_settings(tables, from_start)
         settings = ", ".join(f"{key}={value}" for key, value in from_start.items())

@@ -11,6 +11,7 @@ from lab.assessment.rows import new_copies_text, row_of, what_got_worse, why_not
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
+from lab.stored.formatting import cell
 from lab.stored.outcome import Outcome
 
 EVENT = {event.name: event for event in EVENTS}
@@ -97,3 +98,7 @@ def test_a_fault_that_the_lab_cannot_give_a_system_is_refused_unless_it_plays_th
     operated = replace(target, claims=Claims(untried_faults=claims.untried_faults, operated_faults={"destroy": "Did."}))
     assert EVENT["destroy-leader"].faults(operated)[0]["kind"].startswith("destroy:")
     assert row(claims=operated.claims).operator == "Did."
+
+
+def test_bounds_that_round_to_one_second_are_one_figure():
+    assert [cell(bounds, " s") for bounds in ((0.997, 1.02), (0.99, 1.02))] == ["1.0 s", "0.99–1.0 s"]
