@@ -17,7 +17,7 @@ def verdict_text(assessment: Assessment) -> str:
     counting = [row for row in assessment.rows if not row.is_accepted]
     if assessment.verdict == INVALID:
         if any(row.lost for row in counting):
-            return "invalid: messages were lost"
+            return f"invalid: messages were lost{_losing_candidates(assessment.candidates)}"
         if any(row.never_recovered for row in counting):
             return "invalid: the cluster did not recover"
         if any(row.verdict == INVALID for row in counting):
@@ -29,7 +29,15 @@ def verdict_text(assessment: Assessment) -> str:
         return f"valid, apart from {counted(excused, 'accepted event')}"
     if untried := sum(row.verdict == NOT_TRIED for row in assessment.rows):
         return f"valid: no message was lost, and this cluster cannot have {counted(untried, 'event')}"
+    if assessment.downtime_s is not None:
+        return f"valid: no message was lost, and no standstill exceeded {assessment.downtime_s:g} s"
     return "valid: no message was lost"
+
+
+def _losing_candidates(candidates: Sequence[Candidate]) -> str:
+    """Return the end of a verdict about several candidates, which would otherwise seem to blame them all."""
+    losing = [each.name for each in candidates if any(row.lost and not row.is_accepted for row in each.rows)]
+    return f" (candidate{'s' * (len(losing) > 1)} {listed(losing)})" if len(candidates) > 1 else ""
 
 
 def three_sentences(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:
@@ -102,7 +110,7 @@ def _standstills(rows: Sequence[Row]) -> str:
     if exceeding := sum(row.exceeds_downtime for row in rows):
         text += f"; {counted(exceeding, 'event')} exceeded the allowed downtime"
     if operated := sum(bool(row.operator) for row in rows):
-        text += f"; {counted(operated, 'event')} needed an operator, whom the lab played"
+        text += f"; {counted(operated, 'event')} needed an operator, whom the lab played (add the time of yours)"
     return sentence(text)
 
 

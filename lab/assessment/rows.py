@@ -34,6 +34,8 @@ _ASIDES: Final = re.compile(
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
 _BESIDE_A_LOSS: Final = re.compile(r"[\d,]+ more (?:was|were) stored with a weaker |.* could not be decided\.$")
 """The sentences that would only distract from a proven loss."""
+_FAILED_CHECK: Final = re.compile(r"([a-z-]+): [\d,]+ × ")
+"""Begins the line of a check, whose example only a reader of the report can follow."""
 _SHARED_REASON: Final = ("The cluster ", "The brokers ")
 """Begins the sentence that follows the losses of several partitions and names the setting behind them."""
 
@@ -154,9 +156,19 @@ def _reason(outcome: Outcome) -> str:
     causes = [text for text in outcome.why[1:] if not _ASIDES.match(text) and not _BESIDE_A_LOSS.match(text)]
     if not lost_in(outcome) or not causes:
         return _paragraph([text for text in outcome.why if not _ASIDES.match(text)])
+    causes = _with_checks_named(causes)
     shared_reasons = [text for text in causes[REASONS:] if text.startswith(_SHARED_REASON)]
     text = re.sub(r"^It was ", "The lost message was ", " ".join([_paragraph(causes), *shared_reasons]))
     return re.sub(r"^They were ", "The lost messages were ", text)
+
+
+def _with_checks_named(causes: list[str]) -> list[str]:
+    """Return the sentences about a loss, with one sentence in place of the lines of the checks that follow them."""
+    checks = {text: found[1] for text in causes if (found := _FAILED_CHECK.match(text))}
+    if causes[0] in checks:
+        return causes
+    named = f"The report has further failed checks: {', '.join(dict.fromkeys(checks.values()))}."
+    return list(dict.fromkeys(named if text in checks else text for text in causes))
 
 
 def _paragraph(reasons: Sequence[str]) -> str:

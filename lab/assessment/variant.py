@@ -143,7 +143,8 @@ def users_variant(
     if variant.needs_backlog:
         assumed.append(
             "The consumers are slower than the producers, since an empty queue has nothing to lose. If a whole queue "
-            "is lost, your loss is as large as your backlog."
+            "is lost, your loss is as large as your backlog. They work on what they have fetched while the cluster is "
+            "down, so faster consumers may stand still some seconds longer."
         )
     if from_start := variant.lacking(variant.claims.to_keep_progress):
         tables = _with_settings(tables, from_start)

@@ -87,6 +87,13 @@ def test_only_a_valid_row_that_the_settings_promise_is_green():
     assert shown_row(UNDECIDED).figures[0] == "none proven"
 
 
+def test_the_verdict_names_the_candidates_that_lost_and_the_downtime_that_was_kept():
+    now, planned = candidate(LOSING, name="now"), candidate(SAFE, name="planned")
+    assert verdict_text(assessment(now)) == "invalid: messages were lost"
+    assert verdict_text(assessment(planned, now)) == "invalid: messages were lost (candidate now)"
+    assert verdict_text(replace(assessment(planned), downtime_s=30.0)).endswith("no standstill exceeded 30 s")
+
+
 def test_an_accepted_loss_is_still_told():
     result = assessment(candidate(SAFE, replace(LOSING, is_accepted=True)))
     assert verdict_text(result) == "valid, apart from 1 accepted event"

@@ -102,3 +102,11 @@ def test_a_fault_that_the_lab_cannot_give_a_system_is_refused_unless_it_plays_th
 
 def test_bounds_that_round_to_one_second_are_one_figure():
     assert [cell(bounds, " s") for bounds in ((0.997, 1.02), (0.99, 1.02))] == ["1.0 s", "0.99–1.0 s"]
+
+
+def test_checks_that_fail_beside_an_explained_loss_are_only_named():
+    lines = ("first-in-first-out: 1813 × order; for example: df32/12/42", "routes: 3 × a", "routes: 1 × b")
+    losing = replace(SURVIVED, verdict="invalid", lost=64, why=("64 are lost.", "The group skipped them.", *lines))
+    named = "The group skipped them. The report has further failed checks: first-in-first-out, routes."
+    assert row(outcome=losing).reason == named
+    assert "df32/12/42" in row(outcome=replace(losing, why=("64 are lost.", *lines))).reason
