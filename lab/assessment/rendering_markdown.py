@@ -22,7 +22,7 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
     title = f"What {phrases.heading(candidates[0])} survives" if is_alone else "Candidates side by side"
     blocks = [
         f"# {markdown_cell(title)}",
-        f"**{summary.verdict_text(assessment)}**",
+        f"**{markdown_cell(summary.verdict_text(assessment))}**",
         summary.incompleteness(assessment),
     ]
     for candidate in candidates:
