@@ -64,6 +64,11 @@ USUAL = (
 """Those of them that run unless `make test-all` is asked for."""
 ONCE = "not (Keep.NOTHING or Keep.EVERYTHING or Keep.PREFIX or Keep.ZEROS)"
 """What a disk keeps of a crash is decided by the tests' own disk: one way shows what is compiled."""
+WITH_DOUBLES = (
+    "test_registrations_carry_the_term_and_a_deposed_master_withdraws",
+    "test_pages_of_a_failed_sync_that_are_evicted_during_a_start_do_not_count_as_flushed",
+)
+"""Tests in those files that replace a method, which a compiled class does not allow. They run on the sources alone."""
 REAL_CLUSTERS = ("live/test_judged_runs.py", "live/test_hurt_machines.py")
 """Files whose nodes are processes on uvloop. `make test-all` runs all live tests on compiled nodes anyway."""
 SIMULATED_FAULTS = ("power:leader,tail=torn", "kill:consumer", "partition:isolate-leader", "remove:follower,back=yes")
@@ -96,7 +101,8 @@ def test_compiled_modules_pass_the_tests_of_their_sources() -> None:
     assert state_of_a_new_process().split()[0].endswith(".so")
     files = [f"unit/nodes/{name}.py" for name in (WITHOUT_DOUBLES if THOROUGH else USUAL)]
     files += () if THOROUGH else REAL_CLUSTERS
-    argv = [sys.executable, "-m", "pytest", "-q", "-n", "3", "-k", ONCE, *(str(TESTS / file) for file in files)]
+    chosen = " and not ".join((ONCE, *WITH_DOUBLES))
+    argv = [sys.executable, "-m", "pytest", "-q", "-n", "3", "-k", chosen, *(str(TESTS / file) for file in files)]
     finished = subprocess.run(
         argv, env={**os.environ, COMPILED: "compiled"}, capture_output=True, text=True, check=False
     )
