@@ -27,6 +27,7 @@ from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.group_deliveries import reads_of
 from checkers.facts.message_order import passed_by_consumers, receipts
 from checkers.history.columns import NEVER, Int
 from checkers.history.meta import Meta
@@ -38,6 +39,7 @@ EXPLAINED_FINDINGS: Final = ("skipped", "unfinished")
 
 ON_THE_WAY: Final = "on-the-way"
 SKIPPED: Final = "skipped"
+POSITION_REUSED: Final = "position-reused"
 _NAMES: Final = {KILLED: "consumer-killed", NOT_RECEIVED: SKIPPED, EXPIRED_OR_SKIPPED: "expired-or-skipped"}
 """The names of causes in the verdict, where they differ from those of the check."""
 
@@ -62,6 +64,7 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
     for group, messages in never_handled(facts).items():
         rows = np.array([message.row for message in messages], dtype=np.int64)
         catching = _catching_faults(facts, group, rows) if early_change else [None] * len(rows)
+        discarded = _positions_of_discarded(facts, group)
         for message, fault, may_reset in zip(messages, catching, _may_follow_reset(facts, group, rows), strict=True):
             name, faults = _NAMES.get(message.cause, message.cause), [message.kill]
             change = early_change if message.cause in (KILLED, RECEIVED) else {}
@@ -69,11 +72,23 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
                 change = progress_change if may_reset else {}
                 if fault is not None:
                     name, faults, change = ON_THE_WAY, [fault], change | early_change
+                elif not change and (facts.send_queue[message.row], history.sends.offset[message.row]) in discarded:
+                    name = POSITION_REUSED
             ids = tuple(window.id for window in faults if window is not None)
             causes.append(
                 MessageCause(message.row, history.values[history.sends.value[message.row]], name, ids, change)
             )
     return causes
+
+
+def _positions_of_discarded(facts: Facts, group: str) -> set[tuple[int, int]]:
+    """Return the queue and the position of each message that a group has read and that the final read did not find."""
+    history, entries = facts.history, facts.history.entries
+    if history.meta.claims.consuming_removes:
+        return set()
+    read = np.flatnonzero(reads_of(history, group)[entries.read] & (entries.value >= 0) & (entries.offset >= 0))
+    gone = read[~facts.logs.drained[entries.value[read]]]
+    return set(zip(history.reads.queue[entries.read[gone]].tolist(), entries.offset[gone].tolist(), strict=True))
 
 
 def _may_reach_consumers(facts: Facts, fault: Window) -> bool:
@@ -155,12 +170,17 @@ def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
         return f"A consumer received {messages} and did not handle {them}, and none got {them} again."
     if name == REFUSED:
         return f"A handler refused {messages}, and no consumer got {them} again."
+    if name == POSITION_REUSED:
+        return (
+            f"The consumer group skipped {messages} that the cluster still has. It had read other messages at the same "
+            f"{facts.history.meta.words.position}s, and did not go back when the cluster discarded those."
+        )
     because, progress_change = _responsible(facts.history.meta, facts.history.meta.claims.to_keep_progress)
     may_reset = bool(progress_change) and progress_change.items() <= alike[0].settings.items()
     if name == ON_THE_WAY:
         also = f", or the group skipped {them}{because}" if may_reset else ""
         return f"No consumer received {messages}: a fault may have hit {them} on the way{also}."
-    return f"The group went past {messages} that no consumer received{because if may_reset else ''}."
+    return f"The consumer group went past {messages} that no consumer received{because if may_reset else ''}."
 
 
 def _responsible(meta: Meta, advice: Mapping[str, str]) -> tuple[str, dict[str, str]]:
