@@ -13,6 +13,7 @@ from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain
 from checkers.explanation.promise import promise_text
 from checkers.explanation.service_explanations import service_remarks
+from checkers.facts.backlogs import backlogs
 from checkers.facts.facts import Facts
 from checkers.history.columns import History
 from checkers.verdict import Record, Validity, Verdict, worst
@@ -156,6 +157,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
     consumers = {row["fault"]: row for row in recovery.get("recoveries", ()) if row["scope"] == "delivery"}
     losses = {row["fault"]: row for row in _details_of(records, "C16").get("losses", ())}
     notices = {row["fault"]: row for row in _details_of(records, "C21").get("notices", ())}
+    waiting = backlogs(facts) if facts.history.meta.claims.consuming_removes else {}
     return [
         {
             "id": window.id,
@@ -175,6 +177,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
             "rpo": losses.get(window.id),
             "evidence": dict(window.evidence),
             **({"noticed": notices[window.id]} if window.id in notices else {}),
+            **({"backlog": waiting[window.id]} if window.id in waiting else {}),
         }
         for window in facts.windows
     ]

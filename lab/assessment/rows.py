@@ -38,6 +38,15 @@ _FAILED_CHECK: Final = re.compile(r"([a-z-]+): [\d,]+ × ")
 """Begins the line of a check, whose example only a reader of the report can follow."""
 _SHARED_REASON: Final = ("The cluster ", "The brokers ")
 """Begins the sentence that follows the losses of several partitions and names the setting behind them."""
+_EMPTIED_BY_DELIVERY: Final = (
+    "The settings do not promise to survive this event. A message leaves the queue as soon as it is sent to a "
+    "consumer, so the queue may have had nothing to lose."
+)
+"""The history cannot tell a backlog in the queue from one in the buffer of a consumer's library."""
+_ROLL_METHOD: Final = (
+    "The lab shut each node down gracefully, leaders last and after a handover where the system has one. It waited "
+    "until all replicas had caught up before it took the next node. A faster restart may give another result."
+)
 
 Faults = Mapping[str, Mapping[str, Any]]
 """By the id of each fault: what `examined` keeps of it."""
@@ -66,6 +75,7 @@ def _kept(fault: Mapping[str, Any]) -> dict[str, Any]:
         "kind": fault["kind"],
         "roll": (evidence.get("inject") or {}).get("roll"),
         "targets": fault["targets"],
+        "backlog": fault.get("backlog"),
         "lasted_s": fault["to"][0] - fault["from"][1],
         "before": (evidence.get("inject") or {}).get("service"),
         "reaction": (evidence.get("heal") or {}).get("reaction") or {},
@@ -93,6 +103,11 @@ def why_nothing_at_risk(outcome: Outcome, faults: Faults) -> str:
         )
     if CONSUMER in faults and not outcome.redelivered:
         return "The consumer held no message when it was killed, so nothing was at risk."
+    if CONSUMER not in faults and (leader or first).get("backlog") == 0:
+        return (
+            "The consumers had emptied the queue when the event began, so nothing was at risk. Let them fetch fewer "
+            "messages at once, or handle them more slowly."
+        )
     return ""
 
 
@@ -148,6 +163,8 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
     if unsupported := outcome.examined.get("unsupported"):
         row = replace(row, is_promised=False, promise=unsupported) if is_valid else row
         row = replace(row, notes=(unsupported, *row.notes))
+    if row.is_promised is False and claims.consuming_removes and claims.to_acknowledge_late and CONSUMER not in faults:
+        row = replace(row, verdict=UNKNOWN, reason=_EMPTIED_BY_DELIVERY, is_promised=None, promise="")
     return row if downtime_s is None else _with_downtime(row, faults, downtime_s)
 
 
@@ -208,6 +225,8 @@ def _operator_text(faults: Faults, claims: Claims) -> str:
 
 def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
     """Yield what limits the figures of a row."""
+    if any(fault.get("roll") for fault in faults.values()):
+        yield _ROLL_METHOD
     for fault in _lasting(faults):
         reaction, lasted = fault["reaction"], f"{fault['lasted_s']:.0f} s"
         if reaction.get("failover") is False:

@@ -1,6 +1,5 @@
 """A user's cluster with or without changed settings: its claims, and its plan for each event. Nothing runs here."""
 
-import math
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any, Final
@@ -10,6 +9,7 @@ from lab.assessment.events import Event, Step, Target
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, CheckedPlan, check_tables
 from lab.plan_checks.options import RunOptions, apply_options
+from lab.plan_checks.slow_consumers import BACKLOG_S, slow_handling
 from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
 from lab.plans.planfile import without_consumers
 from lab.plans.topology import property_text
@@ -24,12 +24,6 @@ COMMON_LOAD: Final = {"rate": 50, "clients": 16, "hosts": 2, "message_bytes": 30
 """The same for all candidates. A cluster that syncs every message keeps up with this rate on a slow disk."""
 OWN_LOAD: Final = {"operation_timeout": "3s"}  # a JVM that has just started needs more than a second
 CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
-CONSUMED_SHARE: Final = 0.6
-"""Where consuming removes a message, the consumers handle at most this share of the rate. If they kept up, the queue
-would be empty at the event, and would lose nothing even with its only disk."""
-LONGEST_HANDLING_S: Final = 10.0  # the limit of load.handling
-BACKLOG_S: Final = 300.0
-"""How much longer such consumers may take after the load."""
 BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart", "returns": EMPTY}
 """An operator gives the promoted node the settings of the old leader. That one comes back with an empty store, since
 the end of its log may differ from the new leader's, and Apache's slaves never repair that."""
@@ -91,8 +85,8 @@ class Variant:
         consume_within = Drain().consume_within.s + (self.claims.redelivery_s or 0.0) * bool(event.load)
         load = event.load
         if self.needs_backlog and not load:
-            handling_s = min(self.plan.load.consumers / (CONSUMED_SHARE * self.plan.load.rate), LONGEST_HANDLING_S)
-            load, consume_within = {"handling": f"{math.ceil(1000 * handling_s)}ms"}, consume_within + BACKLOG_S
+            load = {"handling": slow_handling(self.plan.load.consumers, self.plan.load.rate)}
+            consume_within += BACKLOG_S
         drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
         return self._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain)
 

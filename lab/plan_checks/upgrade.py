@@ -11,9 +11,10 @@ from typing import Any, Final
 from lab.errors import NotSurveyedError, PlanError, SetupError
 from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
+from lab.plan_checks.slow_consumers import BACKLOG_S, slow_handling
 from lab.plans.fault_tables import FAILOVER, SERVING
 from lab.plans.mistakes import Source
-from lab.plans.plan import MIN_TIME_LIMIT, Plan
+from lab.plans.plan import MIN_TIME_LIMIT, Drain, Plan
 from lab.systems.registry import product_of
 
 Step = dict[str, Any]
@@ -61,6 +62,12 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
             chosen = {key.rpartition("client.")[2] for key in file.given_settings(plan)}
             advice = file.promise(plan).to_keep_progress.items()
             from_start = {key: value for key, value in advice if key.rpartition("client.")[2] not in chosen}
+            pace = load | calm.get("load", {})
+            if file.promise(plan).consuming_removes and pace["consumers"] and pace["rate"]:
+                # The other version has to read messages that the first one has stored.
+                load["handling"] = slow_handling(pace["consumers"], pace["rate"])
+                within = f"{Drain().consume_within.s + BACKLOG_S:.0f}s"
+                calm["drain"] = {"consume_within": within, **calm.get("drain", {})}
         if (claims := product.claims(plan)).fails_over:
             failover_s = max(claims.election_s, claims.recovery_s) + plan.load.route_poll.s + 2 * SERVING.s
     except (SetupError, NotSurveyedError):  # the check of the whole plan reports it, or surveys the compose file

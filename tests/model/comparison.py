@@ -3,6 +3,7 @@ a sentence. An unknown verdict, an undecided message and a loss without a cause 
 
 import re
 
+from checkers.facts.backlogs import UNDER_WAY_NS
 from tests.model.answer import NO_CAUSE
 from tests.model.downtime import wrong_downtimes, wrong_standstills
 from tests.model.record import KILL, ON_THE_WAY, POWER, TAKEOVER
@@ -90,6 +91,22 @@ def wrong_table_of_losses(truth, answer):
             yield "wrong table", f"{shown} lost beside {row['id']}, which is the cause of {named}"
 
 
+def wrong_backlogs(truth, answer):
+    """The backlog of a work queue at a fault must be the messages that no consumer had received by then."""
+    for row in (row for row in answer.faults if "backlog" in row):
+        at_s = row["from"][0]
+        least, most = (
+            sum(
+                message.acknowledged_s <= at_s - UNDER_WAY_NS / 1e9 - slack_s
+                and (message.received_s is None or message.received_s > at_s + slack_s)
+                for message in truth.record.acknowledged
+            )
+            for slack_s in (0.01, -0.01)
+        )
+        if not least <= row["backlog"] <= most:
+            yield "wrong backlog", f"{row['backlog']} at {row['id']}, in truth {least} to {most}"
+
+
 def wrong_unhandled(truth, answer):
     """The number of messages that were never handled, and the numbers of those that a fault is blamed for."""
     stated = answer.summary.never_handled or 0
@@ -149,6 +166,7 @@ COMPARISONS = (
     wrong_losses,
     wrong_causes,
     wrong_table_of_losses,
+    wrong_backlogs,
     wrong_unhandled,
     wrong_expired,
     wrong_words_about_late_messages,

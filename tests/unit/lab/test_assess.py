@@ -303,6 +303,9 @@ def test_all_unknown_events_are_named_before_anything_runs(runs):
         ({"lag": FAULT, "leader": FAULT | {"before": SERVED | {"behind": ["broker-a-1"]}}}, ""),
         ({"lag": FAULT, "leader": FAULT | {"before": SERVED | {"producers": False}}}, ""),
         ({"backlog": FAULT, "consumer": FAULT}, "held no message"),
+        ({"leader": FAULT | {"backlog": 0}}, "had emptied the queue"),
+        ({"all": FAULT | {"backlog": 0}}, "had emptied the queue"),
+        ({"leader": FAULT | {"backlog": 40}}, ""),
     ],
 )
 def test_an_event_that_put_nothing_at_risk_is_not_survived(faults, words):

@@ -110,3 +110,15 @@ def test_checks_that_fail_beside_an_explained_loss_are_only_named():
     named = "The group skipped them. The report has further failed checks: first-in-first-out, routes."
     assert row(outcome=losing).reason == named
     assert "df32/12/42" in row(outcome=replace(losing, why=("64 are lost.", *lines))).reason
+
+
+@pytest.mark.parametrize(("early", "verdict"), [({"auto_ack": "false"}, "unknown"), ({}, "valid")])
+def test_luck_does_not_count_where_delivery_empties_the_queue(early, verdict):
+    claims = Claims(consuming_removes=True, to_acknowledge_late=early)
+    outcome = replace(SURVIVED, examined={"faults": {"leader": FAULT}})
+    assert row_of(EVENT["destroy-leader"], claims, outcome, "", None).verdict == verdict
+
+
+def test_a_restart_says_how_the_nodes_were_stopped():
+    assert "gracefully, leaders last" in row("roll.1", roll="roll").notes[0]
+    assert not row().notes

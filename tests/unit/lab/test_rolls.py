@@ -299,3 +299,10 @@ def test_the_exception_of_an_erlang_process_is_found_before_its_long_reports():
     report = ["[error] <0.676.0> ", *["[error] <0.605.0>     offender: [{pid,<0.676.0>},"] * 500]
     lines = ["[error] <0.709.0>   crasher:", "[error] <0.709.0>     exception exit: segment_write_failure", *report]
     assert cause_line("\n".join(lines)).endswith("exception exit: segment_write_failure")
+
+
+@pytest.mark.parametrize(("retention", "handling"), [("workqueue", "67ms"), ("limits", "1ms")])
+def test_an_upgrade_finds_messages_in_a_queue_from_which_consumers_remove_them(retention, handling):
+    pytest.importorskip("nats")
+    options = RunOptions(system="nats", upgrade_to="2.15.3", settings=(f"topic.retention={retention}",))
+    assert tables_to_run(None, options)[0]["load"]["handling"] == handling
