@@ -42,7 +42,7 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
         blocks += [] if is_alone else [f"## {markdown_cell(candidate.name)}"]
         blocks += _candidate(candidate, links, "##" if is_alone else "###")
     for name, losses, text in phrases.known_losses(assessment):
-        known = [(loss.what, loss.avoided_by or "none known", f"`lab run {loss.run}`", loss.source) for loss in losses]
+        known = [(loss.what, phrases.avoided_by(loss), f"`lab run {loss.run}`", loss.source) for loss in losses]
         blocks += [f"## Known losses of {markdown_cell(name)}", text]
         blocks += [_table(("loss", "avoided by", "shown by", "source"), known)] if known else []
     blocks += [phrases.LEGEND, f"Made by {_code(assessment.command or 'lab assess')}."]

@@ -1,5 +1,6 @@
 """The words for the rows and the advice of an assessment, which the screen, Markdown and the page share."""
 
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
@@ -46,7 +47,11 @@ class ShownRow:
     def other_figures(self) -> tuple[str, ...]:
         """The figures that `headline` lacks, each with its name."""
         named = zip(FIGURES[1:], self.figures[1:], strict=True)
-        return tuple(f"{name}: {text}" for name, text in named if text not in (NOTHING, "0"))
+        return tuple(
+            f"{name}: {text}{' before the event' if name == FIGURES[1] and text.endswith(' s') else ''}"
+            for name, text in named
+            if text not in (NOTHING, "0")
+        )
 
 
 def shown_row(row: Row) -> ShownRow:
@@ -190,12 +195,20 @@ def known_losses(assessment: Assessment) -> list[tuple[str, list[KnownLoss], str
     for candidate, version in tested:
         if of_system := product_named(candidate.server_system or candidate.system).known_losses():
             fitting = [loss for loss in of_system if loss.fits(version)]
-            text = "The lab has reproduced these losses with this version, some only with other settings than yours."
+            is_exact = all(version in loss.versions for loss in fitting)
+            which = "this version" if is_exact else "this version or another of the same major version"
+            text = f"The lab has reproduced these losses with {which}, some only with other settings than yours."
             text = text if fitting else "The lab has no record of this version, which does not mean that it has none."
             if others := len(of_system) - len(fitting):
                 text += f" Its manual lists {counted(others, 'loss', 'losses')} seen in other versions."
             found[f"{candidate.title} {version}".strip()] = (fitting, text)
     return [(name, losses, text) for name, (losses, text) in found.items()]
+
+
+def avoided_by(loss: KnownLoss) -> str:
+    """Return what avoids a known loss, for a reader who does not know the lab's options."""
+    text = re.sub(r"`--version (.+?)`", r"version \1", loss.avoided_by.replace("--set ", ""))
+    return text.replace("`--client java`", "the Java client") or "none known"
 
 
 def losses_of_upgrade(candidate: Candidate) -> list[KnownLoss]:

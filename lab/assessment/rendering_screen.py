@@ -47,7 +47,7 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
             [f"{title}:", *_items(lines, width)] for title, lines in phrases.differences_from_files(candidate).items()
         ]
     for name, losses, text in phrases.known_losses(assessment):
-        items = [f"{loss.what.rstrip('.')}; avoided by: {loss.avoided_by or 'none known'}" for loss in losses]
+        items = [f"{loss.what.rstrip('.')}; avoided by: {phrases.avoided_by(loss)}" for loss in losses]
         blocks.append([*_wrapped(f"Known losses of {name}. {text}", width), *_items(items, width)])
     last = [*_wrapped(phrases.conditions(assessment), width), summary.verdict_text(assessment)]
     blocks.append([*last, *([f"page: {_near(assessment.page)}"] if assessment.page else [])])

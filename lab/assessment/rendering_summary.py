@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from checkers.summary import Interval
-from lab.assessment.rendering_phrases import counted, listed, losses_of_upgrade, sentence
+from lab.assessment.rendering_phrases import avoided_by, counted, listed, losses_of_upgrade, sentence
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Assessment, Candidate, Row
 from lab.stored.formatting import cell
 
@@ -56,7 +56,9 @@ def open_questions(candidate: Candidate) -> list[str]:
         lines.append(f"Undecided: what happens {listed(undecided)}. The lab could neither prove nor exclude a loss.")
     for loss in losses_of_upgrade(candidate):
         known = f"A loss is known of {candidate.upgrade_to}, and not of {candidate.version}"
-        lines.append(f"{known}: {loss.what.rstrip('.')} (`lab run {loss.run}`).")
+        avoidance = f" It does not occur with {avoided_by(loss)}." if loss.avoided_by else ""
+        shown = f"The verdict does not cover it; `lab run {loss.run}` shows it."
+        lines.append(f"{known}: {loss.what.rstrip('.')}.{avoidance} {shown}")
     if candidate.configuration.tables.get("simulated"):
         lines.append("These runs were simulated in virtual time; no real server, disk or network took part.")
     return lines

@@ -20,11 +20,15 @@ KNOWN_LOSSES: Final = (
         "#7567",
     ),
     KnownLoss(
-        ("2.12.1", "2.15.3"), "the rest of a file, after one flipped bit on one node", "nats-bit-flip", "", "#7549"
+        ("2.12.1", "2.15.3"),
+        "the messages in the rest of a data file, after one flipped bit on one node",
+        "nats-bit-flip",
+        "",
+        "#7549",
     ),
     KnownLoss(
         ("2.15.0", "2.15.3", "2.15.4"),
-        "the rest of a file, when one node loses power while catching up",
+        "the messages in the rest of a data file, when one node loses power while catching up",
         "nats-catch-up",
         "`--version 2.14.10`",
         "no public report known; probably caused by #8447",

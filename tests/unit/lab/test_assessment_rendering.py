@@ -206,6 +206,7 @@ def test_an_upgrade_names_the_losses_that_only_the_new_version_has(render):
     assert "nats-catch-up" not in render(assessment(nats))
     text = " ".join(render(assessment(replace(nats, upgrade_to="2.15.3"))).split())
     assert text.count("A loss is known of 2.15.3, and not of 2.12.1") == 1, "a flipped bit harms both"
+    assert "It does not occur with version 2.14.10. The verdict does not cover it" in text
     assert "lab run nats-catch-up" in text
     assert "Known losses of NATS 2.15.3" in text
 
