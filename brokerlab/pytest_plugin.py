@@ -73,6 +73,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Act before the first conftest.py, which may import the lab."""
+    _keep_assertions(early_config)
+
+
 def pytest_configure(config: pytest.Config) -> None:
     """Register the markers."""
     _keep_assertions(config)
