@@ -263,7 +263,8 @@ class Verdict:
     fault with its proof, RTO and RPO. `required` and `not_applicable` name checks by their codes. `folder` is the
     folder of the run, if the caller gave one. `words` are the system's own, for the sentences of screens and pages.
     `claimed_by` names the system file on whose word the promise and the leaders rest; it is empty without one.
-    `system` is the name and version of what was tested.
+    `system` is the name and version of what was tested. Where consuming removes messages, a row of `faults` also has
+    the `backlog` at the fault's beginning.
     """
 
     valid: Validity

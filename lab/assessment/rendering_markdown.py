@@ -9,6 +9,7 @@ from checkers.report.text_tables import render_markdown
 from lab.assessment import rendering_phrases as phrases
 from lab.assessment import rendering_summary as summary
 from lab.assessment import rendering_tradeoffs as costs
+from lab.assessment.rendering_known_losses import known_losses
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING
 
@@ -23,8 +24,10 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
     blocks = [
         f"# {markdown_cell(title)}",
         f"**{markdown_cell(summary.verdict_text(assessment))}**",
-        summary.incompleteness(assessment),
+        _prose(summary.incompleteness(assessment)),
     ]
+    if not is_alone and (tradeoffs := costs.tradeoffs(candidates)):
+        blocks += [f"**{costs.TITLE}**", _table(costs.HEAD, tradeoffs), costs.METHOD]
     for candidate in candidates:
         blocks += [] if is_alone else [f"**{markdown_cell(f'{candidate.name}: {phrases.heading(candidate)}')}**"]
         blocks.append(_items(summary.three_sentences(candidate, is_interrupted=assessment.is_interrupted)))
@@ -36,13 +39,11 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
             for _, event_title, shown in phrases.side_by_side([candidate.rows for candidate in candidates])
         ]
         blocks.append(_table(("event", *(candidate.name for candidate in candidates)), rows))
-        if tradeoffs := costs.tradeoffs(candidates):
-            blocks += [f"## {costs.TITLE}", _table(costs.HEAD, tradeoffs), costs.METHOD]
     for candidate in candidates:
         blocks += [] if is_alone else [f"## {markdown_cell(candidate.name)}"]
         blocks += _candidate(candidate, links, "##" if is_alone else "###")
-    for name, losses, text in phrases.known_losses(assessment):
-        known = [(loss.what, phrases.avoided_by(loss), f"`lab run {loss.run}`", loss.source) for loss in losses]
+    for name, losses, text in known_losses(assessment):
+        known = [(loss.what, loss.avoided_by or "none known", f"`lab run {loss.run}`", loss.source) for loss in losses]
         blocks += [f"## Known losses of {markdown_cell(name)}", text]
         blocks += [_table(("loss", "avoided by", "shown by", "source"), known)] if known else []
     blocks += [phrases.LEGEND, f"Made by {_code(assessment.command or 'lab assess')}."]

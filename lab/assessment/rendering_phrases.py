@@ -1,15 +1,13 @@
 """The words for the rows and the advice of an assessment, which the screen, Markdown and the page share."""
 
-import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
 from checkers.summary import Interval
 from lab.assessment.result import INVALID, NOT_TRIED, VALID, Assessment, Candidate, Change, Row
+from lab.assessment.rows import REACHES_BACK
 from lab.stored.formatting import NOTHING, cell, count
-from lab.systems.known_losses import KnownLoss
-from lab.systems.registry import product_named
 
 Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]
 """The colour of a row. Only `valid` is green."""
@@ -47,8 +45,9 @@ class ShownRow:
     def other_figures(self) -> tuple[str, ...]:
         """The figures that `headline` lacks, each with its name."""
         named = zip(FIGURES[1:], self.figures[1:], strict=True)
+        age = " before the event" + (" (the beginning of the run)" if REACHES_BACK in self.row.notes else "")
         return tuple(
-            f"{name}: {text}{' before the event' if name == FIGURES[1] and text.endswith(' s') else ''}"
+            f"{name}: {text}{age if name == FIGURES[1] and text.endswith(' s') else ''}"
             for name, text in named
             if text not in (NOTHING, "0")
         )
@@ -119,7 +118,7 @@ def conditions(assessment: Assessment) -> str:
     """Return the sentences about what all rows have in common."""
     load = f", under a load of {assessment.load}" if assessment.load else ""
     limit = "" if assessment.downtime_s is None else f" The allowed downtime is {assessment.downtime_s:g} s."
-    return f"Each event was tried by itself on a new cluster in the lab{load}.{limit}"
+    return f"Each event was tried by itself on a new, empty cluster in the lab{load}.{limit}"
 
 
 def side_by_side(columns: Sequence[Sequence[Row]]) -> list[tuple[str, str, list[ShownRow | None]]]:
@@ -185,38 +184,6 @@ def differences_from_files(candidate: Candidate) -> dict[str, Sequence[str]]:
         "Left out": configuration.left_out,
     }
     return {title: lines for title, lines in lists.items() if lines}
-
-
-def known_losses(assessment: Assessment) -> list[tuple[str, list[KnownLoss], str]]:
-    """Return for each tested version its name, its known losses, and a sentence about what the list means."""
-    found = {}
-    tested = [(each, each.version) for each in assessment.candidates]
-    tested += [(each, each.upgrade_to) for each in assessment.candidates if each.upgrade_to]
-    for candidate, version in tested:
-        if of_system := product_named(candidate.server_system or candidate.system).known_losses():
-            fitting = [loss for loss in of_system if loss.fits(version)]
-            is_exact = all(version in loss.versions for loss in fitting)
-            which = "this version" if is_exact else "this version or another of the same major version"
-            text = f"The lab has reproduced these losses with {which}, some only with other settings than yours."
-            text = text if fitting else "The lab has no record of this version, which does not mean that it has none."
-            if others := len(of_system) - len(fitting):
-                text += f" Its manual lists {counted(others, 'loss', 'losses')} seen in other versions."
-            found[f"{candidate.title} {version}".strip()] = (fitting, text)
-    return [(name, losses, text) for name, (losses, text) in found.items()]
-
-
-def avoided_by(loss: KnownLoss) -> str:
-    """Return what avoids a known loss, for a reader who does not know the lab's options."""
-    text = re.sub(r"`--version (.+?)`", r"version \1", loss.avoided_by.replace("--set ", ""))
-    return text.replace("`--client java`", "the Java client") or "none known"
-
-
-def losses_of_upgrade(candidate: Candidate) -> list[KnownLoss]:
-    """Return the losses that are known of the version after an upgrade, and not of the one before."""
-    if not candidate.upgrade_to:
-        return []
-    of_system = product_named(candidate.server_system or candidate.system).known_losses()
-    return [loss for loss in of_system if loss.fits(candidate.upgrade_to) and not loss.fits(candidate.version)]
 
 
 def sentence(text: str) -> str:

@@ -10,6 +10,7 @@ from checkers.report.text_tables import render_columns
 from lab.assessment import rendering_phrases as phrases
 from lab.assessment import rendering_summary as summary
 from lab.assessment import rendering_tradeoffs as costs
+from lab.assessment.rendering_known_losses import known_losses
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING
 
@@ -46,8 +47,8 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
         blocks += [
             [f"{title}:", *_items(lines, width)] for title, lines in phrases.differences_from_files(candidate).items()
         ]
-    for name, losses, text in phrases.known_losses(assessment):
-        items = [f"{loss.what.rstrip('.')}; avoided by: {phrases.avoided_by(loss)}" for loss in losses]
+    for name, losses, text in known_losses(assessment):
+        items = [f"{loss.what.rstrip('.')}; avoided by: {loss.avoided_by or 'none known'}" for loss in losses]
         blocks.append([*_wrapped(f"Known losses of {name}. {text}", width), *_items(items, width)])
     last = [*_wrapped(phrases.conditions(assessment), width), summary.verdict_text(assessment)]
     blocks.append([*last, *([f"page: {_near(assessment.page)}"] if assessment.page else [])])

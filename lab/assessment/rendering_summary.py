@@ -4,7 +4,8 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from checkers.summary import Interval
-from lab.assessment.rendering_phrases import avoided_by, counted, listed, losses_of_upgrade, sentence
+from lab.assessment.rendering_known_losses import losses_of_upgrade, unavoidable_text
+from lab.assessment.rendering_phrases import counted, listed, sentence
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Assessment, Candidate, Row
 from lab.stored.formatting import cell
 
@@ -13,7 +14,14 @@ NAMED: Final = 3
 
 
 def verdict_text(assessment: Assessment) -> str:
-    """Return the verdict with its reason in a few words."""
+    """Return the verdict with its reason in a few words. A valid upgrade must not read as an approval of a version
+    with a known loss."""
+    risky = listed(dict.fromkeys(each.upgrade_to for each in assessment.candidates if losses_of_upgrade(each)))
+    warning = f"; but the upgrade to {risky} adds a known loss" if risky and assessment.verdict == VALID else ""
+    return _verdict_of_events(assessment) + warning
+
+
+def _verdict_of_events(assessment: Assessment) -> str:
     counting = [row for row in assessment.rows if not row.is_accepted]
     if assessment.verdict == INVALID:
         if any(row.lost for row in counting):
@@ -36,8 +44,9 @@ def verdict_text(assessment: Assessment) -> str:
 
 def _losing_candidates(candidates: Sequence[Candidate]) -> str:
     """Return the end of a verdict about several candidates, which would otherwise seem to blame them all."""
-    losing = [each.name for each in candidates if any(row.lost and not row.is_accepted for row in each.rows)]
-    return f" (candidate{'s' * (len(losing) > 1)} {listed(losing)})" if len(candidates) > 1 else ""
+    counts = [(each.name, sum(bool(row.lost) and not row.is_accepted for row in each.rows)) for each in candidates]
+    losing = [f"“{name}” in {counted(count, 'event')}" for name, count in counts if count]
+    return f" by {listed(losing)}" if len(candidates) > 1 else ""
 
 
 def three_sentences(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:
@@ -56,21 +65,22 @@ def open_questions(candidate: Candidate) -> list[str]:
         lines.append(f"Undecided: what happens {listed(undecided)}. The lab could neither prove nor exclude a loss.")
     for loss in losses_of_upgrade(candidate):
         known = f"A loss is known of {candidate.upgrade_to}, and not of {candidate.version}"
-        avoidance = f" It does not occur with {avoided_by(loss)}." if loss.avoided_by else ""
+        avoidance = f" It does not occur with {loss.avoided_by}." if loss.avoided_by else ""
         shown = f"The verdict does not cover it; `lab run {loss.run}` shows it."
         lines.append(f"{known}: {loss.what.rstrip('.')}.{avoidance} {shown}")
+    lines += candidate.configuration.conditions
     if candidate.configuration.tables.get("simulated"):
         lines.append("These runs were simulated in virtual time; no real server, disk or network took part.")
     return lines
 
 
 def incompleteness(assessment: Assessment) -> str:
-    """Return sentences if the assessment was interrupted, or has only some of the events."""
+    """Return sentences if the assessment was interrupted, has only some of the events, or leaves out known losses."""
     sentences = ["The assessment was interrupted; the same command continues it."] if assessment.is_interrupted else []
     if omitted := assessment.omitted_events:
         others = f"{counted(len(omitted), 'other')} {'was' if len(omitted) == 1 else 'were'}"
         sentences.append(f"The events were picked with --only; {others} not tried, and may lose messages.")
-    return " ".join(sentences)
+    return " ".join(filter(None, (*sentences, unavoidable_text(assessment))))
 
 
 def _losses(rows: Sequence[Row]) -> str:
@@ -175,10 +185,12 @@ def _effect_of_advice(candidate: Candidate) -> str:
     if unproven:
         clauses.append(f"the advice is not confirmed {_named(unproven)}")
     if worse := [row for row in candidate.rows if row.event in candidate.worse]:
-        clauses.append(f"but the result got worse {_named(worse)}")
+        how = candidate.worse[worse[0].event].removeprefix("With the advice").strip(",. ")
+        clauses.append(f"but the result got worse {_named(worse)}{f' (one run: {how})' if len(worse) == 1 else ''}")
     if candidate.latency_cost is not None:
         clauses.append(candidate.latency_cost.summary)
-    return f"{'; '.join(clauses)}."
+    objections = [f"About `{change.setting}`: {change.vendor}" for change in changes if change.vendor]
+    return " ".join([f"{'; '.join(clauses)}.", *objections])
 
 
 def _named(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "") -> str:

@@ -13,7 +13,8 @@ TITLE: Final = "Safety and its cost"
 HEAD: Final = ("candidate", "result", *(f"send: {label}" for label in SEND_FIGURES.values()))
 METHOD: Final = (
     "A send takes so long until it is acknowledged, in runs without faults; the lowest and the highest run are in "
-    f"brackets. The times include each system's client library. {LIMITS}"
+    "brackets; where they overlap, the difference is within the noise. The times include each system's client library, "
+    f"and throughput was not measured. {LIMITS}"
 )
 
 

@@ -9,7 +9,9 @@ from typing import Any, Final, cast
 import msgspec
 
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
+from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.claims import Claims
+from checkers.explanation.formatting import many
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.safe_files import read_regular
 from checkers.summary import Interval, outage_text
@@ -26,6 +28,7 @@ WORSE_MARGIN_S: Final = 2.0
 """A standstill is worse only if it is longer by this factor and this margin; elections alone vary twofold."""
 AFTER_HEAL: Final = "after heal"
 NO_OUTAGE: Final = (None, "none visible", "no data")
+FAILED_SENDS: Final = "failed sends"
 PRODUCERS: Final = "producers"
 CONSUMERS: Final = "consumers"
 _ASIDES: Final = re.compile(
@@ -43,9 +46,9 @@ _EMPTIED_BY_DELIVERY: Final = (
     "consumer, so the queue may have had nothing to lose."
 )
 """The history cannot tell a backlog in the queue from one in the buffer of a consumer's library."""
-_ROLL_METHOD: Final = (
-    "The lab shut each node down gracefully, leaders last and after a handover where the system has one. It waited "
-    "until all replicas had caught up before it took the next node. A faster restart may give another result."
+_HANDOVER: Final = re.compile(" to hand over | appointed ")
+REACHES_BACK: Final = (
+    "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."
 )
 
 Faults = Mapping[str, Mapping[str, Any]]
@@ -63,6 +66,8 @@ def examined(outcome: Outcome) -> Outcome:
     unsupported = " ".join(dict.fromkeys(filter(None, (way["unsupported"] for way in stored.get("ways", ())))))
     anomalies = {(each["type"], each["severity"]) for record in stored["records"] for each in record["anomalies"]}
     further = {"unsupported": unsupported, NEVER_RECOVERED: (NEVER_RECOVERED, "violation") in anomalies}
+    counts = {record["checker"]: record["counts"] for record in stored["records"]}.get(HISTORY_SOUND, {})
+    further[FAILED_SENDS] = counts.get("send fail", 0) + counts.get("send info", 0)
     outcome = replace(outcome, examined={"faults": faults, **{key: value for key, value in further.items() if value}})
     if outcome.verdict == VALID and (reason := why_nothing_at_risk(outcome, faults)):
         return replace(outcome, verdict=UNKNOWN, passed=False, why=(reason, *outcome.why))
@@ -75,6 +80,7 @@ def _kept(fault: Mapping[str, Any]) -> dict[str, Any]:
         "kind": fault["kind"],
         "roll": (evidence.get("inject") or {}).get("roll"),
         "targets": fault["targets"],
+        "done": fault["done"],
         "backlog": fault.get("backlog"),
         "lasted_s": fault["to"][0] - fault["from"][1],
         "before": (evidence.get("inject") or {}).get("service"),
@@ -226,7 +232,7 @@ def _operator_text(faults: Faults, claims: Claims) -> str:
 def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
     """Yield what limits the figures of a row."""
     if any(fault.get("roll") for fault in faults.values()):
-        yield _ROLL_METHOD
+        yield from _roll_notes(outcome, faults)
     for fault in _lasting(faults):
         reaction, lasted = fault["reaction"], f"{fault['lasted_s']:.0f} s"
         if reaction.get("failover") is False:
@@ -239,6 +245,8 @@ def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
             yield f"{waiting} went on only when the lab had ended the fault{after}; a longer fault stops them longer."
         if fault is faults.get(CONSUMER) and outcome.redelivered and claims.redelivery_s:
             yield f"What a dead consumer held may wait for up to {claims.redelivery_s:.0f} s."
+            if (outcome.consumer_rto_s or (0.0,))[0] > claims.redelivery_s + fault["lasted_s"]:
+                yield "The figure is that of the partition served last; a consumer may work off the others first."
         if fault[PRODUCERS] == AFTER_HEAL and reaction.get(PRODUCERS):
             yield "Sends worked again during the fault, but some failed until its end; the figure counts those."
     if wait := _longest_processor_wait(faults):
@@ -248,7 +256,18 @@ def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
     before = max((fault["before"]["acknowledged"] for fault in faults.values() if fault["before"]), default=0)
     older = sum(cause.messages - cause.during_fault for cause in outcome.causes if cause.age_s)
     if before and older >= NEARLY_ALL * before:
-        yield "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."
+        yield REACHES_BACK
+
+
+def _roll_notes(outcome: Outcome, faults: Faults) -> Iterator[str]:
+    """Yield how the nodes were restarted, since the result holds only for that, and what producers noticed of it."""
+    has_handover = any(_HANDOVER.search(fault.get("done", "")) for fault in faults.values())
+    yield (
+        "The lab sent each node its stop signal (usually SIGTERM), and took the next one when all replicas had caught "
+        f"up. Leaders came last{', after a request to hand over' if has_handover else ''}."
+    )
+    if failed := outcome.examined.get(FAILED_SENDS):
+        yield f"{many(failed, 'send')} failed or got no answer in time; your producers must repeat such sends."
 
 
 def stalls_with_fault(outcome: Outcome) -> bool:

@@ -59,6 +59,7 @@ def configuration_of_files(source: Path, options: RunOptions, topic: str | None)
         [*map(printable, reading.replaced)],
         [*map(printable, [*reading.left_out, *_unread_sentences(unread)])],
         reading.origins,
+        conditions=reading.conditions,
     )
 
 

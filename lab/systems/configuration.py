@@ -32,3 +32,5 @@ class Configuration:
     """By the name under which --set takes a setting, and under which advice names it: its places in the files."""
     missing: str = ""
     """What this machine lacks to run the cluster of a user's files, such as its server."""
+    conditions: Sequence[str] = ()
+    """Those assumptions that often do not hold and can reverse the verdict. They stand in the first lines."""

@@ -107,6 +107,7 @@ class Reading:
         self.tables: dict[str, dict[str, Any]] = {"cluster": {}}
         self.origins: dict[str, list[Origin]] = {}
         self.assumed: list[str] = []
+        self.conditions: list[str] = []
         self.mistakes: list[str] = []
         self.used: set[str] = set()  # the names of the files that were read
         self._replaced: dict[str, dict[str, None]] = {}

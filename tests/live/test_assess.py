@@ -20,8 +20,8 @@ sync = "false"
 """
 
 
-def assessed(folder, *arguments):
-    judged = lab(folder / "runs", "assess", *arguments, "--no-latency", "--json")
+def assessed(folder, *arguments, **options):
+    judged = lab(folder / "runs", "assess", *arguments, "--no-latency", "--json", **options)
     assert judged.out, judged.err
     return judged.code, json.loads(judged.out)
 
@@ -55,3 +55,16 @@ def test_nats_survives_a_killed_leader_and_loses_messages_without_power(tmp_path
     assert power["lost"] > 0
     assert "sync_interval" in power["reason"]
     assert lab(tmp_path / "again", *shlex.split(power["command"])[1:]).code == 1
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("load", "verdict"), [("", "valid"), ('handling = "2ms"', "unknown")])
+def test_a_restart_counts_as_survived_only_if_the_work_queue_held_messages(tmp_path, load, verdict):
+    server_or_skip("nats", "2.12.1")
+    cluster = 'cluster = {system = "nats", version = "2.12.1", replicas = 1}'
+    (tmp_path / "queue.toml").write_text(f'{cluster}\ntopic = {{retention = "workqueue"}}\n[load]\n{load}\n')
+    arguments = (str(tmp_path / "queue.toml"), "--only", "restart")
+    (row,) = assessed(tmp_path, *arguments, shall_be_unknown=verdict == "unknown")[1]["rows"]
+    assert row["verdict"] == verdict, row
+    assert ("had emptied the queue" in (row["reason"] or "")) == (verdict == "unknown")
+    assert "failed or got no answer" in " ".join(row["notes"])

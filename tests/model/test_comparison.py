@@ -54,6 +54,7 @@ PLANTED = {
     "wrong cause": lambda answer: replace(answer, lost=dict.fromkeys(answer.lost, ("taken-over", ("f2",)))),
     "wrong fault": lambda answer: replace(answer, lost=dict.fromkeys(answer.lost, ("power-lost", ("f1",)))),
     "wrong unhandled": lambda answer: with_summary(answer, never_handled=1),
+    "wrong backlog": lambda answer: replace(answer, faults=tuple(row | {"backlog": 0} for row in answer.faults)),
     "downtime too long": lambda answer: with_downtime(answer, [7.0, 7.1]),
     "downtime too short": lambda answer: with_downtime(answer, [0.0, 1.0]),
 }

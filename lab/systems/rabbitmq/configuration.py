@@ -109,6 +109,10 @@ def _read(reading: Reading) -> None:
         f"{reading.value('client.auto_ack', 'false')}. Most libraries use no confirms unless told to: "
         "--set client.confirms=false tries that."
     )
+    if not reading.value("client.confirms"):
+        reading.conditions.append(
+            "This holds only if your producers wait for publisher confirms, which your files do not show."
+        )
 
 
 def _take_version(reading: Reading, exported: Entry | None) -> None:

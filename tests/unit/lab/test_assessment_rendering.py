@@ -5,9 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from lab.assessment.assess import read_candidates
 from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
 from lab.assessment.rendering_phrases import shown_row
-from lab.assessment.rendering_summary import three_sentences, verdict_text
+from lab.assessment.rendering_summary import open_questions, three_sentences, verdict_text
 from lab.assessment.result import Advice, Change
 from lab.stored.spread import Spread
 from lab.systems.configuration import Origin
@@ -90,7 +91,7 @@ def test_only_a_valid_row_that_the_settings_promise_is_green():
 def test_the_verdict_names_the_candidates_that_lost_and_the_downtime_that_was_kept():
     now, planned = candidate(LOSING, name="now"), candidate(SAFE, name="planned")
     assert verdict_text(assessment(now)) == "invalid: messages were lost"
-    assert verdict_text(assessment(planned, now)) == "invalid: messages were lost (candidate now)"
+    assert verdict_text(assessment(planned, now)) == "invalid: messages were lost by “now” in 1 event"
     assert verdict_text(replace(assessment(planned), downtime_s=30.0)).endswith("no standstill exceeded 30 s")
 
 
@@ -209,6 +210,25 @@ def test_an_upgrade_names_the_losses_that_only_the_new_version_has(render):
     assert "It does not occur with version 2.14.10. The verdict does not cover it" in text
     assert "lab run nats-catch-up" in text
     assert "Known losses of NATS 2.15.3" in text
+    assert "no message was lost; but the upgrade to 2.15.3 adds a known loss" in text
+    assert "1 loss of NATS 2.12.1 and 1 loss of NATS 2.15.3 without a remedy" in text
+
+
+@pytest.mark.parametrize(("of_topic", "is_set"), [({}, True), ({"unclean.leader.election.enable": "true"}, False)])
+def test_a_known_loss_says_if_the_user_has_its_remedy(of_topic, is_set):
+    kafka = candidate(SAFE)
+    tables = {"broker": {"unclean.leader.election.enable": False}, "topic": of_topic}
+    text = render_markdown(assessment(replace(kafka, configuration=replace(kafka.configuration, tables=tables))))
+    assert text.count("already set in") == is_set
+
+
+def test_the_first_lines_say_that_publisher_confirms_are_assumed(tmp_path):
+    (tmp_path / "rabbitmq.conf").write_text("listeners.tcp.default = 5672\n")
+    assumed, given = (
+        read_candidates([tmp_path], None, None, settings, None)[0] for settings in ([], ["client.confirms=true"])
+    )
+    assert "only if your producers wait" in open_questions(replace(candidate(SAFE), configuration=assumed))[0]
+    assert not given.conditions
 
 
 @every_form

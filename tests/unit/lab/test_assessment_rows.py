@@ -120,5 +120,8 @@ def test_luck_does_not_count_where_delivery_empties_the_queue(early, verdict):
 
 
 def test_a_restart_says_how_the_nodes_were_stopped():
-    assert "gracefully, leaders last" in row("roll.1", roll="roll").notes[0]
+    assert row("roll.1", roll="roll").notes[0].endswith("Leaders came last.")
+    assert "after a request to hand over" in row("roll.1", roll="roll", done="asked a to hand over to b").notes[0]
+    outcome = replace(SURVIVED, examined={"faults": {"roll.1": FAULT | {"roll": "roll"}}, "failed sends": 21})
+    assert row_of(EVENT["restart"], Claims(), outcome, "", None).notes[1].startswith("21 sends failed")
     assert not row().notes
