@@ -38,6 +38,7 @@ JOINED = {
 }
 """Files that belong to the group of another one, with which they share the browser."""
 FIRST = (
+    *(["tests/unit/checkers/linearizability/test_brute_force.py"] if THOROUGH else []),
     "tests/interop/test_java_clients.py",
     "tests/live/test_foreign_folders.py",
     "tests/live/test_judged_runs.py",
