@@ -63,6 +63,7 @@ FILE_STORE = "2GB"
 ON_ALL_SERVERS = "NATS chooses where a replica goes, so the stream must have one on every server"
 BATCH = 256
 STEP_DOWNS = 12
+LISTINGS = 20
 REMOVAL_S = 0.5  # until the servers have usually applied a removal
 SYSTEM_LOGIN = {"user": "operator", "password": "brokerlab"}  # of the system account, which alone may remove a server
 RECORD_HEAD = struct.Struct("<IQQH")  # of a stored message: length, sequence number, time, length of the subject
@@ -154,6 +155,11 @@ class System:
     async def delete_topics(self, node: Node) -> None:
         """A stream's consumers are deleted with it. Buckets of keys and of objects are streams, too."""
         async with await connect(node) as connection:
+            for _ in range(LISTINGS):  # a stream may have a new leader before the cluster has one
+                with contextlib.suppress(TimeoutError, nats.js.errors.ServiceUnavailableError):
+                    await connection.jetstream(timeout=1).streams_info()
+                    break
+                await asyncio.sleep(1)
             jetstream = connection.jetstream(timeout=10)
             while streams := await jetstream.streams_info():
                 for stream in streams:

@@ -2,7 +2,7 @@
 
 import asyncio
 from types import SimpleNamespace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
@@ -129,3 +129,14 @@ def test_rabbitmq_takes_silence_for_empty_only_if_the_queue_serves_the_consumer(
     for without_leader_or_cancelled in ((0, ["mine"]), (1, [])):
         with pytest.raises(ConnectionError):
             receive(*without_leader_or_cancelled)
+
+
+def test_nats_deletes_streams_once_the_cluster_has_elected_its_leader(monkeypatch):
+    streams = [SimpleNamespace(config=SimpleNamespace(name="orders"))]
+    jetstream, connection = AsyncMock(), MagicMock()
+    jetstream.streams_info.side_effect = [TIMEOUT, nats.nats.js.errors.ServiceUnavailableError, streams, streams, []]
+    connection.__aenter__.return_value = SimpleNamespace(jetstream=Mock(return_value=jetstream))
+    monkeypatch.setattr(nats, "connect", AsyncMock(return_value=connection))
+    monkeypatch.setattr(nats.asyncio, "sleep", AsyncMock())
+    asyncio.run(nats.System().delete_topics(None))
+    jetstream.delete_stream.assert_awaited_once_with("orders")
