@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 import numpy as np
@@ -78,6 +78,9 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
             causes.append(
                 MessageCause(message.row, history.values[history.sends.value[message.row]], name, ids, change)
             )
+    if not early_change and any(cause.name == SKIPPED and cause.settings for cause in causes):
+        # What a killed consumer held was not acknowledged, so only the group's new position has passed it.
+        return [replace(one, settings=progress_change) if one.name == _NAMES[KILLED] else one for one in causes]
     return causes
 
 
