@@ -55,7 +55,7 @@ def three_sentences(candidate: Candidate, *, is_interrupted: bool = False) -> tu
 
 
 def open_questions(candidate: Candidate) -> list[str]:
-    """Return sentences that name what the table says nothing about, and say if its runs were simulated."""
+    """Return sentences that name what the table says nothing about, what it depends on, and if it was simulated."""
     by_reason: dict[str, list[str]] = {}
     for row in candidate.rows:
         if row.verdict == NOT_TRIED:
