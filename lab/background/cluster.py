@@ -474,7 +474,8 @@ class Cluster:
             self.heal()
             self._ask({"do": "empty", "names": list(dict.fromkeys([self.plan.load.topic, *topics]))})
             return not any(self.messages(topic).read() for topic in topics)
-        except LabError:
+        except LabError as error:
+            Plain().line(f"The cluster could not be emptied, so it gets new nodes: {error}")
             return False
 
     def _programs_on(self, hosts: Sequence[str], action: str) -> tuple[Program, ...]:

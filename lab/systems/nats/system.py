@@ -63,7 +63,7 @@ FILE_STORE = "2GB"
 ON_ALL_SERVERS = "NATS chooses where a replica goes, so the stream must have one on every server"
 BATCH = 256
 STEP_DOWNS = 12
-LISTINGS = 20  # attempts to list the streams while the cluster elects its leader
+DELETIONS = 20  # attempts to delete the streams while leaders are elected
 REMOVAL_S = 0.5  # until the servers have usually applied a removal
 SYSTEM_LOGIN = {"user": "operator", "password": "brokerlab"}  # of the system account, which alone may remove a server
 RECORD_HEAD = struct.Struct("<IQQH")  # of a stored message: length, sequence number, time, length of the subject
@@ -153,17 +153,17 @@ class System:
         await request(node, f"STREAM.CREATE.{topic}", stream, timeout_s=2)
 
     async def delete_topics(self, node: Node) -> None:
-        """A stream's consumers are deleted with it. Buckets of keys and of objects are streams, too."""
-        async with await connect(node) as connection:
-            for _ in range(LISTINGS):  # a stream may have a new leader before the cluster has one
-                with contextlib.suppress(TimeoutError, nats.js.errors.ServiceUnavailableError):
-                    await connection.jetstream(timeout=1).streams_info()
-                    break
+        """A stream's consumers are deleted with it. Buckets of keys and of objects are streams, too. After a failover,
+        a stream without a leader may not confirm its deletion, and is in STREAM.NAMES but not in STREAM.LIST."""
+        for _ in range(DELETIONS):
+            try:
+                if not (names := (await request(node, "STREAM.NAMES", {}, timeout_s=2))["streams"]):
+                    return
+                for name in names:
+                    await request(node, f"STREAM.DELETE.{name}", None, timeout_s=2)
+            except (TimeoutError, RuntimeError, nats.errors.NoRespondersError):
                 await asyncio.sleep(1)
-            jetstream = connection.jetstream(timeout=10)
-            while streams := await jetstream.streams_info():
-                for stream in streams:
-                    await jetstream.delete_stream(str(stream.config.name))
+        raise TimeoutError("the cluster did not confirm that its streams are deleted")
 
     async def topics(self, node: Node) -> dict[str, str]:
         async with await connect(node) as connection:
@@ -321,12 +321,8 @@ class System:
 
 class Consumer:
     def __init__(self, connection: Connection, subscription: Any, batch: int, *, acknowledges: bool) -> None:
-        self.connection, self.subscription, self.batch, self.acknowledges = (
-            connection,
-            subscription,
-            batch,
-            acknowledges,
-        )
+        self.connection, self.subscription = connection, subscription
+        self.batch, self.acknowledges = batch, acknowledges
 
     async def receive(self, timeout_s: float) -> list[Delivery]:
         """A fetch also times out if no server answers, so the consumer's leader must confirm that nothing waits."""
@@ -565,12 +561,14 @@ def stream_and_servers(node: Node, topic: str) -> tuple[dict[str, Any], int]:
     return stream_in(report, topic)["config"], report.get("meta_cluster", {}).get("cluster_size", 1)
 
 
-async def request(node: Node, subject: str, body: Mapping[str, Any], timeout_s: float, **login: str) -> None:
-    """Call the JetStream API through one node."""
+async def request(node: Node, subject: str, body: Mapping[str, Any] | None, timeout_s: float, **login: str) -> Any:
+    """Call the JetStream API through one node, and return its answer."""
+    payload = b"" if body is None else json.dumps(body).encode()
     async with await connect(node, **login) as connection:
-        answer = await connection.request(f"$JS.API.{subject}", json.dumps(body).encode(), timeout=timeout_s)
-    if error := json.loads(answer.data).get("error"):
+        answer = json.loads((await connection.request(f"$JS.API.{subject}", payload, timeout=timeout_s)).data)
+    if error := answer.get("error"):
         raise RuntimeError(error["description"])
+    return answer
 
 
 async def connect_client(node: Node) -> Connection:

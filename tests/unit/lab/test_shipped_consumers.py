@@ -2,7 +2,7 @@
 
 import asyncio
 from types import SimpleNamespace
-from unittest.mock import AsyncMock, MagicMock, Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -131,12 +131,14 @@ def test_rabbitmq_takes_silence_for_empty_only_if_the_queue_serves_the_consumer(
             receive(*without_leader_or_cancelled)
 
 
-def test_nats_deletes_streams_once_the_cluster_has_elected_its_leader(monkeypatch):
-    streams = [SimpleNamespace(config=SimpleNamespace(name="orders"))]
-    jetstream, connection = AsyncMock(), MagicMock()
-    jetstream.streams_info.side_effect = [TIMEOUT, nats.nats.js.errors.ServiceUnavailableError, streams, streams, []]
-    connection.__aenter__.return_value = SimpleNamespace(jetstream=Mock(return_value=jetstream))
-    monkeypatch.setattr(nats, "connect", AsyncMock(return_value=connection))
+def test_nats_deletes_streams_until_the_cluster_lists_none(monkeypatch):
+    both, one, none = ({"streams": names} for names in (["orders", "bills"], ["bills"], None))
+    request = AsyncMock(side_effect=[TIMEOUT, RuntimeError("unavailable"), both, TIMEOUT, one, {}, none])
+    monkeypatch.setattr(nats, "request", request)
     monkeypatch.setattr(nats.asyncio, "sleep", AsyncMock())
     asyncio.run(nats.System().delete_topics(None))
-    jetstream.delete_stream.assert_awaited_once_with("orders")
+    subjects = [call.args[1] for call in request.await_args_list]
+    assert subjects[3:] == ["STREAM.DELETE.orders", "STREAM.NAMES", "STREAM.DELETE.bills", "STREAM.NAMES"]
+    request.side_effect = TIMEOUT
+    with pytest.raises(TimeoutError, match="did not confirm"):
+        asyncio.run(nats.System().delete_topics(None))
