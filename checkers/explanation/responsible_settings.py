@@ -8,10 +8,13 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Final
 
 from checkers.claims import Remedy
 from checkers.explanation.formatting import joined
 from checkers.history.meta import GroupMeta, Meta
+
+UNLIMITED: Final = str(2**63 - 1)  # how Java's servers write "never"
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,5 +71,8 @@ def missing_settings(meta: Meta, advice: Mapping[str, str]) -> tuple[str, dict[s
     settings that it did not have."""
     settings = meta.settings or {}
     change = {key: value for key, value in advice.items() if settings.get(key) != value}
-    values = [f"{key}={shlex.quote(settings[key])}" for key in change if key in settings]
+    present = {key: settings[key] for key in change if key in settings}
+    values = [
+        f"{key} is unlimited" if text == UNLIMITED else f"{key}={shlex.quote(text)}" for key, text in present.items()
+    ]
     return f" because {joined(values)}" if values else "", change

@@ -91,8 +91,7 @@ class CandidateRuns:
         upgrade_to: str | None = None,
     ) -> None:
         self.name = name
-        self.users, assumed = users_variant(configuration, load, is_upgraded=bool(upgrade_to))
-        self.configuration = replace(configuration, assumed=(*configuration.assumed, *assumed))
+        self.users, self.configuration = users_variant(configuration, load, is_upgraded=bool(upgrade_to))
         upgrade = (first_version(self.users.plan, upgrade_to), upgrade_to) if upgrade_to else None
         self.events: Sequence[Event] = events_of(self.users.target, upgrade)
         self.searches: dict[str, AdviceSearch] = {}

@@ -20,17 +20,16 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
     """Return the document. `links` has the relative path of each report."""
     candidates = assessment.candidates
     is_alone = len(candidates) == 1
-    title = f"What {phrases.heading(candidates[0])} survives" if is_alone else "Candidates side by side"
     blocks = [
-        f"# {markdown_cell(title)}",
-        f"**{markdown_cell(summary.verdict_text(assessment))}**",
+        f"# {markdown_cell(phrases.page_title(candidates))}",
+        f"**{markdown_cell(summary.headline(assessment))}**",
         _prose(summary.incompleteness(assessment)),
     ]
     if not is_alone and (tradeoffs := costs.tradeoffs(candidates)):
         blocks += [f"**{costs.TITLE}**", _table(costs.HEAD, tradeoffs), costs.METHOD]
     for candidate in candidates:
         blocks += [] if is_alone else [f"**{markdown_cell(f'{candidate.name}: {phrases.heading(candidate)}')}**"]
-        blocks.append(_items(summary.three_sentences(candidate, is_interrupted=assessment.is_interrupted)))
+        blocks.append(_items(summary.three_answers(candidate, is_interrupted=assessment.is_interrupted)))
         blocks += [f"> {_prose(text)}" for text in (*summary.open_questions(candidate), *candidate.notes)]
     blocks.append(_prose(phrases.conditions(assessment)))
     if not is_alone:
@@ -43,9 +42,12 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
         blocks += [] if is_alone else [f"## {markdown_cell(candidate.name)}"]
         blocks += _candidate(candidate, links, "##" if is_alone else "###")
     for name, losses, text in known_losses(assessment):
-        known = [(loss.what, loss.avoided_by or "none known", f"`lab run {loss.run}`", loss.source) for loss in losses]
+        known = [
+            (loss.what, ", ".join(loss.versions), loss.avoided_by or "none known", f"`lab run {loss.run}`", loss.source)
+            for loss in losses
+        ]
         blocks += [f"## Known losses of {markdown_cell(name)}", text]
-        blocks += [_table(("loss", "avoided by", "shown by", "source"), known)] if known else []
+        blocks += [_table(("loss", "seen in", "avoided by", "shown by", "source"), known)] if known else []
     blocks += [phrases.LEGEND, f"Made by {_code(assessment.command or 'lab assess')}."]
     return "\n\n".join(filter(None, blocks)) + "\n"
 
@@ -79,13 +81,15 @@ def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
 def _rows(rows: Sequence[Row], links: Links) -> Iterator[str]:
     """Yield the table, and below it what its cells have no room for."""
     cells, remarks = [], []
+    if shared := phrases.shared_promise(rows):
+        yield f"**{phrases.PROMISE}** {_prose(shared)}"
     for shown in map(phrases.shown_row, rows):
         row = shown.row
         result = f"**{shown.marked}**" if shown.tone == "invalid" else shown.marked
         run = [f"[report]({quote(links[row.report], errors='surrogateescape')})"] if row.report in links else []
         run += [_code(row.command, in_table=True)] if row.command else []
         cells.append((markdown_cell(row.title), result, *map(markdown_cell, shown.figures), " ".join(run)))
-        if text := " ".join(filter(None, (*shown.remarks, phrases.advice_text(row)))):
+        if text := " ".join(each for each in (*shown.remarks, phrases.advice_text(row)) if each not in ("", shared)):
             remarks.append(f"* **{markdown_cell(row.title)}.** {_prose(text)}")
     yield render_markdown(("event", "result", *phrases.FIGURES, "run"), cells)
     yield "\n".join(remarks)

@@ -1,5 +1,6 @@
 """The words for the rows and the advice of an assessment, which the screen, Markdown and the page share."""
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
@@ -13,11 +14,12 @@ Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]
 """The colour of a row. Only `valid` is green."""
 MARKS: Final[dict[Tone, str]] = {"valid": "✓", "unpromised": "~", "unknown": "?", "untried": "–", "invalid": "✗"}
 FIGURES: Final = ("lost", "oldest lost", "second copies", "producers stood still", "consumers stood still")
+PROMISE: Final = "What the settings promise:"
 LEGEND: Final = (
     "Lost messages had been acknowledged to their producer; the age of the oldest counts back from the event. Second "
     "copies are messages that are stored twice. Consumers stand still only while messages wait for them. A standstill "
     "“until healed” ended because the lab ended the fault. Each figure is that of one run, and the times in a cause "
-    "count from the beginning of that run."
+    "count from the beginning of that run. A range or “≤” gives the bounds that the recording of the run allows."
 )
 
 
@@ -72,6 +74,12 @@ def shown_row(row: Row) -> ShownRow:
     return ShownRow(row, tone, result, figures, tuple(dict.fromkeys(sentence(text) for text in remarks if text)))
 
 
+def shared_promise(rows: Sequence[Row]) -> str:
+    """Return the promise that several rows have, which a page says once above them; empty if there is none."""
+    promises = Counter(sentence(row.promise) for row in rows if row.promise)
+    return next((text for text, number in promises.most_common(1) if number > 1), "")
+
+
 def _result(row: Row) -> tuple[Tone, str]:
     if row.lost:
         return "invalid", "loses messages"
@@ -112,6 +120,15 @@ def standstill(interval: Interval | None, *, until_healed: bool = False) -> str:
 def heading(candidate: Candidate) -> str:
     """Return the system with its version and its shape: "Kafka 4.1.0, 3 brokers"."""
     return ", ".join(filter(None, (f"{candidate.title} {candidate.version}".strip(), candidate.shape)))
+
+
+def page_title(candidates: Sequence[Candidate]) -> str:
+    """Return the title of the page about these candidates."""
+    if len(candidates) == 1:
+        return f"{heading(candidates[0])}: what it survives"
+    systems = dict.fromkeys(each.title for each in candidates)
+    names = "" if len(systems) == len(candidates) else f": {listed(f'“{each.name}”' for each in candidates)}"
+    return f"{listed(systems)}{names} side by side"
 
 
 def conditions(assessment: Assessment) -> str:

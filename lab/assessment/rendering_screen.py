@@ -33,7 +33,7 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
     is_alone = len(candidates) == 1
     blocks = [_wrapped(summary.incompleteness(assessment), width)]
     for candidate in candidates:
-        answers = summary.three_sentences(candidate, is_interrupted=assessment.is_interrupted)
+        answers = summary.three_answers(candidate, is_interrupted=assessment.is_interrupted)
         texts = (*answers, *summary.open_questions(candidate), *candidate.notes)
         blocks.append([f"{candidate.name}: {phrases.heading(candidate)}", *_items(texts, width)])
     if not is_alone:
@@ -48,7 +48,10 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
             [f"{title}:", *_items(lines, width)] for title, lines in phrases.differences_from_files(candidate).items()
         ]
     for name, losses, text in known_losses(assessment):
-        items = [f"{loss.what.rstrip('.')}; avoided by: {loss.avoided_by or 'none known'}" for loss in losses]
+        items = [
+            f"{loss.what.rstrip('.')} (in {', '.join(loss.versions)}); avoided by: {loss.avoided_by or 'none known'}"
+            for loss in losses
+        ]
         blocks.append([*_wrapped(f"Known losses of {name}. {text}", width), *_items(items, width)])
     last = [*_wrapped(phrases.conditions(assessment), width), summary.verdict_text(assessment)]
     blocks.append([*last, *([f"page: {_near(assessment.page)}"] if assessment.page else [])])

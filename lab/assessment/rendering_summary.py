@@ -1,10 +1,11 @@
-"""The first lines of an assessment: three sentences for a reader who reads no table, and what was not found out."""
+"""The first lines of an assessment: three answers for a reader who reads no table, and what was not found out."""
 
+import re
 from collections.abc import Callable, Sequence
 from typing import Final
 
 from checkers.summary import Interval
-from lab.assessment.rendering_known_losses import losses_of_upgrade, unavoidable_text
+from lab.assessment.rendering_known_losses import unavoidable_text, upgrade_texts
 from lab.assessment.rendering_phrases import counted, listed, sentence
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Assessment, Candidate, Row
 from lab.stored.formatting import cell
@@ -16,9 +17,14 @@ NAMED: Final = 3
 def verdict_text(assessment: Assessment) -> str:
     """Return the verdict with its reason in a few words. A valid upgrade must not read as an approval of a version
     with a known loss."""
-    risky = listed(dict.fromkeys(each.upgrade_to for each in assessment.candidates if losses_of_upgrade(each)))
+    risky = listed(dict.fromkeys(each.upgrade_to for each in assessment.candidates if upgrade_texts(each)))
     warning = f"; but the upgrade to {risky} adds a known loss" if risky and assessment.verdict == VALID else ""
     return _verdict_of_events(assessment) + warning
+
+
+def headline(assessment: Assessment) -> str:
+    """Return the verdict for a page. Its readers do not know the lab, and take "invalid" for a test that went wrong."""
+    return sentence(re.sub(r"^(in)?valid: ", "", verdict_text(assessment))).removesuffix(".")
 
 
 def _verdict_of_events(assessment: Assessment) -> str:
@@ -46,10 +52,15 @@ def _losing_candidates(candidates: Sequence[Candidate]) -> str:
     """Return the end of a verdict about several candidates, which would otherwise seem to blame them all."""
     counts = [(each.name, sum(bool(row.lost) and not row.is_accepted for row in each.rows)) for each in candidates]
     losing = [f"“{name}” in {counted(count, 'event')}" for name, count in counts if count]
-    return f" by {listed(losing)}" if len(candidates) > 1 else ""
+    keeping = listed(f"“{each.name}”" for each in candidates if _has_kept_everything(each))
+    return f" by {listed(losing)}{keeping and f'; {keeping} lost none'}" if len(candidates) > 1 else ""
 
 
-def three_sentences(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:
+def _has_kept_everything(candidate: Candidate) -> bool:
+    return {row.verdict for row in candidate.rows if row.is_applicable} == {VALID}
+
+
+def three_answers(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:
     """Return what was lost, how long the service stood still, and what to do."""
     return _losses(candidate.rows), _standstills(candidate.rows), _what_to_do(candidate, is_interrupted)
 
@@ -63,11 +74,7 @@ def open_questions(candidate: Candidate) -> list[str]:
     lines = [f"Not tried: what happens {listed(events)}. {sentence(why)}".strip() for why, events in by_reason.items()]
     if undecided := [_when(row) for row in candidate.rows if row.verdict == UNKNOWN and not row.lost]:
         lines.append(f"Undecided: what happens {listed(undecided)}. The lab could neither prove nor exclude a loss.")
-    for loss in losses_of_upgrade(candidate):
-        known = f"A loss is known of {candidate.upgrade_to}, and not of {candidate.version}"
-        avoidance = f" It does not occur with {loss.avoided_by}." if loss.avoided_by else ""
-        shown = f"The verdict does not cover it; `lab run {loss.run}` shows it."
-        lines.append(f"{known}: {loss.what.rstrip('.')}.{avoidance} {shown}")
+    lines += upgrade_texts(candidate)
     lines += candidate.configuration.conditions
     if candidate.configuration.tables.get("simulated"):
         lines.append("These runs were simulated in virtual time; no real server, disk or network took part.")
@@ -118,26 +125,26 @@ def _standstills(rows: Sequence[Row]) -> str:
     # Consumers can only wait, too, while producers do.
     of_consumers = [row for row in rows if "producers" not in row.waited_for_healing or _never_ended(row)]
     consumers = _longest("consumers", of_consumers, lambda row: row.consumers_down_s)
-    text = "; ".join(filter(None, (producers, consumers))) or "how long the service stands still was not measured"
+    texts = [*producers, *consumers] or ["how long the service stands still was not measured"]
     if exceeding := sum(row.exceeds_downtime for row in rows):
-        text += f"; {counted(exceeding, 'event')} exceeded the allowed downtime"
-    if operated := sum(bool(row.operator) for row in rows):
-        text += f"; {counted(operated, 'event')} needed an operator, whom the lab played (add the time of yours)"
-    return sentence(text)
+        texts.append(f"{counted(exceeding, 'event')} exceeded the allowed downtime")
+    if operated := [row for row in rows if row.operator]:
+        texts.append(f"an operator has to act {_named(operated)}; the lab did so within seconds")
+    return " ".join(map(sentence, texts))
 
 
-def _longest(who: str, rows: Sequence[Row], interval_of: Callable[[Row], Interval | None]) -> str:
+def _longest(who: str, rows: Sequence[Row], interval_of: Callable[[Row], Interval | None]) -> list[str]:
     measured = [(interval, row) for row in rows if (interval := interval_of(row)) is not None]
     if endless := [row for interval, row in measured if interval[1] is None]:
-        return f"{who} stood still until the run ended {_named(endless)}"
+        return [f"{who} stood still until the run ended {_named(endless)}"]
     waiting = [row for _, row in measured if who in row.waited_for_healing]
-    clauses = [f"until the lab healed the fault {_named(waiting)}"] if waiting else []
+    events = _named(waiting, lambda row: f" ({cell(interval_of(row), ' s')} in all)")
+    texts = [f"{who} resumed only after the fault was over {events}"] if waiting else []
     if recovered := [(interval[1], row) for interval, row in measured if interval[1] and row not in waiting]:
         upper, row = max(recovered, key=lambda pair: pair[0])
-        clauses.append(f"for at most {cell(float(upper), ' s')} ({_when(row)})")
-    if not clauses:
-        return f"{who} never stood still" if measured else ""
-    return f"{who} stood still {', and otherwise '.join(clauses)}"
+        subject = "in the other events they" if waiting else who
+        texts.append(f"{subject} stood still for at most {cell(float(upper), ' s')} ({_when(row)})")
+    return texts or ([f"{who} never stood still"] if measured else [])
 
 
 def _never_ended(row: Row) -> bool:
@@ -164,7 +171,7 @@ def _what_to_do(candidate: Candidate, is_interrupted: bool) -> str:
         return "The lab advises changes only against losses; the table says what went wrong."
     if not candidate.rows or any(row.verdict != VALID for row in candidate.rows if row.is_applicable):
         return "These runs give no reason to change a setting, but they say nothing about the events without a result."
-    return "These runs give no reason to change a setting."
+    return "The events that were tried call for no change of a setting."
 
 
 def _effect_of_advice(candidate: Candidate) -> str:
@@ -190,7 +197,15 @@ def _effect_of_advice(candidate: Candidate) -> str:
     if candidate.latency_cost is not None:
         clauses.append(candidate.latency_cost.summary)
     objections = [f"About `{change.setting}`: {change.vendor}" for change in changes if change.vendor]
-    return " ".join([f"{'; '.join(clauses)}.", *objections])
+    return " ".join(filter(None, (f"{'; '.join(clauses)}.", *objections, _decision(candidate))))
+
+
+def _decision(candidate: Candidate) -> str:
+    """Return what the reader has to weigh, if advice with a drawback serves a single event."""
+    helped = [row for row in candidate.rows if row.needs_advice]
+    if len(helped) != 1 or len(candidate.rows) == 1 or not any(change.vendor for change in candidate.changes):
+        return ""
+    return f"These runs needed the change only {_when(helped[0])}: make it if your messages must survive that."
 
 
 def _named(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "") -> str:

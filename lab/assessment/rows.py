@@ -246,7 +246,10 @@ def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
         if fault is faults.get(CONSUMER) and outcome.redelivered and claims.redelivery_s:
             yield f"What a dead consumer held may wait for up to {claims.redelivery_s:.0f} s."
             if (outcome.consumer_rto_s or (0.0,))[0] > claims.redelivery_s + fault["lasted_s"]:
-                yield "The figure is that of the partition served last; a consumer may work off the others first."
+                yield (
+                    "The standstill is longer than that, since it lasts until every partition is read again, and a "
+                    "consumer may first work off the backlog of the others."
+                )
         if fault[PRODUCERS] == AFTER_HEAL and reaction.get(PRODUCERS):
             yield "Sends worked again during the fault, but some failed until its end; the figure counts those."
     if wait := _longest_processor_wait(faults):

@@ -1,6 +1,7 @@
 """A user's cluster with or without changed settings: its claims, and its plan for each event. Nothing runs here."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from typing import Any, Final
 
@@ -117,15 +118,16 @@ _ALL_TABLES: Final = (*_SETTING_TABLES, "topic", "client")
 
 def users_variant(
     configuration: Configuration, load: Mapping[str, Any], *, is_upgraded: bool = False
-) -> tuple[Variant, list[str]]:
-    """Return the user's cluster under the common load, and a sentence for each thing that the lab has assumed for it.
+) -> tuple[Variant, Configuration]:
+    """Return the user's cluster under the common load, and the configuration with what the lab has assumed for it.
 
     A cluster that `is_upgraded` keeps its idle features, since the other version has to read their files, too. A
     compose file is started once to learn its nodes. Raises PlanError and SetupError.
     """
     tables = dict(configuration.tables)
     tables["load"] = {**OWN_LOAD, **tables.get("load", {}), **load}
-    variant, assumed, no_consumers = Variant(tables), [], ""
+    variant, no_consumers = Variant(tables), ""
+    assumed, conditions = [*configuration.assumed], [*configuration.conditions]
     if variant.target.needs_operator:
         tables["cluster"] = {**BY_HAND, **tables["cluster"]}
     try:
@@ -147,6 +149,10 @@ def users_variant(
             f"Your consumer group exists and has stored its progress. The lab's is new, so it runs with {settings}; "
             "otherwise it would skip what is sent before it has joined."
         )
+        conditions.append(
+            f"One more loss is possible: without `{settings}`, a consumer group that has no stored progress skips the "
+            "messages that wait for it. Your files do not show that setting, so check your consumers."
+        )
     for feature in () if is_upgraded else product_of(variant.plan).idle_features(variant.plan):
         if variant.given_value(feature.setting) is None:
             tables = _with_settings(tables, {feature.setting: feature.off})
@@ -154,7 +160,8 @@ def users_variant(
                 f"The servers ran without {feature.name}, which the load does not use. On one machine its work would "
                 f"lengthen every standstill; `--set {feature.setting}={feature.on}` keeps it."
             )
-    return Variant(tables, no_consumers=no_consumers), assumed
+    completed = replace(configuration, assumed=tuple(assumed), conditions=tuple(conditions))
+    return Variant(tables, no_consumers=no_consumers), completed
 
 
 def _with_settings(tables: Mapping[str, Any], settings: Changes) -> dict[str, Any]:

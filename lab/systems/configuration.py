@@ -33,4 +33,4 @@ class Configuration:
     missing: str = ""
     """What this machine lacks to run the cluster of a user's files, such as its server."""
     conditions: Sequence[str] = ()
-    """Those assumptions that often do not hold and can reverse the verdict. They stand in the first lines."""
+    """What decides whether the verdict holds for the user, such as a doubtful assumption. It is in the first lines."""

@@ -1,5 +1,6 @@
 """A way in which a release of a system is known to lose acknowledged messages. The manual has the same tables."""
 
+import re
 from dataclasses import dataclass
 
 
@@ -12,6 +13,7 @@ class KnownLoss:
     run: str  # the arguments of `lab run` that show it
     avoided_by: str = ""  # empty if nothing is known to avoid it
     source: str = ""
+    is_default: bool = False  # the settings of `avoided_by` are the defaults of the system
 
     def fits(self, version: str) -> bool:
         """Return whether the loss is known of this version."""
@@ -19,3 +21,19 @@ class KnownLoss:
             version.startswith(known.removesuffix("x")) if known.endswith(".x") else version == known
             for known in self.versions
         )
+
+    @property
+    def sound_version(self) -> str:
+        """The version that avoids the loss; empty if the remedy is none or another."""
+        return "".join(re.findall(r"`--version (.+?)`", self.avoided_by))
+
+    def may_fit(self, version: str) -> bool:
+        """Return whether the loss is known of the same major version, and not known to end before this version or to
+        begin after it."""
+        tested, sound = _numbers(version), _numbers(self.sound_version)
+        seen = [numbers for numbers in map(_numbers, self.versions) if numbers[:1] == tested[:1]]
+        return any(not (numbers < sound <= tested or tested <= sound < numbers) for numbers in seen)
+
+
+def _numbers(version: str) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", version)))

@@ -18,6 +18,7 @@ KNOWN_LOSSES: Final = (
         "kafka-unclean",
         "`--set unclean.leader.election.enable=false`",
         "KIP-106",
+        is_default=True,
     ),
     KnownLoss(
         ("3.9.1",),
@@ -30,7 +31,7 @@ KNOWN_LOSSES: Final = (
         ("4.1.0",),
         "what a killed consumer held, since librdkafka had stored its offsets",
         "kafka-consumer-crash",
-        "`--set enable.auto.offset.store=false`",
+        "`--set enable.auto.offset.store=false` or `--client java`",
         "librdkafka #1122, #2609",
     ),
     KnownLoss(

@@ -8,12 +8,13 @@ import pytest
 from lab.assessment.assess import read_candidates
 from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
 from lab.assessment.rendering_phrases import shown_row
-from lab.assessment.rendering_summary import open_questions, three_sentences, verdict_text
+from lab.assessment.rendering_summary import open_questions, three_answers, verdict_text
 from lab.assessment.result import Advice, Change
 from lab.stored.spread import Spread
 from lab.systems.configuration import Origin
 from tests.assessments import (
     ACKS,
+    FLUSH,
     LOSING,
     LUCKY,
     SAFE,
@@ -91,14 +92,18 @@ def test_only_a_valid_row_that_the_settings_promise_is_green():
 def test_the_verdict_names_the_candidates_that_lost_and_the_downtime_that_was_kept():
     now, planned = candidate(LOSING, name="now"), candidate(SAFE, name="planned")
     assert verdict_text(assessment(now)) == "invalid: messages were lost"
-    assert verdict_text(assessment(planned, now)) == "invalid: messages were lost by “now” in 1 event"
+    assert (
+        verdict_text(assessment(planned, now)) == "invalid: messages were lost by “now” in 1 event; “planned” lost none"
+    )
+    for row in (UNDECIDED, UNTRIED, replace(LOSING, is_accepted=True)):
+        assert "lost none" not in verdict_text(assessment(candidate(SAFE, row), now))
     assert verdict_text(replace(assessment(planned), downtime_s=30.0)).endswith("no standstill exceeded 30 s")
 
 
 def test_an_accepted_loss_is_still_told():
     result = assessment(candidate(SAFE, replace(LOSING, is_accepted=True)))
     assert verdict_text(result) == "valid, apart from 1 accepted event"
-    assert "412 messages" in three_sentences(result.candidates[0])[0]
+    assert "412 messages" in three_answers(result.candidates[0])[0]
 
 
 @pytest.mark.parametrize(
@@ -118,19 +123,20 @@ def test_an_accepted_loss_is_still_told():
     ],
 )
 def test_the_first_sentence_claims_no_more_than_the_rows(rows, expected):
-    assert expected in three_sentences(candidate(*rows))[0]
+    assert expected in three_answers(candidate(*rows))[0]
 
 
 def test_a_standstill_without_an_end_is_worse_than_any_other():
     endless = replace(SAFE, producers_down_s=(2.0, None))
-    assert three_sentences(candidate(LOSING, endless))[1].startswith("Producers stood still until the run ended when a")
+    assert three_answers(candidate(LOSING, endless))[1].startswith("Producers stood still until the run ended when a")
 
 
 def test_a_standstill_that_ended_with_the_fault_is_not_told_as_a_recovery():
     healed = replace(UNSYNCED, producers_down_s=(60.0, 60.0), waited_for_healing=("producers",))
     assert shown_row(healed).figures[3] == "60.0 s, until healed"
-    assert three_sentences(candidate(LUCKY, healed))[1].startswith(
-        "Producers stood still until the lab healed the fault when all nodes lose power, and otherwise for at most 9.3"
+    assert three_answers(candidate(LUCKY, healed))[1].startswith(
+        "Producers resumed only after the fault was over when all nodes lose power (60.0 s in all). "
+        "In the other events they stood still for at most 9.3"
     )
 
 
@@ -158,9 +164,7 @@ def test_an_interrupted_search_for_advice_is_not_told_as_a_failed_one(render):
     ],
 )
 def test_advice_is_praised_only_as_far_as_its_table_goes(advised_rows, expected):
-    assert three_sentences(candidate(LOSING, UNSYNCED, changes=(ACKS,), advised_rows=advised_rows))[2].endswith(
-        expected
-    )
+    assert three_answers(candidate(LOSING, UNSYNCED, changes=(ACKS,), advised_rows=advised_rows))[2].endswith(expected)
 
 
 @pytest.mark.parametrize("text", ["<img src=x>\x1b[2J", "`<img src=x>", "a|b\n# <img src=x>"])
@@ -206,20 +210,58 @@ def test_an_upgrade_names_the_losses_that_only_the_new_version_has(render):
     nats = candidate(SAFE, system="nats", title="NATS", version="2.12.1")
     assert "nats-catch-up" not in render(assessment(nats))
     text = " ".join(render(assessment(replace(nats, upgrade_to="2.15.3"))).split())
-    assert text.count("A loss is known of 2.15.3, and not of 2.12.1") == 1, "a flipped bit harms both"
-    assert "It does not occur with version 2.14.10. The verdict does not cover it" in text
+    assert text.count("a loss is known of 2.15.3, and not of 2.12.1") == 1, "a flipped bit harms both"
+    assert "Consider 2.14.10 instead" in text
     assert "lab run nats-catch-up" in text
-    assert "Known losses of NATS 2.15.3" in text
-    assert "no message was lost; but the upgrade to 2.15.3 adds a known loss" in text
-    assert "1 loss of NATS 2.12.1 and 1 loss of NATS 2.15.3 without a remedy" in text
+    assert "Known losses of NATS 2.12.1 and 2.15.3" in text
+    assert "message was lost; but the upgrade to 2.15.3 adds a known loss" in text
+    assert "after one flipped bit on one node (NATS 2.12.1, 2.15.3)" in text
 
 
-@pytest.mark.parametrize(("of_topic", "is_set"), [({}, True), ({"unclean.leader.election.enable": "true"}, False)])
-def test_a_known_loss_says_if_the_user_has_its_remedy(of_topic, is_set):
-    kafka = candidate(SAFE)
-    tables = {"broker": {"unclean.leader.election.enable": False}, "topic": of_topic}
+UNCLEAN = "unclean.leader.election.enable"
+
+
+@pytest.mark.parametrize(
+    ("tables", "system", "remedies"),
+    [
+        ({}, "kafka", 1),
+        ({}, "compose.yml", 0),
+        ({"broker": {UNCLEAN: False}, "client": {"acks": "all"}}, "kafka", 2),
+        ({"broker": {UNCLEAN: False}, "topic": {UNCLEAN: "true"}}, "kafka", 0),
+        ({"broker": {f"topic.{UNCLEAN}": "true"}}, "kafka", 0),
+        ({"load": {"client": "java"}}, "kafka", 4),
+    ],
+)
+def test_a_known_loss_says_if_the_user_has_its_remedy(tables, system, remedies):
+    kafka = candidate(SAFE, system=system, server_system="kafka")
     text = render_markdown(assessment(replace(kafka, configuration=replace(kafka.configuration, tables=tables))))
-    assert text.count("already set in") == is_set
+    assert text.count("already so in") == remedies
+
+
+@pytest.mark.parametrize("render", [render_markdown, page_text])
+def test_a_page_begins_with_the_loss_and_says_a_promise_once(render):
+    text = render(assessment(candidate(LOSING, SAFE, LUCKY, replace(LUCKY, event="pause-leader"))))
+    assert "Messages were lost" in text
+    assert "invalid:" not in text
+    assert (text.count(LUCKY.promise), text.count(SAFE.promise)) == (1, 1)
+
+
+def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
+    one, two = (
+        three_answers(candidate(other, UNSYNCED, changes=(FLUSH,), advised_rows=(cured(UNSYNCED),)))[2]
+        for other in (SAFE, LOSING)
+    )
+    assert "needed the change only when all nodes lose power" in one
+    assert "needed the change only" not in two
+
+
+@pytest.mark.parametrize(("racks", "is_told"), [("abc", True), ("aaa", False)])
+def test_the_first_lines_name_the_racks_of_kafka(tmp_path, racks, is_told):
+    for number, rack in enumerate(racks):
+        lines = f"process.roles=broker,controller\nnode.id={number}\nlog.dirs=/data\nbroker.rack={rack}\n"
+        (tmp_path / f"server-{number}.properties").write_text(lines)
+    (configuration,) = read_candidates([tmp_path], None, None, [], None)
+    assert ["3 racks" in text for text in configuration.conditions] == [True] * is_told
 
 
 def test_the_first_lines_say_that_publisher_confirms_are_assumed(tmp_path):

@@ -111,6 +111,11 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
     if smaller := [f"{name}={value}" for name, value in SMALLER.items() if not reading.value(name)]:
         reading.assumed.append(f"To fit on one machine, the lab differs from Kafka's defaults: {', '.join(smaller)}.")
     _check_offsets_topic(reading)
+    if len(racks := {server.value("broker.rack") for server in servers if "broker" in _roles(server)} - {""}) > 1:
+        reading.conditions.append(
+            f"Your files put the brokers into {len(racks)} racks or zones (`broker.rack`), so all brokers lose power "
+            "at once only if these do. The events fail brokers, and none fails a rack."
+        )
 
 
 def _without_examples(reading: Reading, servers: Sequence[Part]) -> Sequence[Part]:

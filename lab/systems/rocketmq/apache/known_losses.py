@@ -17,6 +17,7 @@ KNOWN_LOSSES: Final = (
         "`transientStorePoolEnable` acknowledges from the process's memory.",
         "rocketmq/transient-store-pool",
         "`transientStorePoolEnable=false`",
+        is_default=True,
     ),
     KnownLoss(
         ("4.x", "5.x"),
@@ -53,7 +54,7 @@ KNOWN_LOSSES: Final = (
         "rocketmq/dledger-majority-killed",
     ),
     KnownLoss(
-        ("4.9.7",),
+        ("4.9.7", "5.5.1"),
         "DLedger reuses queue offsets after a power cut.",
         "power-loss --mode dledger --replicas 3 --rate 400 --system rocketmq --version 4.9.7 --time-limit 45s",
     ),
