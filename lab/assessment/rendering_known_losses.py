@@ -27,16 +27,21 @@ def known_losses(assessment: Assessment) -> list[tuple[str, list[KnownLoss], str
     return lists
 
 
-def unavoidable_text(assessment: Assessment) -> str:
-    """Return sentences for the first lines if a tested system has known losses that no setting avoids."""
-    texts = [
-        sentence(f"{loss.what.rstrip('.')} ({re.sub(r' [0-9].*', '', name)} {', '.join(loss.versions)})")
-        for name, losses, _ in known_losses(assessment)
-        for loss in losses
+def unavoidable_losses(assessment: Assessment) -> list[str]:
+    """Return a sentence for each known loss of the tested systems that no setting avoids."""
+    texts = (
+        sentence(f"{loss.what.rstrip('.')} ({candidate.title} {', '.join(loss.versions)})")
+        for candidate in assessment.candidates
+        for loss in _possible_losses(candidate)
         if not loss.avoided_by
-    ]
-    found = counted(len(texts), "loss", "losses")
-    return f"Other tests of the lab have shown {found} without a known remedy: {' '.join(texts)}" if texts else ""
+    )
+    return list(dict.fromkeys(texts))
+
+
+def losses_avoided_by_advice(candidate: Candidate) -> list[KnownLoss]:
+    """Return the known losses whose remedy has one of the advised settings."""
+    advised = {(_key(change.setting), change.value) for change in candidate.changes}
+    return [loss for loss in _possible_losses(candidate) if advised & _settings(loss).items()]
 
 
 def upgrade_texts(candidate: Candidate) -> list[str]:
@@ -60,6 +65,11 @@ def _losses_of_system(candidate: Candidate) -> Sequence[KnownLoss]:
     return product_named(candidate.server_system or candidate.system).known_losses()
 
 
+def _possible_losses(candidate: Candidate) -> list[KnownLoss]:
+    versions = (candidate.version, candidate.upgrade_to)
+    return [loss for loss in _losses_of_system(candidate) if any(map(loss.may_fit, versions))]
+
+
 def _meaning(shown: int, total: int) -> str:
     text = (
         "The lab has reproduced these losses, some only with other settings than yours. A version in which a loss was "
@@ -75,17 +85,33 @@ def _remedy(loss: KnownLoss, candidates: Sequence[Candidate]) -> str:
     """Return what avoids a loss without the lab's options, and which candidates have those settings already."""
     text = re.sub(r"`--version (.+?)`", r"version \1", loss.avoided_by.replace("--set ", ""))
     text = text.replace("`--client java`", "the Java client")
-    having = [f"“{each.name}”" for each in candidates if _has_remedy(each, loss)]
-    return f"{text} (already so in {listed(having)})" if having else text
+    having = listed(f"“{each.name}”" for each in candidates if _has_remedy(each, loss))
+    remarks = [f"already so in {having}"] if having else []
+    for each in candidates:
+        lacking = _lacking(each, loss)
+        if 0 < len(lacking) < len(_settings(loss)):
+            remarks.append(f"“{each.name}” still lacks {listed(f'`{key}`' for key in lacking)}")
+    return f"{text} ({'; '.join(remarks)})" if remarks else text
 
 
 def _has_remedy(candidate: Candidate, loss: KnownLoss) -> bool:
-    if f"`--client {candidate.configuration.tables.get('load', {}).get('client')}`" in loss.avoided_by:
-        return True
-    settings = re.findall(r"`(?:--set )?(?:client\.|topic\.)?([\w.-]+)=(.+?)`", loss.avoided_by)
-    given = [(_values(candidate, key), value) for key, value in settings]
-    has_default = loss.is_default and candidate.server_system in ("", candidate.system)  # not of a compose file
-    return bool(given) and all(values == {value} if values else has_default for values, value in given)
+    client = candidate.configuration.tables.get("load", {}).get("client")
+    return f"`--client {client}`" in loss.avoided_by or (bool(_settings(loss)) and not _lacking(candidate, loss))
+
+
+def _lacking(candidate: Candidate, loss: KnownLoss) -> list[str]:
+    """Return the keys of a remedy that the candidate is not known to have. A compose file's are in no table."""
+    has_defaults = loss.is_default and candidate.server_system in ("", candidate.system)
+    given = {key: (_values(candidate, key), value) for key, value in _settings(loss).items()}
+    return [key for key, (values, value) in given.items() if values != {value} and (values or not has_defaults)]
+
+
+def _settings(loss: KnownLoss) -> dict[str, str]:
+    return {_key(name): value for name, value in re.findall(r"`(?:--set )?([\w.-]+)=(.+?)`", loss.avoided_by)}
+
+
+def _key(setting: str) -> str:
+    return setting.removeprefix("client.").removeprefix("topic.")
 
 
 def _values(candidate: Candidate, key: str) -> set[str]:

@@ -26,11 +26,14 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
         _prose(summary.incompleteness(assessment)),
     ]
     if not is_alone and (tradeoffs := costs.tradeoffs(candidates)):
-        blocks += [f"**{costs.TITLE}**", _table(costs.HEAD, tradeoffs), costs.METHOD]
+        blocks += [f"**{costs.TITLE}**", _table(costs.head(candidates), tradeoffs), costs.method(candidates)]
     for candidate in candidates:
         blocks += [] if is_alone else [f"**{markdown_cell(f'{candidate.name}: {phrases.heading(candidate)}')}**"]
         blocks.append(_items(summary.three_answers(candidate, is_interrupted=assessment.is_interrupted)))
-        blocks += [f"> {_prose(text)}" for text in (*summary.open_questions(candidate), *candidate.notes)]
+        cautions = (*summary.open_questions(candidate), *summary.own_notes(assessment, candidate))
+        blocks += [f"> {_prose(text)}" for text in cautions]
+    for title, texts in summary.closing_lists(assessment).items():
+        blocks += [f"**{title}**", _items(texts)]
     blocks.append(_prose(phrases.conditions(assessment)))
     if not is_alone:
         rows = [

@@ -34,12 +34,15 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
     blocks = [_wrapped(summary.incompleteness(assessment), width)]
     for candidate in candidates:
         answers = summary.three_answers(candidate, is_interrupted=assessment.is_interrupted)
-        texts = (*answers, *summary.open_questions(candidate), *candidate.notes)
+        texts = (*answers, *summary.open_questions(candidate), *summary.own_notes(assessment, candidate))
         blocks.append([f"{candidate.name}: {phrases.heading(candidate)}", *_items(texts, width)])
+    blocks += [[f"{title}:", *_items(lines, width)] for title, lines in summary.closing_lists(assessment).items()]
     if not is_alone:
         blocks.append(_side_by_side(candidates))
         if tradeoffs := costs.tradeoffs(candidates):
-            blocks.append([*render_columns([costs.HEAD, *tradeoffs]), *_wrapped(costs.METHOD, width)])
+            blocks.append(
+                [*render_columns([costs.head(candidates), *tradeoffs]), *_wrapped(costs.method(candidates), width)]
+            )
     for candidate in candidates:
         blocks.append([] if is_alone else [f"== {candidate.name}: {phrases.heading(candidate)}"])
         blocks += [_table(candidate.rows, width), [line for row in candidate.rows for line in _details(row, width)]]

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from checkers.summary import Interval
-from lab.assessment.rendering_known_losses import unavoidable_text, upgrade_texts
+from lab.assessment.rendering_known_losses import losses_avoided_by_advice, unavoidable_losses, upgrade_texts
 from lab.assessment.rendering_phrases import counted, listed, sentence
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Assessment, Candidate, Row
 from lab.stored.formatting import cell
@@ -31,7 +31,7 @@ def _verdict_of_events(assessment: Assessment) -> str:
     counting = [row for row in assessment.rows if not row.is_accepted]
     if assessment.verdict == INVALID:
         if any(row.lost for row in counting):
-            return f"invalid: messages were lost{_losing_candidates(assessment.candidates)}"
+            return f"invalid: messages were lost {_where_lost(assessment.candidates)}"
         if any(row.never_recovered for row in counting):
             return "invalid: the cluster did not recover"
         if any(row.verdict == INVALID for row in counting):
@@ -48,12 +48,18 @@ def _verdict_of_events(assessment: Assessment) -> str:
     return "valid: no message was lost"
 
 
-def _losing_candidates(candidates: Sequence[Candidate]) -> str:
-    """Return the end of a verdict about several candidates, which would otherwise seem to blame them all."""
-    counts = [(each.name, sum(bool(row.lost) and not row.is_accepted for row in each.rows)) for each in candidates]
-    losing = [f"“{name}” in {counted(count, 'event')}" for name, count in counts if count]
+def _where_lost(candidates: Sequence[Candidate]) -> str:
+    """Return the end of a verdict, which would otherwise seem to blame all events and all candidates."""
+    names: dict[str, list[str]] = {}
+    for candidate in candidates:
+        if rows := [row for row in candidate.rows if row.lost and not row.is_accepted]:
+            where = f"in {len(rows)} events" if len(rows) > 1 else f"in 1 event ({_when(rows[0])})"
+            names.setdefault(where, []).append(f"“{candidate.name}”")
+    if len(candidates) == 1:
+        return "".join(names)
+    losing = ", and ".join(f"by {listed(who)} {where}" for where, who in names.items())
     keeping = listed(f"“{each.name}”" for each in candidates if _has_kept_everything(each))
-    return f" by {listed(losing)}{keeping and f'; {keeping} lost none'}" if len(candidates) > 1 else ""
+    return f"{losing}; {keeping} lost none" if keeping else losing
 
 
 def _has_kept_everything(candidate: Candidate) -> bool:
@@ -82,12 +88,32 @@ def open_questions(candidate: Candidate) -> list[str]:
 
 
 def incompleteness(assessment: Assessment) -> str:
-    """Return sentences if the assessment was interrupted, has only some of the events, or leaves out known losses."""
+    """Return sentences if the assessment was interrupted or has only some of the events."""
     sentences = ["The assessment was interrupted; the same command continues it."] if assessment.is_interrupted else []
     if omitted := assessment.omitted_events:
         others = f"{counted(len(omitted), 'other')} {'was' if len(omitted) == 1 else 'were'}"
-        sentences.append(f"The events were picked with --only; {others} not tried, and may lose messages.")
-    return " ".join(filter(None, (*sentences, unavoidable_text(assessment))))
+        sentences.append(f"The events were picked with --only; {others} not tried, and may lose messages:")
+        sentences.append(f"{', '.join(omitted)}.")
+    return " ".join(sentences)
+
+
+def own_notes(assessment: Assessment, candidate: Candidate) -> list[str]:
+    """Return the notes of a candidate without those that `closing_lists` has."""
+    return [text for text in candidate.notes if text not in _shared_notes(assessment)]
+
+
+def closing_lists(assessment: Assessment) -> dict[str, list[str]]:
+    """Return by their headings the lists that follow the first lines of the last candidate."""
+    lists = {
+        "For all candidates": _shared_notes(assessment),
+        "Known losses without a remedy, from other tests of the lab": unavoidable_losses(assessment),
+    }
+    return {title: texts for title, texts in lists.items() if texts}
+
+
+def _shared_notes(assessment: Assessment) -> list[str]:
+    notes = [candidate.notes for candidate in assessment.candidates]
+    return [text for text in notes[0] if all(text in each for each in notes)] if len(notes) > 1 else []
 
 
 def _losses(rows: Sequence[Row]) -> str:
@@ -122,9 +148,7 @@ def _losses(rows: Sequence[Row]) -> str:
 
 def _standstills(rows: Sequence[Row]) -> str:
     producers = _longest("producers", rows, lambda row: row.producers_down_s)
-    # Consumers can only wait, too, while producers do.
-    of_consumers = [row for row in rows if "producers" not in row.waited_for_healing or _never_ended(row)]
-    consumers = _longest("consumers", of_consumers, lambda row: row.consumers_down_s)
+    consumers = _longest("consumers", rows, lambda row: row.consumers_down_s)
     texts = [*producers, *consumers] or ["how long the service stands still was not measured"]
     if exceeding := sum(row.exceeds_downtime for row in rows):
         texts.append(f"{counted(exceeding, 'event')} exceeded the allowed downtime")
@@ -138,17 +162,13 @@ def _longest(who: str, rows: Sequence[Row], interval_of: Callable[[Row], Interva
     if endless := [row for interval, row in measured if interval[1] is None]:
         return [f"{who} stood still until the run ended {_named(endless)}"]
     waiting = [row for _, row in measured if who in row.waited_for_healing]
-    events = _named(waiting, lambda row: f" ({cell(interval_of(row), ' s')} in all)")
-    texts = [f"{who} resumed only after the fault was over {events}"] if waiting else []
+    events = _named(waiting, lambda row: f" (a standstill of {cell(interval_of(row), ' s')})")
+    texts = [f"{events}, {who} resume only after the fault has ended"] if waiting else []
     if recovered := [(interval[1], row) for interval, row in measured if interval[1] and row not in waiting]:
         upper, row = max(recovered, key=lambda pair: pair[0])
         subject = "in the other events they" if waiting else who
         texts.append(f"{subject} stood still for at most {cell(float(upper), ' s')} ({_when(row)})")
     return texts or ([f"{who} never stood still"] if measured else [])
-
-
-def _never_ended(row: Row) -> bool:
-    return row.consumers_down_s is not None and row.consumers_down_s[1] is None
 
 
 def _what_to_do(candidate: Candidate, is_interrupted: bool) -> str:
@@ -164,9 +184,10 @@ def _what_to_do(candidate: Candidate, is_interrupted: bool) -> str:
     if any(change.edit for change in untried):
         what = listed(dict.fromkeys(f"`{change}`" for change in untried))
         return f"The lab advises {what}, but cannot edit your files to try it."
+    if any(row.advice for row in losing):
+        return "The lab has confirmed no change yet; the table says why."
     if losing:
-        has_searched = any(row.advice for row in losing)
-        return "The lab has confirmed no change yet; the table says why." if has_searched else "No advice was sought."
+        return "No advice was sought. A setting may avoid this, so repeat the command without --no-advice."
     if any(row.verdict == INVALID or row.exceeds_downtime for row in candidate.rows):
         return "The lab advises changes only against losses; the table says what went wrong."
     if not candidate.rows or any(row.verdict != VALID for row in candidate.rows if row.is_applicable):
@@ -197,15 +218,19 @@ def _effect_of_advice(candidate: Candidate) -> str:
     if candidate.latency_cost is not None:
         clauses.append(candidate.latency_cost.summary)
     objections = [f"About `{change.setting}`: {change.vendor}" for change in changes if change.vendor]
-    return " ".join(filter(None, (f"{'; '.join(clauses)}.", *objections, _decision(candidate))))
+    decision = _decision(candidate) if objections and not still_losing and not unproven else ""
+    return " ".join(filter(None, (f"{'; '.join(clauses)}.", *objections, decision)))
 
 
 def _decision(candidate: Candidate) -> str:
-    """Return what the reader has to weigh, if advice with a drawback serves a single event."""
+    """Return what the reader has to weigh, if confirmed advice with a drawback serves a single event."""
     helped = [row for row in candidate.rows if row.needs_advice]
-    if len(helped) != 1 or len(candidate.rows) == 1 or not any(change.vendor for change in candidate.changes):
+    if len(helped) != 1 or len(candidate.rows) == 1:
         return ""
-    return f"These runs needed the change only {_when(helped[0])}: make it if your messages must survive that."
+    text = f"These runs needed the change only {_when(helped[0])}: make it if your messages must survive that."
+    if known := losses_avoided_by_advice(candidate):
+        text += f" It is also the remedy for {len(known)} of the known losses below."
+    return text
 
 
 def _named(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "") -> str:

@@ -29,13 +29,25 @@ def tradeoffs(candidates: Sequence[Candidate]) -> list[tuple[str, ...]]:
             cost = candidate.latency_cost
             latency = [] if cost is None else [each.second for each in cost.differences]
             table.append(_line(f"{candidate.name} with the advice", candidate.advised_rows, latency))
-    return table
+    return [line[: len(head(candidates))] for line in table]
+
+
+def head(candidates: Sequence[Candidate]) -> tuple[str, ...]:
+    """Return the names of the columns; those of the latency only if it was measured."""
+    return HEAD if method(candidates) else HEAD[: -len(SEND_FIGURES)]
+
+
+def method(candidates: Sequence[Candidate]) -> str:
+    """Return how the latency was measured; empty if it was not."""
+    return METHOD if any(candidate.latency or candidate.latency_cost for candidate in candidates) else ""
 
 
 def _line(name: str, rows: Sequence[Row], latency: Sequence[Spread]) -> tuple[str, ...]:
     results = Counter(_result(row) for row in rows if row.is_applicable)
     clauses = [f"{result} in {counted(number, 'event')}" for result, number in sorted(results.items())]
-    return name, ", ".join(clauses), *map(str, latency or [Spread(())] * len(SEND_FIGURES))
+    operated = sum(bool(row.operator) for row in rows)
+    operator = f"; needs an operator in {operated}" if operated else ""
+    return name, ", ".join(clauses) + operator, *map(str, latency or [Spread(())] * len(SEND_FIGURES))
 
 
 def _result(row: Row) -> str:

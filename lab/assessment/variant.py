@@ -149,8 +149,9 @@ def users_variant(
             f"Your consumer group exists and has stored its progress. The lab's is new, so it runs with {settings}; "
             "otherwise it would skip what is sent before it has joined."
         )
+        of_client = settings.replace("client.", "")
         conditions.append(
-            f"One more loss is possible: without `{settings}`, a consumer group that has no stored progress skips the "
+            f"No event shows this loss: without `{of_client}`, a consumer group that has no stored progress skips the "
             "messages that wait for it. Your files do not show that setting, so check your consumers."
         )
     for feature in () if is_upgraded else product_of(variant.plan).idle_features(variant.plan):

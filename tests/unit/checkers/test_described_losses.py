@@ -13,12 +13,12 @@ ADVICE = {"to_sync": {"sync": "always"}, "to_copy": {"acks": "all"}}
 SENDS = "0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@5"
 
 
-def story(copies=2, flush="ASYNC_FLUSH", described=ADVICE):
+def story(copies=2, flush="ASYNC_FLUSH", described=ADVICE, sync="2m"):
     group = {"nodes": NODES, "copies": copies, "flush": flush, "role": "", "elects": "majority"}
     told = Story(
         groups={GROUP: group},
         described=described,
-        settings={"sync": "2m", "acks": "1"},
+        settings={"sync": sync, "acks": "1"},
         started={"command": "lab run mine.toml"},
     )
     told.events[0].value["mode"] = "dledger"
@@ -53,6 +53,10 @@ def test_not_synced_and_the_power_was_cut(targets, whose):
     assert f"not yet synced to disk when the power of {whose} went" in why
     assert "because sync=2m" in why
     assert advice == "lab run mine.toml --set sync=always --seed 7"
+
+
+def test_the_largest_number_of_java_is_called_unlimited():
+    assert "because sync is unlimited" in explained(struck(story(sync="9223372036854775807"), "power", NODES))[0]
 
 
 @pytest.mark.parametrize(("log", "is_blamed"), [("t1:a", True), ("t1:a 5:t1:b", False)])

@@ -91,10 +91,11 @@ def test_only_a_valid_row_that_the_settings_promise_is_green():
 
 def test_the_verdict_names_the_candidates_that_lost_and_the_downtime_that_was_kept():
     now, planned = candidate(LOSING, name="now"), candidate(SAFE, name="planned")
-    assert verdict_text(assessment(now)) == "invalid: messages were lost"
-    assert (
-        verdict_text(assessment(planned, now)) == "invalid: messages were lost by “now” in 1 event; “planned” lost none"
-    )
+    where = "in 1 event (when the leader is cut off from the other nodes)"
+    assert verdict_text(assessment(now)) == f"invalid: messages were lost {where}"
+    assert verdict_text(assessment(planned, now)).endswith(f"lost by “now” {where}; “planned” lost none")
+    three = assessment(candidate(LOSING, UNSYNCED, name="old"), now, replace(now, name="new"))
+    assert verdict_text(three).endswith(f"lost by “old” in 2 events, and by “now” and “new” {where}")
     for row in (UNDECIDED, UNTRIED, replace(LOSING, is_accepted=True)):
         assert "lost none" not in verdict_text(assessment(candidate(SAFE, row), now))
     assert verdict_text(replace(assessment(planned), downtime_s=30.0)).endswith("no standstill exceeded 30 s")
@@ -135,9 +136,11 @@ def test_a_standstill_that_ended_with_the_fault_is_not_told_as_a_recovery():
     healed = replace(UNSYNCED, producers_down_s=(60.0, 60.0), waited_for_healing=("producers",))
     assert shown_row(healed).figures[3] == "60.0 s, until healed"
     assert three_answers(candidate(LUCKY, healed))[1].startswith(
-        "Producers resumed only after the fault was over when all nodes lose power (60.0 s in all). "
+        "When all nodes lose power (a standstill of 60.0 s), producers resume only after the fault has ended. "
         "In the other events they stood still for at most 9.3"
     )
+    longest = replace(healed, consumers_down_s=(70.0, 70.0))
+    assert "Consumers stood still for at most 70.0 s" in three_answers(candidate(LUCKY, longest))[1]
 
 
 @every_form
@@ -248,11 +251,29 @@ def test_a_page_begins_with_the_loss_and_says_a_promise_once(render):
 
 def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
     one, two = (
-        three_answers(candidate(other, UNSYNCED, changes=(FLUSH,), advised_rows=(cured(UNSYNCED),)))[2]
+        three_answers(candidate(other, UNSYNCED, changes=(FLUSH,), advised_rows=(cured(other), cured(UNSYNCED))))[2]
         for other in (SAFE, LOSING)
     )
     assert "needed the change only when all nodes lose power" in one
     assert "needed the change only" not in two
+    assert "known losses" not in one
+    older = candidate(SAFE, UNSYNCED, version="3.9.1", changes=(FLUSH,), advised_rows=(SAFE, cured(UNSYNCED)))
+    assert three_answers(older)[2].endswith("It is also the remedy for 1 of the known losses below.")
+    assert "make it" not in three_answers(replace(older, advised_rows=older.rows))[2]
+
+
+def test_half_of_a_remedy_is_not_told_as_the_remedy():
+    apache = candidate(SAFE, system="rocketmq", version="5.5.1")
+    configuration = replace(apache.configuration, tables={"broker": {"allAckInSyncStateSet": True}})
+    text = render_markdown(assessment(replace(apache, configuration=configuration)))
+    assert "`minInSyncReplicas=2` (“conf” still lacks `minInSyncReplicas`)" in text
+
+
+@every_form
+def test_a_note_of_all_candidates_stands_once(render):
+    text = render(assessment(candidate(SAFE, notes=("Of both.", "Of one.")), candidate(SAFE, notes=("Of both.",))))
+    assert (text.count("Of both."), text.count("Of one.")) == (1, 1)
+    assert text.index("Of one.") < text.index("For all candidates") < text.index("Of both.")
 
 
 @pytest.mark.parametrize(("racks", "is_told"), [("abc", True), ("aaa", False)])
@@ -279,3 +300,11 @@ def test_candidates_side_by_side_have_their_results_beside_their_latency(render)
     assert "a loss in 2 events, no loss in 1 event, no loss but no promise in 1 event, no result in 2 events" in text
     assert "conf with the advice" in text
     assert "7.2 ms" in text
+
+
+@every_form
+def test_a_comparison_without_latencies_has_no_columns_for_them_and_names_an_operator(render):
+    by_hand = candidate(replace(SAFE, operator="The lab promoted a node."), name="other")
+    text = render(assessment(replace(advised(), latency_cost=None), by_hand))
+    assert "no loss in 1 event; needs an operator in 1" in text
+    assert "send: median" not in text

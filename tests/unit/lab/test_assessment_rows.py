@@ -7,6 +7,7 @@ import pytest
 from checkers.claims import Claims
 from checkers.summary import Cause
 from lab.assessment.events import EVENTS, Target
+from lab.assessment.rendering_phrases import shown_row
 from lab.assessment.rows import new_copies_text, row_of, what_got_worse, why_nothing_at_risk
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
@@ -125,3 +126,17 @@ def test_a_restart_says_how_the_nodes_were_stopped():
     outcome = replace(SURVIVED, examined={"faults": {"roll.1": FAULT | {"roll": "roll"}}, "failed sends": 21})
     assert row_of(EVENT["restart"], Claims(), outcome, "", None).notes[1].startswith("21 sends failed")
     assert not row().notes
+
+
+@pytest.mark.parametrize(("standstill_s", "is_explained"), [(55.0, False), (89.0, True)])
+def test_a_standstill_beyond_the_timer_of_a_dead_consumer_is_explained(standstill_s, is_explained):
+    outcome = replace(SURVIVED, redelivered=80, consumer_rto_s=(standstill_s, standstill_s))
+    notes = row("consumer", outcome, Claims(redelivery_s=51.0)).notes
+    assert ("until every partition is read again" in notes[-1]) is is_explained
+
+
+@pytest.mark.parametrize(("lost", "reaches_back"), [(20, False), (150, True)])
+def test_the_age_of_a_loss_says_if_the_run_had_no_older_messages(lost, reaches_back):
+    cause = Cause("taken-over", "lost", lost, ("leader",), (0.0, 3.0), 0, {})
+    shown = shown_row(row(outcome=replace(SURVIVED, verdict="invalid", lost=lost, causes=(cause,))))
+    assert ("the beginning of the run" in shown.other_figures[0]) is reaches_back
