@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 import numpy as np
 
@@ -11,6 +12,7 @@ from checkers.explanation.loss_times import LossTimes, loss_times, surviving_sen
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.leaderships import Leadership, leaderships
+from checkers.facts.message_order import IN_FLIGHT_NS
 from checkers.history.columns import Int, Mask
 
 Leaders = Sequence[tuple[Leadership, Leadership | None]]
@@ -115,7 +117,16 @@ def _holders(facts: Facts, group: str, rows: Int, is_displaced: Mask) -> list[tu
     sent, answered = time[sends.invoked[rows]], time[sends.returned[rows]]
     fits = (sends.offset[rows] >= 0) & ~is_displaced
     served = np.where(fits, sent, _previous_survivors(facts, rows))
-    return [_leaders_at(leaders, *one) for one in zip(sent.tolist(), answered.tolist(), served.tolist(), strict=True)]
+    prolonged = [(_with_last_answers(one, later), later) for one, later in leaders]
+    columns = zip(is_displaced.tolist(), sent.tolist(), answered.tolist(), served.tolist(), strict=True)
+    return [_leaders_at(prolonged if displaced else leaders, *times) for displaced, *times in columns]
+
+
+def _with_last_answers(leader: Leadership, later: Leadership | None) -> Leadership:
+    """Return a leadership, prolonged if it went on beside the next one. Such a node may report that it is deposed a
+    moment before it stops acknowledging, as a broker of Kafka does."""
+    is_deposed = later is not None and later.first <= leader.last
+    return replace(leader, before=leader.before + IN_FLIGHT_NS) if is_deposed else leader
 
 
 def _previous_survivors(facts: Facts, rows: Int) -> Int:

@@ -89,6 +89,19 @@ def test_a_deposed_leader_that_acknowledges_after_the_healing_is_named(last_s, i
     assert ("The separation ended at 8.0 s, and broker-a-0 still went on acknowledging." in why) == is_told
 
 
+@pytest.mark.parametrize(("last_s", "unknown"), [(9.1, 0), (12, 1)])
+def test_a_deposed_leader_may_acknowledge_just_after_it_has_called_itself_a_follower(last_s, unknown):
+    story = PartitionedStory(1, 2).load(1, 2).at(3).cut("inject", *BROKERS[:2]).load(4, 6.5, 7)
+    story.at(8).cut("heal", *BROKERS[:2]).at(9).ask().load(last_s).at(13).forget(0, range(2, 6), BROKERS[1]).ask()
+    for event in (event for event in story.events if event.f == "status"):
+        if event.value["node"] == BROKERS[1] and event.time > 6e9:
+            event.value |= {"role": "leader", "serving": True, "leader": BROKERS[1]}
+        elif event.time >= 9e9:
+            event.value |= {"role": "follower", "serving": False, "leader": BROKERS[1]}
+    counts = {name: messages for name, messages, _ in causes(story.load(14))}
+    assert (counts["taken-over"], counts.get("unknown", 0)) == (4 - unknown, unknown)
+
+
 @pytest.mark.parametrize(("leader", "state"), [(0, "not yet synced"), (1, "not yet replicated or not yet synced")])
 def test_a_new_leader_may_have_lacked_what_the_old_one_had_synced(leader, state):
     story = unsynced(3).load(1, 2, 3).strike("power", BROKERS, 4).heal("power", 5)
