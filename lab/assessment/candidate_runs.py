@@ -165,6 +165,7 @@ class CandidateRuns:
             product_of(plan).server_system(plan),
             self._upgrade_to,
             self.latency,
+            plan.cluster.mode or "",
         )
 
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:

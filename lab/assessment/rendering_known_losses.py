@@ -48,9 +48,10 @@ def upgrade_texts(candidate: Candidate) -> list[str]:
     """Return sentences about each loss that is known of the version after an upgrade, and not of the one before."""
     texts = []
     for loss in _losses_of_system(candidate) if candidate.upgrade_to else ():
-        if loss.fits(candidate.upgrade_to) and not loss.fits(candidate.version):
+        if _is_added_by_upgrade(loss, candidate):
+            seen = candidate.upgrade_to if loss.fits(candidate.upgrade_to) else listed(loss.versions)
             text = (
-                f"Before you upgrade: a loss is known of {candidate.upgrade_to}, and not of {candidate.version}: "
+                f"Before you upgrade: a loss is known of {seen}, and not of {candidate.version}: "
                 f"{loss.what.rstrip('.')}. These events do not cover it; `lab run {loss.run}` shows it."
             )
             if sound := loss.sound_version:
@@ -61,13 +62,20 @@ def upgrade_texts(candidate: Candidate) -> list[str]:
     return texts
 
 
+def _is_added_by_upgrade(loss: KnownLoss, candidate: Candidate) -> bool:
+    """A version that avoids the loss tells which others have it; otherwise only those count in which it was seen."""
+    has_loss = loss.may_fit if loss.sound_version else loss.fits
+    return has_loss(candidate.upgrade_to) and not has_loss(candidate.version)
+
+
 def _losses_of_system(candidate: Candidate) -> Sequence[KnownLoss]:
     return product_named(candidate.server_system or candidate.system).known_losses()
 
 
 def _possible_losses(candidate: Candidate) -> list[KnownLoss]:
     versions = (candidate.version, candidate.upgrade_to)
-    return [loss for loss in _losses_of_system(candidate) if any(map(loss.may_fit, versions))]
+    of_mode = (loss for loss in _losses_of_system(candidate) if not candidate.mode or loss.mode in ("", candidate.mode))
+    return [loss for loss in of_mode if any(map(loss.may_fit, versions))]
 
 
 def _meaning(shown: int, total: int) -> str:
@@ -77,18 +85,20 @@ def _meaning(shown: int, total: int) -> str:
     )
     text = text if shown else "The lab's list has no loss of this version, which does not mean that it has none."
     if others := total - shown:
-        text += f" The lab's manual also lists {counted(others, 'loss', 'losses')} of other versions."
+        text += f" The lab's manual also lists {counted(others, 'loss', 'losses')} seen in other versions"
+        text += ", which yours may have, too."
     return text
 
 
 def _remedy(loss: KnownLoss, candidates: Sequence[Candidate]) -> str:
-    """Return what avoids a loss without the lab's options, and which candidates have those settings already."""
+    """Return what avoids a loss without the lab's options, and which candidates have those settings already. That is
+    said only for a version in which the remedy was tried, since older ones may ignore it."""
     text = re.sub(r"`--version (.+?)`", r"version \1", loss.avoided_by.replace("--set ", ""))
     text = text.replace("`--client java`", "the Java client")
-    having = listed(f"“{each.name}”" for each in candidates if _has_remedy(each, loss))
+    having = listed(f"“{each.name}”" for each in candidates if loss.fits(each.version) and _has_remedy(each, loss))
     remarks = [f"already so in {having}"] if having else []
     for each in candidates:
-        lacking = _lacking(each, loss)
+        lacking = [key for key in _lacking(each, loss) if not _values(each, key)]  # another value may be stricter
         if 0 < len(lacking) < len(_settings(loss)):
             remarks.append(f"“{each.name}” still lacks {listed(f'`{key}`' for key in lacking)}")
     return f"{text} ({'; '.join(remarks)})" if remarks else text

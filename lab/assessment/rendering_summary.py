@@ -225,11 +225,12 @@ def _effect_of_advice(candidate: Candidate) -> str:
 def _decision(candidate: Candidate) -> str:
     """Return what the reader has to weigh, if confirmed advice with a drawback serves a single event."""
     helped = [row for row in candidate.rows if row.needs_advice]
-    if len(helped) != 1 or len(candidate.rows) == 1:
+    others = [row for row in candidate.rows if row.is_applicable and not row.needs_advice]
+    if len(helped) != 1 or not others or not all(row.is_promised for row in others):
         return ""
     text = f"These runs needed the change only {_when(helped[0])}: make it if your messages must survive that."
     if known := losses_avoided_by_advice(candidate):
-        text += f" It is also the remedy for {len(known)} of the known losses below."
+        text += f" It is the remedy for {len(known)} of the known losses below."
     return text
 
 

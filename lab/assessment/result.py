@@ -162,6 +162,7 @@ class Candidate:
     server_system: str = ""  # of a compose file: the system of its servers, as plans name it
     upgrade_to: str = ""  # the version of the events upgrade and rollback
     latency: tuple[Spread, ...] = ()  # with the user's settings: the median and the 99th percentile of sends
+    mode: str = ""  # of a system that has several: "dledger"
 
     @property
     def verdict(self) -> str:

@@ -247,8 +247,8 @@ def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
             yield f"What a dead consumer held may wait for up to {claims.redelivery_s:.0f} s."
             if (outcome.consumer_rto_s or (0.0,))[0] > claims.redelivery_s + fault["lasted_s"]:
                 yield (
-                    "The standstill is longer than that, since it lasts until every partition is read again, and a "
-                    "consumer may first work off the backlog of the others."
+                    "The standstill was longer than that. With several partitions, it counts until every partition is "
+                    "read again, and a consumer may first work off the backlog of the others."
                 )
         if fault[PRODUCERS] == AFTER_HEAL and reaction.get(PRODUCERS):
             yield "Sends worked again during the fault, but some failed until its end; the figure counts those."

@@ -14,6 +14,7 @@ class KnownLoss:
     avoided_by: str = ""  # empty if nothing is known to avoid it
     source: str = ""
     is_default: bool = False  # the settings of `avoided_by` are the defaults of the system
+    mode: str = ""  # the only mode of the system that has the loss
 
     def fits(self, version: str) -> bool:
         """Return whether the loss is known of this version."""

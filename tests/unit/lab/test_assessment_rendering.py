@@ -8,7 +8,7 @@ import pytest
 from lab.assessment.assess import read_candidates
 from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
 from lab.assessment.rendering_phrases import shown_row
-from lab.assessment.rendering_summary import open_questions, three_answers, verdict_text
+from lab.assessment.rendering_summary import closing_lists, open_questions, three_answers, verdict_text
 from lab.assessment.result import Advice, Change
 from lab.stored.spread import Spread
 from lab.systems.configuration import Origin
@@ -257,9 +257,30 @@ def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
     assert "needed the change only when all nodes lose power" in one
     assert "needed the change only" not in two
     assert "known losses" not in one
+    lucky = candidate(LUCKY, UNSYNCED, changes=(FLUSH,), advised_rows=(LUCKY, cured(UNSYNCED)))
+    assert "needed the change only" not in three_answers(lucky)[2]
     older = candidate(SAFE, UNSYNCED, version="3.9.1", changes=(FLUSH,), advised_rows=(SAFE, cured(UNSYNCED)))
-    assert three_answers(older)[2].endswith("It is also the remedy for 1 of the known losses below.")
+    assert three_answers(older)[2].endswith("It is the remedy for 1 of the known losses below.")
     assert "make it" not in three_answers(replace(older, advised_rows=older.rows))[2]
+
+
+@pytest.mark.parametrize(("version", "is_told"), [("2.12.1", True), ("2.10.22", False)])
+def test_a_remedy_counts_only_in_a_version_in_which_it_was_tried(version, is_told):
+    nats = candidate(SAFE, system="nats", version=version)
+    configuration = replace(nats.configuration, tables={"broker": {"sync_interval": "always"}})
+    assert ("already so" in render_markdown(assessment(replace(nats, configuration=configuration)))) is is_told
+
+
+@pytest.mark.parametrize(("version", "upgrade_to", "warns"), [("2.12.1", "2.15.1", True), ("2.15.1", "2.15.4", False)])
+def test_an_upgrade_to_an_untested_version_within_a_regression_warns(version, upgrade_to, warns):
+    nats = candidate(SAFE, system="nats", version=version, upgrade_to=upgrade_to)
+    assert ("adds a known loss" in verdict_text(assessment(nats))) is warns
+
+
+@pytest.mark.parametrize("mode", ["master-slave", "dledger"])
+def test_the_first_lines_have_no_known_loss_of_another_mode(mode):
+    (texts,) = closing_lists(assessment(candidate(SAFE, system="rocketmq", version="5.5.1", mode=mode))).values()
+    assert any("DLedger" in text for text in texts) is (mode == "dledger")
 
 
 def test_half_of_a_remedy_is_not_told_as_the_remedy():

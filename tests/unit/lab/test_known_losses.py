@@ -27,7 +27,8 @@ def test_the_manual_and_the_products_list_the_same_losses():
         manual[name] = [loss_of(*row) for row in table_below(f"{name}.md", "Known losses")]
     manual["rocketmq"] = [loss_of(*row) for row in table_below("rocketmq.md", "Acknowledged messages are lost")]
     for name in ENTRIES:
-        assert [replace(loss, is_default=False) for loss in product_named(name).known_losses()] == manual[name]
+        losses = product_named(name).known_losses()
+        assert [replace(loss, is_default=False, mode="") for loss in losses] == manual[name]
 
 
 def test_a_loss_fits_only_the_versions_in_which_it_was_seen():

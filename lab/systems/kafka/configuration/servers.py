@@ -114,7 +114,7 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
     if len(racks := {server.value("broker.rack") for server in servers if "broker" in _roles(server)} - {""}) > 1:
         reading.conditions.append(
             f"Your files put the brokers into {len(racks)} racks or zones (`broker.rack`), so all brokers lose power "
-            "at once only if these do. The events fail brokers, and none fails a rack."
+            "at once only if these do. The events choose brokers without regard to their racks."
         )
 
 

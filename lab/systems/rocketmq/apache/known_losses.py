@@ -11,6 +11,7 @@ KNOWN_LOSSES: Final = (
         "With controllers, an isolated master goes on acknowledging.",
         "rocketmq/controller-as-shipped",
         "`allAckInSyncStateSet=true`, `minInSyncReplicas=2`",
+        mode="controller",
     ),
     KnownLoss(
         ("5.3.3",),
@@ -42,6 +43,7 @@ KNOWN_LOSSES: Final = (
         "With controllers, waiting sends get `SEND_OK` when the last slave drops out, in spite of "
         "`minInSyncReplicas=2`.",
         "rocketmq/controller-lone-master",
+        mode="controller",
     ),
     KnownLoss(
         ("5.5.1",),
@@ -52,10 +54,12 @@ KNOWN_LOSSES: Final = (
         ("5.3.3", "5.5.0"),
         "DLedger reuses queue offsets after two of three members were killed.",
         "rocketmq/dledger-majority-killed",
+        mode="dledger",
     ),
     KnownLoss(
         ("4.9.7", "5.5.1"),
         "DLedger reuses queue offsets after a power cut.",
         "power-loss --mode dledger --replicas 3 --rate 400 --system rocketmq --version 4.9.7 --time-limit 45s",
+        mode="dledger",
     ),
 )
