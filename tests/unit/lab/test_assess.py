@@ -358,6 +358,7 @@ def test_a_valid_repetition_does_not_hide_that_the_cluster_was_not_ready_before(
 
 def test_the_first_lines_name_the_setting_that_the_lab_gave_its_new_consumer_group(runs):
     text = Path("mine.py").read_text().replace('"flush": "false"}', '"flush": "false", "start": "end"}', 1)
+    text = text.replace("    def program(", "    def consumer(self, nodes, topic, group, name): ...\n    def program(")
     of_consumers = 'redelivery_s=1.0, to_keep_progress={"start": "first"}, '
     Path("mine.py").write_text(text.replace("all_in_sync=waits", f"{of_consumers}all_in_sync=waits"))
     Path("set.toml").write_text(Path("now.toml").read_text() + 'start = "first"\n')
