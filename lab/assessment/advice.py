@@ -13,7 +13,7 @@ from checkers.claims import Claims
 from checkers.explanation.formatting import joined
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
-from lab.assessment.rows import lost_in, needs_advice
+from lab.assessment.rows import lost_in, needs_advice, reason_of
 from lab.assessment.variant import Changes, Variant
 from lab.errors import PlanError
 from lab.stored.outcome import Outcome
@@ -101,6 +101,8 @@ class AdviceSearch:
         harm = "loss" if lost_in(self._outcome) else "outage"
         if self._trials:
             text = f"No known setting avoids this {harm}. {self._failures_text()}"
+            if lost_in(last := self._trials[-1].outcome):  # its cause says why the setting is not enough
+                text += f" In that run: {reason_of(last)}"
             return Advice((), text, False, True, *_run_of(self._trials[-1]))
         if self.event.is_promised(self._users.claims):
             text = f"The settings already promise to survive this, so the {harm} is a defect of the system."

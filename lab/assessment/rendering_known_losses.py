@@ -74,7 +74,7 @@ def _losses_of_system(candidate: Candidate) -> Sequence[KnownLoss]:
 
 def _possible_losses(candidate: Candidate) -> list[KnownLoss]:
     versions = (candidate.version, candidate.upgrade_to)
-    of_mode = (loss for loss in _losses_of_system(candidate) if not candidate.mode or loss.mode in ("", candidate.mode))
+    of_mode = (loss for loss in _losses_of_system(candidate) if loss.fits_mode(candidate.mode))
     return [loss for loss in of_mode if any(map(loss.may_fit, versions))]
 
 
@@ -105,6 +105,8 @@ def _remedy(loss: KnownLoss, candidates: Sequence[Candidate]) -> str:
 
 
 def _has_remedy(candidate: Candidate, loss: KnownLoss) -> bool:
+    if not loss.fits_mode(candidate.mode):
+        return False
     client = candidate.configuration.tables.get("load", {}).get("client")
     return f"`--client {client}`" in loss.avoided_by or (bool(_settings(loss)) and not _lacking(candidate, loss))
 

@@ -59,7 +59,15 @@ def _where_lost(candidates: Sequence[Candidate]) -> str:
         return "".join(names)
     losing = ", and ".join(f"by {listed(who)} {where}" for where, who in names.items())
     keeping = listed(f"“{each.name}”" for each in candidates if _has_kept_everything(each))
-    return f"{losing}; {keeping} lost none" if keeping else losing
+    failing = listed(f"“{each.name}”" for each in candidates if _fails_without_loss(each))
+    return "; ".join(
+        filter(None, (losing, failing and f"{failing} failed a check", keeping and f"{keeping} lost none"))
+    )
+
+
+def _fails_without_loss(candidate: Candidate) -> bool:
+    counting = [row for row in candidate.rows if not row.is_accepted]
+    return any(row.verdict == INVALID for row in counting) and not any(row.lost for row in counting)
 
 
 def _has_kept_everything(candidate: Candidate) -> bool:
@@ -213,8 +221,9 @@ def _effect_of_advice(candidate: Candidate) -> str:
     if unproven:
         clauses.append(f"the advice is not confirmed {_named(unproven)}")
     if worse := [row for row in candidate.rows if row.event in candidate.worse]:
-        how = candidate.worse[worse[0].event].removeprefix("With the advice").strip(",. ")
-        clauses.append(f"but the result got worse {_named(worse)}{f' (one run: {how})' if len(worse) == 1 else ''}")
+        ways = dict.fromkeys(candidate.worse[row.event].removeprefix("With the advice").strip(",. ") for row in worse)
+        how = f" (one run{' each' if len(worse) > 1 else ''}: {'; '.join(ways)})" if len(ways) <= NAMED else ""
+        clauses.append(f"but the result got worse {_named(worse)}{how}")
     if candidate.latency_cost is not None:
         clauses.append(candidate.latency_cost.summary)
     objections = [f"About `{change.setting}`: {change.vendor}" for change in changes if change.vendor]

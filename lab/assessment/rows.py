@@ -148,7 +148,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         event.name,
         event.title,
         cast(RowVerdict, outcome.verdict),
-        reason="" if is_valid else _reason(outcome),
+        reason="" if is_valid else reason_of(outcome),
         acknowledged=outcome.acknowledged,
         lost=None if outcome.lost is None else lost,
         lost_age_s=(max(ages), max(ages)) if ages else None if outcome.causes else outcome.rpo_s,
@@ -174,7 +174,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
     return row if downtime_s is None else _with_downtime(row, faults, downtime_s)
 
 
-def _reason(outcome: Outcome) -> str:
+def reason_of(outcome: Outcome) -> str:
     """Return the first sentences of a verdict, without those that say what the row's figures say."""
     causes = [text for text in outcome.why[1:] if not _ASIDES.match(text) and not _BESIDE_A_LOSS.match(text)]
     if not lost_in(outcome) or not causes:

@@ -14,7 +14,7 @@ class KnownLoss:
     avoided_by: str = ""  # empty if nothing is known to avoid it
     source: str = ""
     is_default: bool = False  # the settings of `avoided_by` are the defaults of the system
-    mode: str = ""  # the only mode of the system that has the loss
+    mode: str = ""  # the only mode of the system of which the loss and its remedy are known
 
     def fits(self, version: str) -> bool:
         """Return whether the loss is known of this version."""
@@ -22,6 +22,10 @@ class KnownLoss:
             version.startswith(known.removesuffix("x")) if known.endswith(".x") else version == known
             for known in self.versions
         )
+
+    def fits_mode(self, mode: str) -> bool:
+        """Return whether the entry is about a cluster in this mode, which is empty if it is not known."""
+        return not mode or self.mode in ("", mode)
 
     @property
     def sound_version(self) -> str:

@@ -94,6 +94,7 @@ def test_the_verdict_names_the_candidates_that_lost_and_the_downtime_that_was_ke
     where = "in 1 event (when the leader is cut off from the other nodes)"
     assert verdict_text(assessment(now)) == f"invalid: messages were lost {where}"
     assert verdict_text(assessment(planned, now)).endswith(f"lost by “now” {where}; “planned” lost none")
+    assert verdict_text(assessment(now, candidate(replace(LOSING, lost=0)))).endswith("; “conf” failed a check")
     three = assessment(candidate(LOSING, UNSYNCED, name="old"), now, replace(now, name="new"))
     assert verdict_text(three).endswith(f"lost by “old” in 2 events, and by “now” and “new” {where}")
     for row in (UNDECIDED, UNTRIED, replace(LOSING, is_accepted=True)):
@@ -281,6 +282,20 @@ def test_an_upgrade_to_an_untested_version_within_a_regression_warns(version, up
 def test_the_first_lines_have_no_known_loss_of_another_mode(mode):
     (texts,) = closing_lists(assessment(candidate(SAFE, system="rocketmq", version="5.5.1", mode=mode))).values()
     assert any("DLedger" in text for text in texts) is (mode == "dledger")
+
+
+@pytest.mark.parametrize("mode", ["master-slave", "controller"])
+def test_a_remedy_counts_only_in_its_mode(mode):
+    apache = candidate(SAFE, system="rocketmq", version="5.5.1", mode=mode)
+    configuration = replace(apache.configuration, tables={"broker": {"flushDiskType": "SYNC_FLUSH"}})
+    text = render_markdown(assessment(replace(apache, configuration=configuration)))
+    assert ("already so" in text) is (mode == "master-slave")
+
+
+def test_the_first_lines_say_how_several_events_got_worse():
+    worse = dict.fromkeys((LOSING.event, UNSYNCED.event), "With the advice, sends stop.")
+    result = candidate(LOSING, UNSYNCED, changes=(ACKS,), advised_rows=(cured(LOSING), cured(UNSYNCED)), worse=worse)
+    assert three_answers(result)[2].endswith("(one run each: sends stop).")
 
 
 def test_half_of_a_remedy_is_not_told_as_the_remedy():

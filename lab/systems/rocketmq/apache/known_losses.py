@@ -25,7 +25,8 @@ KNOWN_LOSSES: Final = (
         "A power cut of all brokers takes what the slave had confirmed.",
         "power-loss --system rocketmq --version 4.9.7 --set brokerRole=SYNC_MASTER "
         "--set flushDiskType=ASYNC_FLUSH --time-limit 40s",
-        "`flushDiskType=SYNC_FLUSH`",
+        "`flushDiskType=SYNC_FLUSH`, but not with controllers or DLedger",
+        mode="master-slave",
     ),
     KnownLoss(
         ("4.x", "5.x"),
