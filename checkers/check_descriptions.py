@@ -124,7 +124,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         "required",
         {
             "committed-divergence": "Two replicas differ below the commit position.",
-            "matching-violation": "Two different records have the same position and term.",
+            "matching-violation": "Two replicas have different records at the same position and term.",
             "prefix-violation": "Two logs agree in a record and differ before it.",
             "commit-beyond-end": "A commit position lies beyond the end of the log.",
             "truncated-commit": "Committed records are gone, or a later term replaced them.",

@@ -178,7 +178,7 @@ def successor(facts: Facts, loss: Loss, after: int | None = None) -> Successor |
         return None
     first = int(answers[np.argmin(time[sends.returned[answers]])])
     node = node_of(facts, int(sends.node[first]))
-    kept_by_holder = _kept_by(facts, loss.holder) & ~later
+    kept_by_holder = _kept_by(facts, loss.holder) & ~later & ~_only_on_other_replicas(facts, loss.group, node)
     if not node or not _ends_before_the_loss(
         facts, loss, kept_by_holder, answered_later, answered_later & _answered_by(facts, node), later
     ):
@@ -278,6 +278,16 @@ def _is_beyond(facts: Facts, loss: Loss, queue: int, end: int, kept_by_holder: M
 def _kept_by(facts: Facts, node: str) -> Mask:
     """Return a mask of the sends that a node acknowledged with an offset, and whose messages survived."""
     return _answered_by(facts, node) & mask_of(surviving_sends(facts), len(facts.history.sends))
+
+
+def _only_on_other_replicas(facts: Facts, group: str, node: str) -> Mask:
+    """Return a mask of the sends whose messages another replica has in the end, and this node's whole log lacks. They
+    may have survived on a replica that diverged, so they do not tell where the log of this node ended."""
+    values, dumps = facts.history.sends.value, facts.replicas.final.get(group, ())
+    own = next((dump for dump in dumps if dump.node == node and dump.problem is None), None)
+    if own is None:
+        return np.zeros(len(values), dtype=bool)
+    return np.isin(values, np.setdiff1d(np.concatenate([dump.value for dump in dumps]), own.value))
 
 
 def only_other_replica(facts: Facts, loss: Loss, nodes: Sequence[str], fault: Window) -> Successor | None:

@@ -280,10 +280,8 @@ def _compare_epochs(facts: Facts, left: Dump, right: Dump, pair: str, findings: 
             continue
         known = not raft or (epoch.id and other.id)
         if (known and epoch.id != other.id) or epoch.start != other.start:
-            text = (
-                f"{pair} know epoch {term_text(epoch.number)} as {epoch.id} from {epoch.start} and as {other.id} from "
-                f"{other.start}"
-            )
+            views = (f"{f'as {one.id} ' if one.id else ''}from {one.start}" for one in (epoch, other))
+            text = f"{pair} know epoch {term_text(epoch.number)} {' and '.join(views)}"
             offsets = (epoch.start, other.start)
             _report(findings, "term-table-mismatch", Severity.VIOLATION, text, left.group, offsets, left, right)
 
