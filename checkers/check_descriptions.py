@@ -130,7 +130,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "truncated-commit": "Committed records are gone, or a later term replaced them.",
             "hole": "A log has a gap.",
             "bad-checksum": "A record does not match its checksum.",
-            "term-table-mismatch": "The table of terms contradicts the records of its log.",
+            "term-table-mismatch": "A replica's table of terms contradicts its log or another replica.",
             "unreconciled-tail": "The ends of logs differ after the recovery; a note if a replica only lags.",
             "different-content": "Two replicas list different messages; undecided if they had not become equal.",
             "index-mismatch": "The index of a queue points to the wrong record, or to none.",
@@ -195,9 +195,9 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         {
             "dirty-read": "The final log has another message at the {position} that a reader saw.",
             "vanished-read": "The final log has no message at the {position} that a reader saw.",
-            "unacked-dirty-read": "As dirty-read, unacknowledged; a note after a promotion or a lost store, and after "
-            "any fault if a system file does not claim `reads_committed`.",
-            "unacked-vanished-read": "As vanished-read, unacknowledged; a note in the same cases.",
+            "unacked-dirty-read": "A reader saw an unacknowledged message that was replaced; a note after a promotion "
+            "or a lost store, and after any fault if a system file does not claim `reads_committed`.",
+            "unacked-vanished-read": "A reader saw an unacknowledged message that is gone; a note in the same cases.",
         },
     ),
     "registers-linearizable": Description(

@@ -178,12 +178,15 @@ def successor(facts: Facts, loss: Loss, after: int | None = None) -> Successor |
         return None
     first = int(answers[np.argmin(time[sends.returned[answers]])])
     node = node_of(facts, int(sends.node[first]))
-    kept_by_holder = _kept_by(facts, loss.holder) & ~later & ~_only_on_other_replicas(facts, loss.group, node)
+    kept_by_holder = _kept_by(facts, loss.holder) & ~later
+    first_answer = int(time[sends.returned[first]])
+    if node == loss.holder and not proven_faults(facts, TAKES_COPIES, [node], first_answer):
+        kept_by_holder &= ~_only_on_other_replicas(facts, loss.group, node)
     if not node or not _ends_before_the_loss(
         facts, loss, kept_by_holder, answered_later, answered_later & _answered_by(facts, node), later
     ):
         return None
-    return _successor_from(facts, node, int(time[sends.returned[first]]))
+    return _successor_from(facts, node, first_answer)
 
 
 def since_first_report(facts: Facts, loss: Loss, next_leader: Successor) -> Successor:

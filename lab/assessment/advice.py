@@ -13,7 +13,7 @@ from checkers.claims import Claims
 from checkers.explanation.formatting import joined
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
-from lab.assessment.rows import lost_in, needs_advice, reason_of
+from lab.assessment.rows import findings_of, lost_in, needs_advice, reason_of
 from lab.assessment.variant import Changes, Variant
 from lab.errors import PlanError
 from lab.stored.outcome import Outcome
@@ -86,7 +86,8 @@ class AdviceSearch:
         elif not self.event.is_promised(self._users.changed(last.changes).claims):
             sentences.append("No known setting makes the system promise this, so a loss may only be rarer.")
         if last.avoids_loss and last.outcome.verdict == INVALID:
-            sentences.append(f"That run failed another check: {' '.join(last.outcome.why[1:2])}")
+            findings = findings_of(last.outcome) or last.outcome.why[1:2]
+            sentences.append(f"That run failed another check: {'; '.join(findings)}")
         changes = tuple(describe(key, value) for key, value in last.changes.items())
         return Advice(changes, " ".join(filter(None, sentences)), last.avoids_loss, False, *_run_of(last))
 

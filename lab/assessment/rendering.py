@@ -9,6 +9,7 @@ from markupsafe import Markup, escape
 from checkers.report.escaping import template_text
 from checkers.safe_files import replace_file
 from lab.assessment import rendering_phrases, rendering_summary, rendering_tradeoffs
+from lab.assessment.rendering_comparison import comparisons
 from lab.assessment.rendering_known_losses import known_losses
 from lab.assessment.rendering_markdown import markdown_text
 from lab.assessment.rendering_privacy import forwardable
@@ -47,6 +48,7 @@ def render_html(assessment: Assessment, folder: Path = Path()) -> bytes:
         links=_links(assessment, folder),
         phrases=rendering_phrases,
         summary=rendering_summary,
+        comparisons=comparisons,
         costs=rendering_tradeoffs,
         known_losses=known_losses,
         prose=_prose,

@@ -47,7 +47,7 @@ def losses_avoided_by_advice(candidate: Candidate) -> list[KnownLoss]:
 def upgrade_texts(candidate: Candidate) -> list[str]:
     """Return sentences about each loss that is known of the version after an upgrade, and not of the one before."""
     texts = []
-    for loss in _losses_of_system(candidate) if candidate.upgrade_to else ():
+    for loss in _possible_losses(candidate) if candidate.upgrade_to else ():
         if _is_added_by_upgrade(loss, candidate):
             seen = candidate.upgrade_to if loss.fits(candidate.upgrade_to) else listed(loss.versions)
             text = (
@@ -96,12 +96,7 @@ def _remedy(loss: KnownLoss, candidates: Sequence[Candidate]) -> str:
     text = re.sub(r"`--version (.+?)`", r"version \1", loss.avoided_by.replace("--set ", ""))
     text = text.replace("`--client java`", "the Java client")
     having = listed(f"“{each.name}”" for each in candidates if loss.fits(each.version) and _has_remedy(each, loss))
-    remarks = [f"already so in {having}"] if having else []
-    for each in candidates:
-        lacking = [key for key in _lacking(each, loss) if not _values(each, key)]  # another value may be stricter
-        if 0 < len(lacking) < len(_settings(loss)):
-            remarks.append(f"“{each.name}” still lacks {listed(f'`{key}`' for key in lacking)}")
-    return f"{text} ({'; '.join(remarks)})" if remarks else text
+    return f"{text} (already so in {having})" if having else text
 
 
 def _has_remedy(candidate: Candidate, loss: KnownLoss) -> bool:

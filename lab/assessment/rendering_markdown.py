@@ -9,6 +9,7 @@ from checkers.report.text_tables import render_markdown
 from lab.assessment import rendering_phrases as phrases
 from lab.assessment import rendering_summary as summary
 from lab.assessment import rendering_tradeoffs as costs
+from lab.assessment.rendering_comparison import comparisons
 from lab.assessment.rendering_known_losses import known_losses
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING
@@ -24,6 +25,7 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
         f"# {markdown_cell(phrases.page_title(candidates))}",
         f"**{markdown_cell(summary.headline(assessment))}**",
         _prose(summary.incompleteness(assessment)),
+        _items(comparisons(assessment)),
     ]
     if not is_alone and (tradeoffs := costs.tradeoffs(candidates)):
         blocks += [f"**{costs.TITLE}**", _table(costs.head(candidates), tradeoffs), costs.method(candidates)]

@@ -1,7 +1,7 @@
 """The words for the rows and the advice of an assessment, which the screen, Markdown and the page share."""
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
@@ -14,6 +14,8 @@ Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]
 """The colour of a row. Only `valid` is green."""
 MARKS: Final[dict[Tone, str]] = {"valid": "✓", "unpromised": "~", "unknown": "?", "untried": "–", "invalid": "✗"}
 FIGURES: Final = ("lost", "oldest lost", "second copies", "producers stood still", "consumers stood still")
+NAMED: Final = 3
+"""The most events or settings that one sentence names."""
 PROMISE: Final = "What the settings promise:"
 LEGEND: Final = (
     "Lost messages had been acknowledged to their producer; the age of the oldest counts back from the event. Second "
@@ -202,6 +204,18 @@ def differences_from_files(candidate: Candidate) -> dict[str, Sequence[str]]:
         "Left out": configuration.left_out,
     }
     return {title: lines for title, lines in lists.items() if lines}
+
+
+def named_events(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "") -> str:
+    """Return the events of the first rows as clauses, each followed by its `detail`, and the number of the others."""
+    named = rows if len(rows) <= NAMED else rows[: NAMED - 1]
+    more = [f"in {len(rows) - len(named)} more events"] if len(named) < len(rows) else []
+    return listed([*(when(row) + detail(row) for row in named), *more])
+
+
+def when(row: Row) -> str:
+    """Return the event of a row as a clause: "when the leader is killed"."""
+    return f"when {row.title[:1].lower()}{row.title[1:]}"
 
 
 def sentence(text: str) -> str:

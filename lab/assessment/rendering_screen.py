@@ -10,6 +10,7 @@ from checkers.report.text_tables import render_columns
 from lab.assessment import rendering_phrases as phrases
 from lab.assessment import rendering_summary as summary
 from lab.assessment import rendering_tradeoffs as costs
+from lab.assessment.rendering_comparison import comparisons
 from lab.assessment.rendering_known_losses import known_losses
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING
@@ -38,7 +39,7 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
         blocks.append([f"{candidate.name}: {phrases.heading(candidate)}", *_items(texts, width)])
     blocks += [[f"{title}:", *_items(lines, width)] for title, lines in summary.closing_lists(assessment).items()]
     if not is_alone:
-        blocks.append(_side_by_side(candidates))
+        blocks += [_items(comparisons(assessment), width), _side_by_side(candidates)]
         if tradeoffs := costs.tradeoffs(candidates):
             blocks.append(
                 [*render_columns([costs.head(candidates), *tradeoffs]), *_wrapped(costs.method(candidates), width)]

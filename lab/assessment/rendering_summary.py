@@ -2,16 +2,12 @@
 
 import re
 from collections.abc import Callable, Sequence
-from typing import Final
 
 from checkers.summary import Interval
 from lab.assessment.rendering_known_losses import losses_avoided_by_advice, unavoidable_losses, upgrade_texts
-from lab.assessment.rendering_phrases import counted, listed, sentence
+from lab.assessment.rendering_phrases import NAMED, counted, listed, named_events, sentence, when
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Assessment, Candidate, Row
 from lab.stored.formatting import cell
-
-NAMED: Final = 3
-"""The most events or settings that one sentence names."""
 
 
 def verdict_text(assessment: Assessment) -> str:
@@ -53,21 +49,20 @@ def _where_lost(candidates: Sequence[Candidate]) -> str:
     names: dict[str, list[str]] = {}
     for candidate in candidates:
         if rows := [row for row in candidate.rows if row.lost and not row.is_accepted]:
-            where = f"in {len(rows)} events" if len(rows) > 1 else f"in 1 event ({_when(rows[0])})"
+            where = f"in {len(rows)} events" if len(rows) > 1 else f"in 1 event ({when(rows[0])})"
             names.setdefault(where, []).append(f"“{candidate.name}”")
     if len(candidates) == 1:
         return "".join(names)
     losing = ", and ".join(f"by {listed(who)} {where}" for where, who in names.items())
     keeping = listed(f"“{each.name}”" for each in candidates if _has_kept_everything(each))
-    failing = listed(f"“{each.name}”" for each in candidates if _fails_without_loss(each))
-    return "; ".join(
-        filter(None, (losing, failing and f"{failing} failed a check", keeping and f"{keeping} lost none"))
-    )
+    failing = [f"“{each.name}” failed a check{_damage(row)}" for each in candidates if (row := _other_failure(each))]
+    return "; ".join(filter(None, (losing, *failing, keeping and f"{keeping} lost none")))
 
 
-def _fails_without_loss(candidate: Candidate) -> bool:
+def _other_failure(candidate: Candidate) -> Row | None:
+    """Return the first invalid row of a candidate that lost no message."""
     counting = [row for row in candidate.rows if not row.is_accepted]
-    return any(row.verdict == INVALID for row in counting) and not any(row.lost for row in counting)
+    return None if any(row.lost for row in counting) else next((r for r in counting if r.verdict == INVALID), None)
 
 
 def _has_kept_everything(candidate: Candidate) -> bool:
@@ -84,9 +79,9 @@ def open_questions(candidate: Candidate) -> list[str]:
     by_reason: dict[str, list[str]] = {}
     for row in candidate.rows:
         if row.verdict == NOT_TRIED:
-            by_reason.setdefault(row.reason, []).append(_when(row))
+            by_reason.setdefault(row.reason, []).append(when(row))
     lines = [f"Not tried: what happens {listed(events)}. {sentence(why)}".strip() for why, events in by_reason.items()]
-    if undecided := [_when(row) for row in candidate.rows if row.verdict == UNKNOWN and not row.lost]:
+    if undecided := [when(row) for row in candidate.rows if row.verdict == UNKNOWN and not row.lost]:
         lines.append(f"Undecided: what happens {listed(undecided)}. The lab could neither prove nor exclude a loss.")
     lines += upgrade_texts(candidate)
     lines += candidate.configuration.conditions
@@ -133,9 +128,9 @@ def _losses(rows: Sequence[Row]) -> str:
     events = counted(decided, "event") + (" with a result" if decided < applicable else " tried")
     dead, others = ([row for row in failing if row.never_recovered is is_dead] for is_dead in (True, False))
     clauses = {"the cluster did not recover": dead, f"{'another' if losing or dead else 'a'} check failed": others}
-    failed = ", and ".join(f"{what} {_named(where)}" for what, where in clauses.items() if where)
+    failed = ", and ".join(f"{what} {named_events(where, _damage)}" for what, where in clauses.items() if where)
     if losing:
-        where = _named(losing, lambda row: f" ({counted(row.lost or 0, 'message')})")
+        where = named_events(losing, _damage)
         share = (
             f"{len(losing) if len(losing) < decided else 'each'} of the {events}"
             if decided > 1
@@ -150,8 +145,14 @@ def _losses(rows: Sequence[Row]) -> str:
     lucky = [row for row in valid if not row.is_promised]
     if not lucky:
         return f"{text}, as the settings promise."
-    where = "" if len(lucky) == decided else f" {_named(lucky)}"
+    where = "" if len(lucky) == decided else f" {named_events(lucky)}"
     return f"{text}, but that may have been luck{where}: the settings do not promise it."
+
+
+def _damage(row: Row) -> str:
+    if row.lost:
+        return f" ({counted(row.lost, 'message')})"
+    return f" ({row.findings[0]})" if row.findings and not row.never_recovered else ""
 
 
 def _standstills(rows: Sequence[Row]) -> str:
@@ -160,22 +161,25 @@ def _standstills(rows: Sequence[Row]) -> str:
     texts = [*producers, *consumers] or ["how long the service stands still was not measured"]
     if exceeding := sum(row.exceeds_downtime for row in rows):
         texts.append(f"{counted(exceeding, 'event')} exceeded the allowed downtime")
+    if delayed := [row for row in rows if row.processor_wait_s]:
+        waits = named_events(delayed, lambda row: f" (up to {row.processor_wait_s:.0f} s)")
+        texts.append(f"the test machine's lack of processors added to the standstill {waits}")
     if operated := [row for row in rows if row.operator]:
-        texts.append(f"an operator has to act {_named(operated)}; the lab did so within seconds")
+        texts.append(f"an operator has to act {named_events(operated)}; the lab did so within seconds")
     return " ".join(map(sentence, texts))
 
 
 def _longest(who: str, rows: Sequence[Row], interval_of: Callable[[Row], Interval | None]) -> list[str]:
     measured = [(interval, row) for row in rows if (interval := interval_of(row)) is not None]
     if endless := [row for interval, row in measured if interval[1] is None]:
-        return [f"{who} stood still until the run ended {_named(endless)}"]
+        return [f"{who} stood still until the run ended {named_events(endless)}"]
     waiting = [row for _, row in measured if who in row.waited_for_healing]
-    events = _named(waiting, lambda row: f" (a standstill of {cell(interval_of(row), ' s')})")
+    events = named_events(waiting, lambda row: f" (a standstill of {cell(interval_of(row), ' s')})")
     texts = [f"{events}, {who} resume only after the fault has ended"] if waiting else []
     if recovered := [(interval[1], row) for interval, row in measured if interval[1] and row not in waiting]:
         upper, row = max(recovered, key=lambda pair: pair[0])
         subject = "in the other events they" if waiting else who
-        texts.append(f"{subject} stood still for at most {cell(float(upper), ' s')} ({_when(row)})")
+        texts.append(f"{subject} stood still for at most {cell(float(upper), ' s')} ({when(row)})")
     return texts or ([f"{who} never stood still"] if measured else [])
 
 
@@ -197,7 +201,7 @@ def _what_to_do(candidate: Candidate, is_interrupted: bool) -> str:
     if losing:
         return "No advice was sought. A setting may avoid this, so repeat the command without --no-advice."
     if any(row.verdict == INVALID or row.exceeds_downtime for row in candidate.rows):
-        return "The lab advises changes only against losses; the table says what went wrong."
+        return "The lab seeks advice only against lost messages, so it has none against this failure."
     if not candidate.rows or any(row.verdict != VALID for row in candidate.rows if row.is_applicable):
         return "These runs give no reason to change a setting, but they say nothing about the events without a result."
     return "The events that were tried call for no change of a setting."
@@ -214,16 +218,16 @@ def _effect_of_advice(candidate: Candidate) -> str:
     if not valid and not still_losing:
         return f"The lab advises {what}, but no run with all of the advice has confirmed it."
     if still_losing:
-        clauses = [f"With {what}, messages were still lost {_named(still_losing)}"]
+        clauses = [f"With {what}, messages were still lost {named_events(still_losing)}"]
     else:
         where = f" in {counted(len(valid), 'event')}" if unproven else ""
         clauses = [f"With {what}, no message was lost{where}"]
     if unproven:
-        clauses.append(f"the advice is not confirmed {_named(unproven)}")
+        clauses.append(f"the advice is not confirmed {named_events(unproven)}")
     if worse := [row for row in candidate.rows if row.event in candidate.worse]:
         ways = dict.fromkeys(candidate.worse[row.event].removeprefix("With the advice").strip(",. ") for row in worse)
         how = f" (one run{' each' if len(worse) > 1 else ''}: {'; '.join(ways)})" if len(ways) <= NAMED else ""
-        clauses.append(f"but the result got worse {_named(worse)}{how}")
+        clauses.append(f"but the result got worse {named_events(worse)}{how}")
     if candidate.latency_cost is not None:
         clauses.append(candidate.latency_cost.summary)
     objections = [f"About `{change.setting}`: {change.vendor}" for change in changes if change.vendor]
@@ -237,17 +241,7 @@ def _decision(candidate: Candidate) -> str:
     others = [row for row in candidate.rows if row.is_applicable and not row.needs_advice]
     if len(helped) != 1 or not others or not all(row.is_promised for row in others):
         return ""
-    text = f"These runs needed the change only {_when(helped[0])}: make it if your messages must survive that."
+    text = f"These runs needed the change only {when(helped[0])}: make it if your messages must survive that."
     if known := losses_avoided_by_advice(candidate):
         text += f" It is the remedy for {len(known)} of the known losses below."
     return text
-
-
-def _named(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "") -> str:
-    named = rows if len(rows) <= NAMED else rows[: NAMED - 1]
-    more = [f"in {len(rows) - len(named)} more events"] if len(named) < len(rows) else []
-    return listed([*(_when(row) + detail(row) for row in named), *more])
-
-
-def _when(row: Row) -> str:
-    return f"when {row.title[:1].lower()}{row.title[1:]}"

@@ -98,6 +98,7 @@ class Row:
     command: str = ""  # repeats its run
     processor_wait_s: float = 0.0  # so much of the standstill a node waited for a processor of this machine, if much
     never_recovered: bool = False  # the cluster did not serve again, although every fault was healed
+    findings: tuple[str, ...] = ()  # what failed checks found beside a loss, each as a clause in plain words
 
     @property
     def needs_advice(self) -> bool:
@@ -130,6 +131,7 @@ class Row:
             "waited_for_healing": list(self.waited_for_healing),
             "processor_wait_s": self.processor_wait_s or None,
             "never_recovered": self.never_recovered,
+            "findings": list(self.findings),
             "promised": self.is_promised,
             "promise": self.promise or None,
             "operator": self.operator or None,

@@ -8,6 +8,7 @@ from typing import Any, Final, cast
 
 import msgspec
 
+from checkers.check_descriptions import meaning_of
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.claims import Claims
@@ -37,7 +38,7 @@ _ASIDES: Final = re.compile(
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
 _BESIDE_A_LOSS: Final = re.compile(r"[\d,]+ more (?:was|were) stored with a weaker |.* could not be decided\.$")
 """The sentences that would only distract from a proven loss."""
-_FAILED_CHECK: Final = re.compile(r"([a-z-]+): [\d,]+ × ")
+_FAILED_CHECK: Final = re.compile(r"([a-z-]+): [\d,]+ × ([\w-]+)")
 """Begins the line of a check, whose example only a reader of the report can follow."""
 _SHARED_REASON: Final = ("The cluster ", "The brokers ")
 """Begins the sentence that follows the losses of several partitions and names the setting behind them."""
@@ -47,6 +48,8 @@ _EMPTIED_BY_DELIVERY: Final = (
 )
 """The history cannot tell a backlog in the queue from one in the buffer of a consumer's library."""
 _HANDOVER: Final = re.compile(" to hand over | appointed ")
+ADD_OPERATOR: Final = "Add your operator's time to the standstill."
+STALLS: Final = "With the advice, sends stop for as long as the fault lasts."
 REACHES_BACK: Final = (
     "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."
 )
@@ -165,6 +168,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         command=command,
         never_recovered=never_recovered(outcome),
         processor_wait_s=_longest_processor_wait(faults).get("s", 0.0),
+        findings=findings_of(outcome),
     )
     if unsupported := outcome.examined.get("unsupported"):
         row = replace(row, is_promised=False, promise=unsupported) if is_valid else row
@@ -178,20 +182,27 @@ def reason_of(outcome: Outcome) -> str:
     """Return the first sentences of a verdict, without those that say what the row's figures say."""
     causes = [text for text in outcome.why[1:] if not _ASIDES.match(text) and not _BESIDE_A_LOSS.match(text)]
     if not lost_in(outcome) or not causes:
-        return _paragraph([text for text in outcome.why if not _ASIDES.match(text)])
-    causes = _with_checks_named(causes)
+        return _paragraph(_with_findings([text for text in outcome.why if not _ASIDES.match(text)], outcome))
+    causes = _with_findings(causes, outcome)
     shared_reasons = [text for text in causes[REASONS:] if text.startswith(_SHARED_REASON)]
     text = re.sub(r"^It was ", "The lost message was ", " ".join([_paragraph(causes), *shared_reasons]))
     return re.sub(r"^They were ", "The lost messages were ", text)
 
 
-def _with_checks_named(causes: list[str]) -> list[str]:
-    """Return the sentences about a loss, with one sentence in place of the lines of the checks that follow them."""
-    checks = {text: found[1] for text in causes if (found := _FAILED_CHECK.match(text))}
-    if causes[0] in checks:
-        return causes
-    named = f"The report has further failed checks: {', '.join(dict.fromkeys(checks.values()))}."
-    return list(dict.fromkeys(named if text in checks else text for text in causes))
+def findings_of(outcome: Outcome) -> tuple[str, ...]:
+    """Return in plain words what the failed checks of a verdict found, for readers who do not know their names."""
+    lines = filter(None, map(_FAILED_CHECK.match, outcome.why if outcome.verdict == INVALID else ()))
+    meanings = (meaning_of(line[1], line[2]) or f"The check {line[1]} failed" for line in lines)
+    clauses = dict.fromkeys(re.split(r"; |\.(?: |$)", meaning)[0] for meaning in meanings)
+    return tuple(clause[0].lower() + clause[1:] for clause in clauses)[:REASONS]
+
+
+def _with_findings(reasons: list[str], outcome: Outcome) -> list[str]:
+    """Return the reasons with one sentence in place of the lines of the checks, unless those are all that is known."""
+    if not (findings := findings_of(outcome)) or _FAILED_CHECK.match(reasons[0]):
+        return reasons
+    found = f"The report {'also ' if lost_in(outcome) else ''}shows that {', and that '.join(findings)}."
+    return list(dict.fromkeys(found if _FAILED_CHECK.match(text) else text for text in reasons))
 
 
 def _paragraph(reasons: Sequence[str]) -> str:
@@ -225,7 +236,7 @@ def _operator_text(faults: Faults, claims: Claims) -> str:
         return " ".join(text for kind, text in claims.operated_faults.items() if kind in kinds)
     return (
         f"No node takes over by itself, so the lab promoted {promoted[0]} after a few seconds, as an operator would. "
-        "Add your operator's time to the standstill."
+        f"{ADD_OPERATOR}"
     )
 
 
@@ -312,7 +323,7 @@ def what_got_worse(before: Row, after: Row, *, newly_stalls: bool) -> str:
     if after.verdict == INVALID and before.verdict == VALID:
         return f"With the advice a check fails: {after.reason}"
     if newly_stalls:
-        return "With the advice, sends stop for as long as the fault lasts."
+        return STALLS
     for who, first, second in (
         ("producers", before.producers_down_s, after.producers_down_s),
         ("consumers", before.consumers_down_s, after.consumers_down_s),

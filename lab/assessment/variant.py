@@ -152,7 +152,7 @@ def users_variant(
         of_client = settings.replace("client.", "")
         conditions.append(
             f"No event shows this loss: without `{of_client}`, a consumer group that has no stored progress skips the "
-            "messages that wait for it. Your files do not show that setting, so check your consumers."
+            "messages that wait for it. The lab was not given that setting, so check your consumers."
         )
     for feature in () if is_upgraded else product_of(variant.plan).idle_features(variant.plan):
         if variant.given_value(feature.setting) is None:

@@ -323,10 +323,10 @@ def test_side_by_side_a_candidate_without_advice_has_a_latency_too(runs):
     runs.outcome_of = outcome_of
     Path("safe.toml").write_text(Path("now.toml").read_text() + 'flush = "true"\n')
     result = brokerlab.assess("now.toml", "safe.toml", only="power-all")
-    assert [line[:3] for line in tradeoffs(result.candidates)] == [
-        ("now", "a loss in 1 event", "1.0 ms (1.0–1.0)"),
-        ("now with the advice", "no loss in 1 event", "4.0 ms (4.0–4.0)"),
-        ("safe", "no loss but no promise in 1 event", "4.0 ms (4.0–4.0)"),
+    assert [(*line[:2], line[3]) for line in tradeoffs(result.candidates)] == [
+        ("now", "a loss in power-all", "1.0 ms (1.0–1.0)"),
+        ("now with the advice", "no loss in power-all", "4.0 ms (4.0–4.0)"),
+        ("safe", "no loss but no promise in power-all", "4.0 ms (4.0–4.0)"),
     ]
     assert not brokerlab.assess("safe.toml", only="power-all").candidates[0].latency, "nothing to compare it with"
 

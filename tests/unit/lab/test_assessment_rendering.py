@@ -7,9 +7,12 @@ import pytest
 
 from lab.assessment.assess import read_candidates
 from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
+from lab.assessment.rendering_comparison import comparisons
 from lab.assessment.rendering_phrases import shown_row
 from lab.assessment.rendering_summary import closing_lists, open_questions, three_answers, verdict_text
+from lab.assessment.rendering_tradeoffs import tradeoffs
 from lab.assessment.result import Advice, Change
+from lab.assessment.rows import ADD_OPERATOR, STALLS
 from lab.stored.spread import Spread
 from lab.systems.configuration import Origin
 from tests.assessments import (
@@ -298,11 +301,49 @@ def test_the_first_lines_say_how_several_events_got_worse():
     assert three_answers(result)[2].endswith("(one run each: sends stop).")
 
 
-def test_half_of_a_remedy_is_not_told_as_the_remedy():
-    apache = candidate(SAFE, system="rocketmq", version="5.5.1")
-    configuration = replace(apache.configuration, tables={"broker": {"allAckInSyncStateSet": True}})
-    text = render_markdown(assessment(replace(apache, configuration=configuration)))
-    assert "`minInSyncReplicas=2` (“conf” still lacks `minInSyncReplicas`)" in text
+@pytest.mark.parametrize("mode", ["master-slave", "controller"])
+def test_an_upgrade_adds_no_loss_of_another_mode(mode):
+    apache = candidate(SAFE, system="rocketmq", version="5.3.3", upgrade_to="5.5.1", mode=mode)
+    assert ("With controllers" in " ".join(open_questions(apache))) is (mode == "controller")
+
+
+@every_form
+def test_a_candidate_is_safer_only_by_a_promise_that_it_kept(render):
+    now, kept = candidate(LOSING, UNSYNCED, name="now"), cured(LOSING)
+    new = candidate(kept, UNSYNCED, name="new")
+    assert "“new” is safer than “now” when" in render(assessment(now, new))
+    assert comparisons(assessment(new, now))[0].startswith("“new” is safer than “now” when")
+    assert "Like “now”, “new” fails when all nodes lose power" in comparisons(assessment(now, new))[0]
+    assert not comparisons(assessment(candidate(replace(LOSING, lost=0)), new)), "the other may only have fewer checks"
+    dead = replace(kept, producers_down_s=(9.0, None))
+    for doubtful in (replace(kept, is_promised=False), replace(kept, verdict="unknown"), dead):
+        assert not comparisons(assessment(now, candidate(doubtful)))
+
+
+def test_the_comparison_has_the_drawbacks_of_moving_and_of_staying():
+    by_hand, kept = replace(LOSING, operator=ADD_OPERATOR), replace(cured(LOSING), operator="")
+    now = candidate(by_hand, name="now", changes=(ACKS,), advised_rows=(kept,), worse={LOSING.event: STALLS})
+    new = candidate(kept, notes=("It is deprecated.",))
+    moving, staying = comparisons(assessment(now, new))
+    assert moving.endswith("fails over without an operator. It is deprecated.")
+    assert f"(`{ACKS}`) lost nothing in any event that was tried. The price is availability" in staying
+    assert comparisons(assessment(replace(now, advised_rows=(kept, UNDECIDED)), new)) == [moving]
+
+
+def test_the_first_table_has_the_standstill_that_the_advice_costs():
+    rows = (replace(LOSING, producers_down_s=(3.0, 4.0)), replace(SAFE, producers_down_s=(1.0, 2.0)))
+    stalled = replace(cured(LOSING), producers_down_s=(53.0, 53.0), waited_for_healing=("producers",))
+    table = tradeoffs([candidate(*rows, advised_rows=(stalled, rows[1]))])
+    with_advice = f"until the fault ends in {LOSING.event}; otherwise up to 2.0 s"
+    assert [line[2] for line in table] == ["up to 4.0 s", with_advice]
+
+
+def test_the_first_lines_have_the_damage_and_the_share_of_the_machine():
+    damaged = replace(SAFE, verdict="invalid", findings=("a log has a gap",), processor_wait_s=9.0)
+    losses, standstills, _ = three_answers(candidate(damaged))
+    assert losses.endswith("(a log has a gap).")
+    assert "lack of processors" in standstills
+    assert "lack of processors" not in three_answers(candidate(SAFE))[1]
 
 
 @every_form
@@ -333,7 +374,7 @@ def test_the_first_lines_say_that_publisher_confirms_are_assumed(tmp_path):
 @every_form
 def test_candidates_side_by_side_have_their_results_beside_their_latency(render):
     text = render(assessment(advised(), candidate(SAFE, name="other", latency=(Spread((7.0, 7.4)), Spread(())))))
-    assert "a loss in 2 events, no loss in 1 event, no loss but no promise in 1 event, no result in 2 events" in text
+    assert f"a loss in {LOSING.event} and {UNSYNCED.event}; no loss in {SAFE.event}; no loss but no promise in" in text
     assert "conf with the advice" in text
     assert "7.2 ms" in text
 
@@ -342,5 +383,6 @@ def test_candidates_side_by_side_have_their_results_beside_their_latency(render)
 def test_a_comparison_without_latencies_has_no_columns_for_them_and_names_an_operator(render):
     by_hand = candidate(replace(SAFE, operator="The lab promoted a node."), name="other")
     text = render(assessment(replace(advised(), latency_cost=None), by_hand))
-    assert "no loss in 1 event; needs an operator in 1" in text
+    assert f"no loss in {SAFE.event}; needs an operator in 1 event" in text
     assert "send: median" not in text
+    assert "Latency and throughput were not measured" in text

@@ -62,7 +62,7 @@ def test_second_copies_are_named_if_only_the_advice_brings_them():
 
 def test_the_finding_of_a_check_ends_as_a_sentence():
     why = ("One check fails.", "replicas-agree: 2 × different-content", "faults-proven could not be decided.")
-    assert "different-content. faults" in row(outcome=replace(SURVIVED, verdict="invalid", why=why)).reason
+    assert "different-content. faults" in row(outcome=replace(SURVIVED, verdict="unknown", why=why)).reason
 
 
 def test_the_setting_behind_the_losses_of_many_partitions_is_named():
@@ -105,12 +105,22 @@ def test_bounds_that_round_to_one_second_are_one_figure():
     assert [cell(bounds, " s") for bounds in ((0.997, 1.02), (0.99, 1.02))] == ["1.0 s", "0.99–1.0 s"]
 
 
-def test_checks_that_fail_beside_an_explained_loss_are_only_named():
+def test_checks_that_fail_beside_an_explained_loss_are_told_in_plain_words():
     lines = ("first-in-first-out: 1813 × order; for example: df32/12/42", "routes: 3 × a", "routes: 1 × b")
     losing = replace(SURVIVED, verdict="invalid", lost=64, why=("64 are lost.", "The group skipped them.", *lines))
-    named = "The group skipped them. The report has further failed checks: first-in-first-out, routes."
+    named = (
+        "The group skipped them. The report also shows that a message was taken while one that was acknowledged before "
+        "its send was still in the queue, and that the check routes failed."
+    )
     assert row(outcome=losing).reason == named
     assert "df32/12/42" in row(outcome=replace(losing, why=("64 are lost.", *lines))).reason
+
+
+def test_a_failed_check_without_a_loss_says_what_is_damaged():
+    why = ("One check fails.", "replicas-agree: 4 × different-content; for example: 71")
+    failed = row(outcome=replace(SURVIVED, verdict="invalid", why=why))
+    assert failed.reason == "One check fails. The report shows that two replicas list different messages."
+    assert not row(outcome=replace(SURVIVED, verdict="unknown", why=why)).findings, "nothing is proven"
 
 
 @pytest.mark.parametrize(("early", "verdict"), [({"auto_ack": "false"}, "unknown"), ({}, "valid")])

@@ -10,7 +10,7 @@ KNOWN_LOSSES: Final = (
         ("5.x",),
         "With controllers, an isolated master goes on acknowledging.",
         "rocketmq/controller-as-shipped",
-        "`allAckInSyncStateSet=true`, `minInSyncReplicas=2`",
+        "`allAckInSyncStateSet=true`",
         mode="controller",
     ),
     KnownLoss(
@@ -41,8 +41,8 @@ KNOWN_LOSSES: Final = (
     ),
     KnownLoss(
         ("5.5.1",),
-        "With controllers, waiting sends get `SEND_OK` when the last slave drops out, in spite of "
-        "`minInSyncReplicas=2`.",
+        "With controllers, a master whose slaves have dropped out acknowledges alone, and may then lose its disk; "
+        "`minInSyncReplicas=2` refuses only new sends.",
         "rocketmq/controller-lone-master",
         mode="controller",
     ),
