@@ -3,6 +3,8 @@
 import re
 from dataclasses import dataclass
 
+from lab.systems.versions import version_numbers
+
 
 @dataclass(frozen=True, slots=True)
 class KnownLoss:
@@ -35,10 +37,6 @@ class KnownLoss:
     def may_fit(self, version: str) -> bool:
         """Return whether the loss is known of the same major version, and not known to end before this version or to
         begin after it."""
-        tested, sound = _numbers(version), _numbers(self.sound_version)
-        seen = [numbers for numbers in map(_numbers, self.versions) if numbers[:1] == tested[:1]]
+        tested, sound = version_numbers(version), version_numbers(self.sound_version)
+        seen = [numbers for numbers in map(version_numbers, self.versions) if numbers[:1] == tested[:1]]
         return any(not (numbers < sound <= tested or tested <= sound < numbers) for numbers in seen)
-
-
-def _numbers(version: str) -> tuple[int, ...]:
-    return tuple(map(int, re.findall(r"\d+", version)))

@@ -1,8 +1,7 @@
 """What the settings of Kafka mean for its logs: when messages are deleted, and whether a replica can be read."""
 
-import re
-
 from lab.systems.files.api import Limit, Settings
+from lab.systems.versions import version_numbers
 
 RETENTION_S = {  # the seconds in one unit of each
     "topic.retention.ms": 0.001, "log.retention.ms": 0.001, "log.retention.minutes": 60, "log.retention.hours": 3600,
@@ -30,7 +29,7 @@ def limits_of(settings: Settings) -> list[Limit]:
 
 def why_unreadable(settings: Settings) -> str:
     """Return why a replica's messages cannot be read without the client library; empty if they can."""
-    if tuple(map(int, re.findall(r"\d+", settings.version or "4.1"))) < (2, 4):
+    if version_numbers(settings.version or "4.1") < (2, 4):
         return "before Kafka 2.4 a follower answers no consumer"
     for name, value in settings.items():
         if name.endswith(("compression.type", "compression.codec")) and value.lower() in ("snappy", "lz4"):

@@ -63,6 +63,7 @@ from lab.systems.kafka.setting_names import (
 )
 from lab.systems.kafka.transactions import Transactor, is_transactional, to_be_atomic
 from lab.systems.programs import Habit, ProgramGuide
+from lab.systems.versions import version_numbers
 
 CLUSTER_ID = "YnJva2VybGFiLWthZmthMQ"
 SMALL_CLUSTER = {  # where the lab differs from Kafka's defaults, unless the plan says otherwise
@@ -134,7 +135,7 @@ class System:
             safe["default.replication.factor"] = str(min(node_count, 3))
         # A clean election needs a replica from the in-sync set, which may have shrunk to the leader alone. From 4.1 on,
         # min.insync.replicas of them stay eligible (KIP-966), but one that was killed loses that when it returns.
-        has_eligible = tuple(map(int, re.findall(r"\d+", settings.version or "4.1"))) >= (4, 1)
+        has_eligible = version_numbers(settings.version or "4.1") >= (4, 1)
         candidates = replicas if is_unclean else in_sync if has_eligible else 1
         voter_role = "controller" if settings.roles["controller"] else "broker"
         is_java, client = settings.library == JAVA, table(settings, "client")

@@ -1,13 +1,13 @@
 """Kafka's transactions with librdkafka, as a system file's `Transactor`, and what they promise with either client."""
 
 import logging
-import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from lab.systems.files.api import Settings
+from lab.systems.versions import version_numbers
 
 ANSWER_S = 60.0
 LOG = logging.getLogger("librdkafka")  # without one, it prints its fatal errors
@@ -88,6 +88,6 @@ def to_be_atomic(settings: Settings) -> dict[str, str]:
 
     That needs servers and a Java client from 4.0 on. librdkafka lacks it, and no setting of a server helps.
     """
-    has_new_epochs = tuple(map(int, re.findall(r"\d+", settings.version or "4.1"))) >= (4, 0)
+    has_new_epochs = version_numbers(settings.version or "4.1") >= (4, 0)
     release = {} if has_new_epochs else {"--version": "4.1.0"}
     return release | ({} if settings.library == "java" else {"--client": "java"})

@@ -41,6 +41,7 @@ from lab.systems.files.api import (
 from lab.systems.nats import programs
 from lab.systems.programs import Habit, ProgramGuide
 from lab.systems.servers import server_folder
+from lab.systems.versions import version_numbers
 
 JETSTREAM_SETTINGS = ("sync_interval", "max_file_store", "max_memory_store", "max_outstanding_catchup")
 """These may be written without "jetstream." in front."""
@@ -93,7 +94,7 @@ class System:
         replicas = stream["num_replicas"]
         if replicas not in range(1, min(node_count, 5) + 1):
             raise ValueError(f"topic.num_replicas={replicas}: a stream has 1 to {min(node_count, 5)} replicas here")
-        version = tuple(map(int, re.findall(r"\d+", settings.version))) or (2, 12)
+        version = version_numbers(settings.version) or (2, 12)
         # Up to 2.10.22 the Raft log is not synced, whatever sync_interval says.
         can_sync = version > (2, 10, 22) or (replicas == 1 and version >= (2, 10))
         on_disk = {"storage": "file", "persist_mode": "default"}
@@ -233,7 +234,7 @@ class System:
         return str(monitoring(node, "varz")["version"])
 
     def why_unsupported(self, version: str, next_version: str) -> str:
-        present, following = (tuple(map(int, re.findall(r"\d+", one))) for one in (version, next_version))
+        present, following = version_numbers(version), version_numbers(next_version)
         is_too_old = present >= (2, 10) and following < (2, 9, 22)
         return "NATS supports going back from 2.10 only to 2.9.22 or later." if is_too_old else ""
 

@@ -42,6 +42,7 @@ from lab.systems.programs import Habit, ProgramGuide
 from lab.systems.rabbitmq import empty_node, erlang, members, programs, upgrades
 from lab.systems.rabbitmq.queue_state import CLASSIC_COUNTS, CLASSIC_STATUS, QUORUM_COUNTS, QUORUM_STATUS
 from lab.systems.servers import SERVERS, server_folder
+from lab.systems.versions import version_numbers
 
 COOKIE = "brokerlab"  # the nodes can be reached only inside the lab's namespaces
 ERLANG_FLAGS = f"-setcookie {COOKIE} -start_epmd false +S 1:1 +SDcpu 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
@@ -313,7 +314,7 @@ class System:
 
     def release(self, settings: Settings) -> tuple[int, ...]:
         """Return the numbers of the server's version."""
-        return tuple(map(int, re.findall(r"\d+", settings.version or SERVERS["rabbitmq"].default_version)))
+        return version_numbers(settings.version or SERVERS["rabbitmq"].default_version)
 
     def node_named(self, erlang_name: str) -> str:
         """Return the lab's name or the address of the node that has this name in Erlang."""

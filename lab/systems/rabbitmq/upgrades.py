@@ -1,7 +1,8 @@
 """What RabbitMQ's guide to upgrades allows, and the Erlang expressions for its steps."""
 
-import re
 from typing import Final
+
+from lab.systems.versions import version_numbers
 
 DRAIN: Final = "ok = rabbit_maintenance:drain(), true"
 FEATURE_FLAGS: Final = """
@@ -14,7 +15,7 @@ LAST_OF_3: Final = (3, 13)
 
 def why_unsupported(version: str, next_version: str) -> str:
     """Return a sentence if RabbitMQ does not support a rolling change from one release to the other; else nothing."""
-    present, following = (tuple(map(int, re.findall(r"\d+", one))) for one in (version, next_version))
+    present, following = version_numbers(version), version_numbers(next_version)
     if following < present:
         return "RabbitMQ supports no way back to an earlier release."
     if present[:1] == (3,) and present[1:] and present[:2] < LAST_OF_3 and following[:2] > (3, present[1] + 1):

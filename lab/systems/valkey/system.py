@@ -37,6 +37,7 @@ from lab.systems.files.api import (
 from lab.systems.programs import Habit, ProgramGuide
 from lab.systems.servers import server_folder
 from lab.systems.valkey import programs
+from lab.systems.versions import version_numbers
 
 PORT, SENTINEL_PORT, PING = 6379, 26379, b"PING\r\n"
 VOTES_S = 23.0  # for a failover, after the Sentinels have given up the master
@@ -232,7 +233,7 @@ class System:
     def why_unsupported(self, version: str, next_version: str) -> str:
         if is_redis(next_version) and not is_redis(version):
             return "Valkey supports no way back to Redis."
-        is_newer = is_redis(version) and tuple(map(int, re.findall(r"\d+", version))) >= (7, 4)
+        is_newer = is_redis(version) and version_numbers(version) >= (7, 4)
         return "Valkey reads the data of Redis only up to 7.2." if is_newer and not is_redis(next_version) else ""
 
     def step_down(self, node: Node, topic: str) -> None:

@@ -1,6 +1,5 @@
 """A surveyed cluster of RabbitMQ as a `MessageSystem`: the shipped system file, with the user's names and passwords."""
 
-import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
@@ -13,6 +12,7 @@ from lab.systems.files.api import Node, Promise, Settings
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq import system as shipped
 from lab.systems.rabbitmq.compose.definitions import accounts, cookies, stored_cookies
+from lab.systems.versions import version_numbers
 
 
 def url_of(account: Login, address: str, port: int, virtual_host: str) -> str:
@@ -29,7 +29,7 @@ class System(shipped.System):
     def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
         self._members = survey.members
         self._services = services
-        self._release = tuple(map(int, re.findall(r"\d+", survey.product)))
+        self._release = version_numbers(survey.product)
         self._names = {member.facts["erlang_name"]: name for name, member in survey.members.items()}
         facts = next(iter(survey.members.values())).facts
         self._account = accounts(services[name] for name in survey.members)[int(facts["account"])]
