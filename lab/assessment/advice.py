@@ -104,7 +104,7 @@ class AdviceSearch:
             text = f"No known setting avoids this {harm}. {self._failures_text()}"
             if lost_in(last := self._trials[-1].outcome):  # its cause says why the setting is not enough
                 text += f" In that run: {reason_of(last)}"
-            return Advice((), text, False, True, *_run_of(self._trials[-1]))
+            return Advice((), text, False, True, *_run_of(self._trials[-1]), self._failures_text())
         if self.event.is_promised(self._users.claims):
             text = f"The settings already promise to survive this, so the {harm} is a defect of the system."
         elif self._users.claims.replicas == 1:

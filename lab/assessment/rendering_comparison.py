@@ -1,11 +1,13 @@
 """The answer to "should we move?": how each further candidate differs from the first, and what advice achieves."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 
+from lab.assessment.rendering_known_losses import losses_without_remedy, protective_settings
 from lab.assessment.rendering_phrases import counted, listed, named_events, shown_row
-from lab.assessment.rendering_summary import own_notes
-from lab.assessment.result import INVALID, VALID, Assessment, Candidate, Row
-from lab.assessment.rows import ADD_OPERATOR, STALLS
+from lab.assessment.rendering_summary import has_survived, own_notes
+from lab.assessment.result import INVALID, Assessment, Candidate, Row
+from lab.assessment.rows import ADD_OPERATOR, PRODUCERS, STALLS
 
 
 def comparisons(assessment: Assessment) -> list[str]:
@@ -14,7 +16,31 @@ def comparisons(assessment: Assessment) -> list[str]:
         return []
     first, *others = assessment.candidates
     texts = [" ".join((text, *own_notes(assessment, other))) for other in others if (text := _compared(other, first))]
-    return [*texts, *filter(None, map(_with_advice, assessment.candidates))]
+    return list(filter(None, (_choice(first, others), *map(_with_advice, assessment.candidates), *texts)))
+
+
+def _choice(first: Candidate, others: Sequence[Candidate]) -> str:
+    """Return what to weigh if only the first survives all events, with advice that stops sends where others go on."""
+    stalling = {row.event for row in _stalling_rows(first)}
+    if not stalling or not has_survived(first.advised_rows):
+        return ""
+    if not all(any(row.verdict == INVALID for row in each.advised_rows or each.rows) for each in others):
+        return ""
+    serving = [each for each in others if stalling <= {row.event for row in each.rows if _is_safe_and_serves(row)}]
+    names = " or ".join(f"“{each.name}”" for each in serving if not each.is_deprecated)
+    deprecated = "".join(f" Do not move to “{each.name}”: it is deprecated." for each in others if each.is_deprecated)
+    return names and (
+        f"By these runs, keep “{first.name}” and follow the advice if losing no message matters most. If sends must go "
+        f"on {named_events(_stalling_rows(first))}, move to {names}, with the drawbacks that follow.{deprecated}"
+    )
+
+
+def _is_safe_and_serves(row: Row) -> bool:
+    return shown_row(row).tone == "valid" and PRODUCERS not in row.waited_for_healing
+
+
+def _stalling_rows(candidate: Candidate) -> list[Row]:
+    return [row for row in candidate.advised_rows if candidate.worse.get(row.event) == STALLS]
 
 
 def _compared(other: Candidate, first: Candidate) -> str:
@@ -26,10 +52,17 @@ def _compared(other: Candidate, first: Candidate) -> str:
         is_automatic = any(ADD_OPERATOR in firsts[row.event].operator and not row.operator for row in safer)
         failover = ", and it fails over without an operator" if is_automatic else ""
         sentences.append(f"“{other.name}” is safer than “{first.name}” {named_events(safer)}{failover}.")
+        if settings := listed(f"`{setting}`" for setting in protective_settings(other)):
+            sentences.append(f"It was tested with {settings}; without that, it is known to lose messages.")
     if less_safe := [row for row in rows if _is_safer(firsts[row.event], row)]:
         sentences.append(f"“{first.name}” is safer than “{other.name}” {named_events(less_safe)}.")
     if failing := [row for row in rows if row.verdict == firsts[row.event].verdict == INVALID]:
-        sentences.append(f"Like “{first.name}”, “{other.name}” fails {named_events(failing, _harm)}.")
+        events = named_events(failing, lambda row: _harm(row, other.name))
+        sentences.append(f"Neither “{first.name}” nor “{other.name}” is safe {events}.")
+        if len(failing) == 1 and (advice := failing[0].advice) and advice.is_unavoidable:
+            sentences += filter(None, (f"No known setting makes “{other.name}” safe in that event.", advice.failures))
+    if sentences and (added := set(losses_without_remedy(other)) - set(losses_without_remedy(first))):
+        sentences.append(f"From other tests, “{other.name}” adds {_known(len(added))}.")
     return " ".join(sentences)
 
 
@@ -39,22 +72,29 @@ def _is_safer(row: Row, other: Row) -> bool:
     return shown_row(replace(row, exceeds_downtime=False)).tone == "valid" and other.needs_advice
 
 
-def _harm(row: Row) -> str:
-    clauses = [f"it lost {counted(row.lost, 'message')}"] if row.lost else []
-    clauses += ["no known setting avoids that"] if row.advice and row.advice.is_unavoidable and row.lost else []
+def _harm(row: Row, name: str) -> str:
+    clauses = [f"{counted(row.lost, 'message was', 'messages were')} lost"] if row.lost else []
     clauses += row.findings[:2]
-    return f" ({'; '.join(clauses)})" if clauses else ""
+    return f" (in “{name}”, {'; '.join(clauses)})" if clauses else ""
 
 
 def _with_advice(candidate: Candidate) -> str:
     """Return what the advice is, if the candidate survived all events with it, and where it then refuses sends."""
     rows = [row for row in candidate.advised_rows if row.is_applicable]
-    if not rows or any(row.verdict != VALID or row.lost for row in rows):
+    if not has_survived(rows):
         return ""
     changes = listed(f"`{change}`" for change in candidate.changes)
     text = f"“{candidate.name}” with the advice ({changes}) lost nothing in any event that was tried."
     if lucky := [row for row in rows if not row.is_promised]:
         text += f" That may have been luck {named_events(lucky)}."
-    if stalling := [row for row in rows if candidate.worse.get(row.event) == STALLS]:
+    if stalling := _stalling_rows(candidate):
         text += f" The price is availability: {named_events(stalling)}, sends stop for as long as the fault lasts."
+        if candidate.advice_needs_all_replicas:
+            text += " A send then needs every replica, so expect the same while any is down, also for maintenance."
+    if known := losses_without_remedy(candidate):
+        text += f" It may still have {_known(len(known))}."
     return text
+
+
+def _known(number: int) -> str:
+    return f"{counted(number, 'known loss', 'known losses')} without a remedy (listed below)"

@@ -32,8 +32,7 @@ def unavoidable_losses(assessment: Assessment) -> list[str]:
     texts = (
         sentence(f"{loss.what.rstrip('.')} ({candidate.title} {', '.join(loss.versions)})")
         for candidate in assessment.candidates
-        for loss in _possible_losses(candidate)
-        if not loss.avoided_by
+        for loss in losses_without_remedy(candidate)
     )
     return list(dict.fromkeys(texts))
 
@@ -42,6 +41,17 @@ def losses_avoided_by_advice(candidate: Candidate) -> list[KnownLoss]:
     """Return the known losses whose remedy has one of the advised settings."""
     advised = {(_key(change.setting), change.value) for change in candidate.changes}
     return [loss for loss in _possible_losses(candidate) if advised & _settings(loss).items()]
+
+
+def protective_settings(candidate: Candidate) -> list[str]:
+    """Return the settings, as key=value, that the candidate has against known losses, and a new cluster may lack."""
+    avoided = (loss for loss in _possible_losses(candidate) if not loss.is_default and not _lacking(candidate, loss))
+    return list(dict.fromkeys(f"{key}={value}" for loss in avoided for key, value in _settings(loss).items()))
+
+
+def losses_without_remedy(candidate: Candidate) -> list[KnownLoss]:
+    """Return the known losses that the candidate may have with any settings."""
+    return [loss for loss in _possible_losses(candidate) if not loss.avoided_by]
 
 
 def upgrade_texts(candidate: Candidate) -> list[str]:

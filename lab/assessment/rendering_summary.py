@@ -20,7 +20,12 @@ def verdict_text(assessment: Assessment) -> str:
 
 def headline(assessment: Assessment) -> str:
     """Return the verdict for a page. Its readers do not know the lab, and take "invalid" for a test that went wrong."""
-    return sentence(re.sub(r"^(in)?valid: ", "", verdict_text(assessment))).removesuffix(".")
+    verdict = sentence(re.sub(r"^(in)?valid: ", "", verdict_text(assessment))).removesuffix(".")
+    candidates = assessment.candidates
+    cured = listed(f"“{each.name}”" for each in candidates if has_survived(each.advised_rows))
+    if cured and len(candidates) > 1 and all(any(row.verdict == INVALID for row in each.rows) for each in candidates):
+        return f"Only {cured} with changed settings was safe in every event that was tried. {verdict}"
+    return verdict
 
 
 def _verdict_of_events(assessment: Assessment) -> str:
@@ -54,7 +59,7 @@ def _where_lost(candidates: Sequence[Candidate]) -> str:
     if len(candidates) == 1:
         return "".join(names)
     losing = ", and ".join(f"by {listed(who)} {where}" for where, who in names.items())
-    keeping = listed(f"“{each.name}”" for each in candidates if _has_kept_everything(each))
+    keeping = listed(f"“{each.name}”" for each in candidates if has_survived(each.rows))
     failing = [f"“{each.name}” failed a check{_damage(row)}" for each in candidates if (row := _other_failure(each))]
     return "; ".join(filter(None, (losing, *failing, keeping and f"{keeping} lost none")))
 
@@ -65,8 +70,9 @@ def _other_failure(candidate: Candidate) -> Row | None:
     return None if any(row.lost for row in counting) else next((r for r in counting if r.verdict == INVALID), None)
 
 
-def _has_kept_everything(candidate: Candidate) -> bool:
-    return {row.verdict for row in candidate.rows if row.is_applicable} == {VALID}
+def has_survived(rows: Sequence[Row]) -> bool:
+    """Return whether there are events that the cluster can have, and each of them is valid."""
+    return {row.verdict for row in rows if row.is_applicable} == {VALID}
 
 
 def three_answers(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:

@@ -57,6 +57,7 @@ class Advice:
     is_unavoidable: bool = False  # no known setting avoids the loss
     report: Path | None = None  # of the last run that tried a change
     command: str = ""  # repeats that run
+    failures: str = ""  # of an unavoidable loss: the sentences of `text` about the changes that were tried in vain
 
     def to_json(self) -> dict[str, Any]:
         """Return the advice as plain JSON values."""
@@ -165,6 +166,8 @@ class Candidate:
     upgrade_to: str = ""  # the version of the events upgrade and rollback
     latency: tuple[Spread, ...] = ()  # with the user's settings: the median and the 99th percentile of sends
     mode: str = ""  # of a system that has several: "dledger"
+    is_deprecated: bool = False  # the vendor has given up that mode
+    advice_needs_all_replicas: bool = False  # with the changes, no send is acknowledged while a replica is down
 
     @property
     def verdict(self) -> str:

@@ -79,6 +79,11 @@ class Variant:
         has_own_pace = self._tables["load"].get("handling") != CONSUMERS["handling"]
         return self.claims.consuming_removes and self.plan.load.rate > 0 and not has_own_pace
 
+    @property
+    def needs_all_replicas(self) -> bool:
+        """Whether an acknowledgement waits for each of several replicas."""
+        return 1 < self.claims.replicas <= self.claims.copies
+
     def plan_of(self, event: Event) -> Plan:
         """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
         steps = event.faults(self.target)

@@ -102,6 +102,10 @@ class Product(Protocol):
         """Return sentences that no run shows, and that a reader needs who chooses a cluster by its assessment."""
         return ()
 
+    def is_deprecated(self, plan: Plan) -> bool:
+        """Return whether the vendor has given up the mode of a checked plan, so that nobody is told to move to it."""
+        return False
+
     def server_system(self, plan: Plan) -> str:
         """Return the name of the system whose `known_losses` apply to the servers of a checked plan."""
         return plan.cluster.system

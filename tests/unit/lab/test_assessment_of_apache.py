@@ -60,5 +60,5 @@ def test_only_a_broker_with_a_timer_wheel_gets_the_second_compiler():
 
 @pytest.mark.parametrize("mode", ["dledger", "controller"])
 def test_only_dledger_is_called_deprecated(candidate, mode):
-    notes = candidate(mode=mode).result(SimpleNamespace(of=lambda cell: [])).notes
-    assert any("deprecated" in note for note in notes) == (mode == "dledger")
+    result = candidate(mode=mode).result(SimpleNamespace(of=lambda cell: []))
+    assert any("deprecated" in note for note in result.notes) == result.is_deprecated == (mode == "dledger")

@@ -9,7 +9,7 @@ from lab.assessment.assess import read_candidates
 from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
 from lab.assessment.rendering_comparison import comparisons
 from lab.assessment.rendering_phrases import shown_row
-from lab.assessment.rendering_summary import closing_lists, open_questions, three_answers, verdict_text
+from lab.assessment.rendering_summary import closing_lists, headline, open_questions, three_answers, verdict_text
 from lab.assessment.rendering_tradeoffs import tradeoffs
 from lab.assessment.result import Advice, Change
 from lab.assessment.rows import ADD_OPERATOR, STALLS
@@ -313,7 +313,7 @@ def test_a_candidate_is_safer_only_by_a_promise_that_it_kept(render):
     new = candidate(kept, UNSYNCED, name="new")
     assert "“new” is safer than “now” when" in render(assessment(now, new))
     assert comparisons(assessment(new, now))[0].startswith("“new” is safer than “now” when")
-    assert "Like “now”, “new” fails when all nodes lose power" in comparisons(assessment(now, new))[0]
+    assert "Neither “now” nor “new” is safe when all nodes lose power" in comparisons(assessment(now, new))[0]
     assert not comparisons(assessment(candidate(replace(LOSING, lost=0)), new)), "the other may only have fewer checks"
     dead = replace(kept, producers_down_s=(9.0, None))
     for doubtful in (replace(kept, is_promised=False), replace(kept, verdict="unknown"), dead):
@@ -324,10 +324,42 @@ def test_the_comparison_has_the_drawbacks_of_moving_and_of_staying():
     by_hand, kept = replace(LOSING, operator=ADD_OPERATOR), replace(cured(LOSING), operator="")
     now = candidate(by_hand, name="now", changes=(ACKS,), advised_rows=(kept,), worse={LOSING.event: STALLS})
     new = candidate(kept, notes=("It is deprecated.",))
-    moving, staying = comparisons(assessment(now, new))
+    staying, moving = comparisons(assessment(now, new))
     assert moving.endswith("fails over without an operator. It is deprecated.")
     assert f"(`{ACKS}`) lost nothing in any event that was tried. The price is availability" in staying
+    assert staying.endswith("for as long as the fault lasts.")
+    pair = replace(now, advice_needs_all_replicas=True, system="rocketmq", version="5.5.1", mode="master-slave")
+    assert "also for maintenance. It may still have 2 known losses" in comparisons(assessment(pair, new))[0]
     assert comparisons(assessment(replace(now, advised_rows=(kept, UNDECIDED)), new)) == [moving]
+
+
+def test_staying_is_only_advised_if_no_other_candidate_survives_everything():
+    kept = (cured(LOSING), cured(UNSYNCED))
+    now = candidate(LOSING, UNSYNCED, name="now", changes=(ACKS,), advised_rows=kept, worse={LOSING.event: STALLS})
+    in_vain = Advice(is_unavoidable=True, failures="With `a=b` alone it still lost 1.")
+    new = candidate(kept[0], replace(UNSYNCED, advice=in_vain), name="new")
+    choice, _, moving = comparisons(assessment(now, new))
+    assert "keep “now”" in choice
+    assert "move to “new”" in choice
+    choice = comparisons(assessment(now, replace(new, name="old", is_deprecated=True), new))[0]
+    assert ", move to “new”, with" in choice
+    assert "Do not move to “old”" in choice
+    assert moving.endswith(in_vain.failures)
+    assert headline(assessment(now, new)).startswith("Only “now” with changed settings was safe")
+    assert "Only" not in headline(assessment(now, candidate(*kept)))
+    stalling = candidate(replace(kept[0], waited_for_healing=("producers",)), UNSYNCED)
+    for other in (candidate(*kept), replace(new, advised_rows=kept), candidate(kept[0], UNDECIDED), stalling):
+        assert "keep “now”" not in comparisons(assessment(now, other))[0]
+
+
+def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_losses():
+    now = candidate(LOSING, system="rocketmq", version="5.5.1", mode="master-slave")
+    new = replace(now, rows=(cured(LOSING),), mode="controller")
+    assert "tested with" not in comparisons(assessment(now, new))[0]
+    configuration = replace(new.configuration, tables={"broker": {"allAckInSyncStateSet": True}})
+    (text,) = comparisons(assessment(now, replace(new, configuration=configuration)))
+    assert "tested with `allAckInSyncStateSet=true`;" in text
+    assert "adds 1 known loss without" in text
 
 
 def test_the_first_table_has_the_standstill_that_the_advice_costs():

@@ -8,7 +8,9 @@ from unittest import mock
 import pytest
 
 from lab.background import cluster_reset
+from lab.background.cluster import Cluster
 from lab.background.cluster_reset import ClusterReset
+from lab.errors import LabError
 from nemesis.world import LeverError, NodeState
 
 
@@ -38,3 +40,9 @@ def test_a_cluster_that_does_not_serve_is_not_emptied(monkeypatch):
         emptied([LED, ELECTS])
     with pytest.raises(LeverError, match="a does not run"):
         emptied([LED], NodeState.DEAD)
+
+
+def test_a_reset_says_why_the_cluster_gets_new_nodes(capsys):
+    cluster = mock.Mock(heal=mock.Mock(side_effect=LabError("a does not run")))
+    assert not Cluster._restore(cluster)
+    assert "so it gets new nodes: a does not run" in "".join(capsys.readouterr())

@@ -50,8 +50,11 @@ class ApacheRocketMQ(RocketMQProduct):
         return KNOWN_LOSSES
 
     def assessment_notes(self, plan: Plan) -> Sequence[str]:
-        applies = {DEPRECATED: plan.cluster.mode == DLEDGER, OWN_CLIENT: plan.load.client == "python"}
+        applies = {DEPRECATED: self.is_deprecated(plan), OWN_CLIENT: plan.load.client == "python"}
         return [note for note in applies if applies[note]]
+
+    def is_deprecated(self, plan: Plan) -> bool:
+        return plan.cluster.mode == DLEDGER
 
     def reader(self) -> Reader:
         from lab.systems.rocketmq.configuration import READER
