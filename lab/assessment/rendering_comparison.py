@@ -29,14 +29,15 @@ def _choice(first: Candidate, others: Sequence[Candidate]) -> str:
     serving = [each for each in others if stalling <= {row.event for row in each.rows if _is_safe_and_serves(row)}]
     names = " or ".join(f"“{each.name}”" for each in serving if not each.is_deprecated)
     deprecated = "".join(f" Do not move to “{each.name}”: it is deprecated." for each in others if each.is_deprecated)
+    events = named_events(_stalling_rows(first))
     return names and (
-        f"By these runs, keep “{first.name}” and follow the advice if losing no message matters most. If sends must go "
-        f"on {named_events(_stalling_rows(first))}, move to {names}, with the drawbacks that follow.{deprecated}"
+        f"By these runs, keep “{first.name}” and follow the advice if losing no message matters most. If sends must "
+        f"resume by themselves {events}, move to {names}, with the drawbacks that follow.{deprecated}"
     )
 
 
 def _is_safe_and_serves(row: Row) -> bool:
-    return shown_row(row).tone == "valid" and PRODUCERS not in row.waited_for_healing
+    return shown_row(row).tone == "valid" and PRODUCERS not in row.waited_for_healing and not row.operator
 
 
 def _stalling_rows(candidate: Candidate) -> list[Row]:
@@ -62,7 +63,7 @@ def _compared(other: Candidate, first: Candidate) -> str:
         if len(failing) == 1 and (advice := failing[0].advice) and advice.is_unavoidable:
             sentences += filter(None, (f"No known setting makes “{other.name}” safe in that event.", advice.failures))
     if sentences and (added := set(losses_without_remedy(other)) - set(losses_without_remedy(first))):
-        sentences.append(f"From other tests, “{other.name}” adds {_known(len(added))}.")
+        sentences.append(f"Beyond any that the two share, “{other.name}” has {_known(len(added))}.")
     return " ".join(sentences)
 
 

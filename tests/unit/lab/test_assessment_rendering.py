@@ -359,7 +359,7 @@ def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_lo
     configuration = replace(new.configuration, tables={"broker": {"allAckInSyncStateSet": True}})
     (text,) = comparisons(assessment(now, replace(new, configuration=configuration)))
     assert "tested with `allAckInSyncStateSet=true`;" in text
-    assert "adds 1 known loss without" in text
+    assert "has 1 known loss without" in text
 
 
 def test_the_first_table_has_the_standstill_that_the_advice_costs():
