@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from lab.assessment.rendering_known_losses import losses_without_remedy, protective_settings
 from lab.assessment.rendering_phrases import counted, listed, named_events, shown_row
-from lab.assessment.rendering_summary import has_survived, own_notes
-from lab.assessment.result import INVALID, Assessment, Candidate, Row
+from lab.assessment.rendering_summary import has_survived, is_safe, is_unsafe, own_notes
+from lab.assessment.result import INVALID, VALID, Assessment, Candidate, Row
 from lab.assessment.rows import ADD_OPERATOR, PRODUCERS, STALLS
 
 
@@ -22,9 +22,9 @@ def comparisons(assessment: Assessment) -> list[str]:
 def _choice(first: Candidate, others: Sequence[Candidate]) -> str:
     """Return what to weigh if only the first survives all events, with advice that stops sends where others go on."""
     stalling = {row.event for row in _stalling_rows(first)}
-    if not stalling or not has_survived(first.advised_rows):
+    if not stalling or not is_safe(first.advised_rows):
         return ""
-    if not all(any(row.verdict == INVALID for row in each.advised_rows or each.rows) for each in others):
+    if not all(is_unsafe(each.advised_rows or each.rows) for each in others):
         return ""
     serving = [each for each in others if stalling <= {row.event for row in each.rows if _is_safe_and_serves(row)}]
     names = " or ".join(f"“{each.name}”" for each in serving if not each.is_deprecated)
@@ -57,6 +57,8 @@ def _compared(other: Candidate, first: Candidate) -> str:
             sentences.append(f"It was tested with {settings}; without that, it is known to lose messages.")
     if less_safe := [row for row in rows if _is_safer(firsts[row.event], row)]:
         sentences.append(f"“{first.name}” is safer than “{other.name}” {named_events(less_safe)}.")
+    if lucky := [row for row in rows if row.verdict == VALID and not row.is_promised and firsts[row.event].lost]:
+        sentences.append(f"“{other.name}” lost nothing {named_events(lucky)}, but its settings do not promise that.")
     if failing := [row for row in rows if row.verdict == firsts[row.event].verdict == INVALID]:
         events = named_events(failing, lambda row: _harm(row, other.name))
         sentences.append(f"Neither “{first.name}” nor “{other.name}” is safe {events}.")

@@ -22,8 +22,8 @@ def headline(assessment: Assessment) -> str:
     """Return the verdict for a page. Its readers do not know the lab, and take "invalid" for a test that went wrong."""
     verdict = sentence(re.sub(r"^(in)?valid: ", "", verdict_text(assessment))).removesuffix(".")
     candidates = assessment.candidates
-    cured = listed(f"“{each.name}”" for each in candidates if has_survived(each.advised_rows))
-    if cured and len(candidates) > 1 and all(any(row.verdict == INVALID for row in each.rows) for each in candidates):
+    cured = listed(f"“{each.name}”" for each in candidates if is_safe(each.advised_rows))
+    if cured and len(candidates) > 1 and all(is_unsafe(each.rows) for each in candidates):
         return f"Only {cured} with changed settings was safe in every event that was tried. {verdict}"
     return verdict
 
@@ -59,9 +59,11 @@ def _where_lost(candidates: Sequence[Candidate]) -> str:
     if len(candidates) == 1:
         return "".join(names)
     losing = ", and ".join(f"by {listed(who)} {where}" for where, who in names.items())
-    keeping = listed(f"“{each.name}”" for each in candidates if has_survived(each.rows))
+    keeping = listed(f"“{each.name}”" for each in candidates if is_safe(each.rows))
+    lucky = listed(f"“{each.name}”" for each in candidates if has_survived(each.rows) and is_unsafe(each.rows))
+    others = (keeping and f"{keeping} lost none", lucky and f"{lucky} lost none, which may have been luck")
     failing = [f"“{each.name}” failed a check{_damage(row)}" for each in candidates if (row := _other_failure(each))]
-    return "; ".join(filter(None, (losing, *failing, keeping and f"{keeping} lost none")))
+    return "; ".join(filter(None, (losing, *failing, *others)))
 
 
 def _other_failure(candidate: Candidate) -> Row | None:
@@ -73,6 +75,16 @@ def _other_failure(candidate: Candidate) -> Row | None:
 def has_survived(rows: Sequence[Row]) -> bool:
     """Return whether there are events that the cluster can have, and each of them is valid."""
     return {row.verdict for row in rows if row.is_applicable} == {VALID}
+
+
+def is_safe(rows: Sequence[Row]) -> bool:
+    """Return whether the cluster has survived all its events, as its settings promise."""
+    return has_survived(rows) and not is_unsafe(rows)
+
+
+def is_unsafe(rows: Sequence[Row]) -> bool:
+    """Return whether the cluster failed in an event, or survived one without promising it. Undecided is not unsafe."""
+    return any(row.verdict == INVALID or (row.verdict == VALID and not row.is_promised) for row in rows)
 
 
 def three_answers(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:

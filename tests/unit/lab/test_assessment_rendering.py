@@ -317,7 +317,7 @@ def test_a_candidate_is_safer_only_by_a_promise_that_it_kept(render):
     assert not comparisons(assessment(candidate(replace(LOSING, lost=0)), new)), "the other may only have fewer checks"
     dead = replace(kept, producers_down_s=(9.0, None))
     for doubtful in (replace(kept, is_promised=False), replace(kept, verdict="unknown"), dead):
-        assert not comparisons(assessment(now, candidate(doubtful)))
+        assert "safer" not in " ".join(comparisons(assessment(now, candidate(doubtful))))
 
 
 def test_the_comparison_has_the_drawbacks_of_moving_and_of_staying():
@@ -346,6 +346,10 @@ def test_staying_is_only_advised_if_no_other_candidate_survives_everything():
     assert "Do not move to “old”" in choice
     assert moving.endswith(in_vain.failures)
     assert headline(assessment(now, new)).startswith("Only “now” with changed settings was safe")
+    by_luck = assessment(now, candidate(kept[0], replace(kept[1], is_promised=False)))
+    assert headline(by_luck).endswith("lost none, which may have been luck")
+    assert "keep “now”" in comparisons(by_luck)[0]
+    assert comparisons(by_luck)[2].endswith("but its settings do not promise that.")
     assert "Only" not in headline(assessment(now, candidate(*kept)))
     stalling = candidate(replace(kept[0], waited_for_healing=("producers",)), UNSYNCED)
     for other in (candidate(*kept), replace(new, advised_rows=kept), candidate(kept[0], UNDECIDED), stalling):
