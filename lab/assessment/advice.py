@@ -13,7 +13,7 @@ from checkers.claims import Claims
 from checkers.explanation.formatting import joined
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
-from lab.assessment.rows import findings_of, lost_in, needs_advice, reason_of
+from lab.assessment.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of
 from lab.assessment.variant import Changes, Variant
 from lab.errors import PlanError
 from lab.stored.outcome import Outcome
@@ -39,7 +39,7 @@ class Trial:
     def avoids_loss(self) -> bool:
         """Whether the run was decided, and no message is missing."""
         outcome = self.outcome
-        return outcome.verdict in (VALID, INVALID) and not needs_advice(outcome) and not outcome.undecided
+        return outcome.verdict in (VALID, INVALID) and not needs_advice(outcome) and not may_hide_loss(outcome)
 
 
 class AdviceSearch:
@@ -81,7 +81,7 @@ class AdviceSearch:
         sentences = [self._failures_text()]
         if not last.avoids_loss:
             sentences.append(f"The run with this change has no result: {last.outcome.reason}")
-        elif further := {key: value for key, value in self._promising.items() if key not in last.changes}:
+        if further := {key: value for key, value in self._promising.items() if key not in last.changes}:
             sentences.append(f"The settings promise this only with {_listed(further)} as well.")
         elif not self.event.is_promised(self._users.changed(last.changes).claims):
             sentences.append("No known setting makes the system promise this, so a loss may only be rarer.")

@@ -20,9 +20,9 @@ def comparisons(assessment: Assessment) -> list[str]:
 
 
 def _choice(first: Candidate, others: Sequence[Candidate]) -> str:
-    """Return what to weigh if only the first survives all events, with advice that stops sends where others go on."""
+    """Return what to do if only the first is safe, with its advice. That may stop sends where another one goes on."""
     stalling = {row.event for row in _stalling_rows(first)}
-    if not stalling or not is_safe(first.advised_rows):
+    if not is_safe(first.advised_rows):
         return ""
     if not all(is_unsafe(each.advised_rows or each.rows) for each in others):
         return ""
@@ -30,7 +30,10 @@ def _choice(first: Candidate, others: Sequence[Candidate]) -> str:
     names = " or ".join(f"“{each.name}”" for each in serving if not each.is_deprecated)
     deprecated = "".join(f" Do not move to “{each.name}”: it is deprecated." for each in others if each.is_deprecated)
     events = named_events(_stalling_rows(first))
-    return names and (
+    if not stalling or not names:
+        unsafe = " or ".join(f"“{each.name}”" for each in others)
+        return f"By these runs, keep “{first.name}” and follow the advice. A move to {unsafe} would not make you safe."
+    return (
         f"By these runs, keep “{first.name}” and follow the advice if losing no message matters most. If sends must "
         f"resume by themselves {events}, move to {names}, with the drawbacks that follow.{deprecated}"
     )
@@ -50,13 +53,13 @@ def _compared(other: Candidate, first: Candidate) -> str:
     rows = [row for row in other.rows if row.event in firsts]
     sentences = []
     if safer := [row for row in rows if _is_safer(row, firsts[row.event])]:
-        is_automatic = any(ADD_OPERATOR in firsts[row.event].operator and not row.operator for row in safer)
-        failover = ", and it fails over without an operator" if is_automatic else ""
-        sentences.append(f"“{other.name}” is safer than “{first.name}” {named_events(safer)}{failover}.")
+        sentences.append(f"“{other.name}” is safer than “{first.name}” {named_events(safer)}.")
         if settings := listed(f"`{setting}`" for setting in protective_settings(other)):
             sentences.append(f"It was tested with {settings}; without that, it is known to lose messages.")
     if less_safe := [row for row in rows if _is_safer(firsts[row.event], row)]:
         sentences.append(f"“{first.name}” is safer than “{other.name}” {named_events(less_safe)}.")
+    if alone := [row for row in rows if row.verdict == INVALID != firsts[row.event].verdict and row not in less_safe]:
+        sentences.append(f"“{other.name}” failed {named_events(alone, lambda row: _harm(row, other.name))}.")
     if lucky := [row for row in rows if row.verdict == VALID and not row.is_promised and firsts[row.event].lost]:
         sentences.append(f"“{other.name}” lost nothing {named_events(lucky)}, but its settings do not promise that.")
     if failing := [row for row in rows if row.verdict == firsts[row.event].verdict == INVALID]:
@@ -64,6 +67,11 @@ def _compared(other: Candidate, first: Candidate) -> str:
         sentences.append(f"Neither “{first.name}” nor “{other.name}” is safe {events}.")
         if len(failing) == 1 and (advice := failing[0].advice) and advice.is_unavoidable:
             sentences += filter(None, (f"No known setting makes “{other.name}” safe in that event.", advice.failures))
+    if still := [row for row in other.advised_rows if row.verdict == INVALID]:
+        events = named_events(still, lambda row: _harm(row, other.name))
+        sentences.append(f"With {listed(f'`{change}`' for change in other.changes)}, “{other.name}” failed {events}.")
+    if any(ADD_OPERATOR in firsts[row.event].operator and _is_safe_and_serves(row) for row in rows):
+        sentences.append(f"Unlike “{first.name}”, “{other.name}” fails over without an operator.")
     if sentences and (added := set(losses_without_remedy(other)) - set(losses_without_remedy(first))):
         sentences.append(f"Beyond any that the two share, “{other.name}” has {_known(len(added))}.")
     return " ".join(sentences)
@@ -76,9 +84,11 @@ def _is_safer(row: Row, other: Row) -> bool:
 
 
 def _harm(row: Row, name: str) -> str:
-    clauses = [f"{counted(row.lost, 'message was', 'messages were')} lost"] if row.lost else []
+    clauses = [f"{counted(row.lost, 'message was', 'messages were')} lost" if row.lost else "no loss is proven"]
+    if row.lost and row.lost == row.never_handled:
+        return f" (in “{name}”, consumers missed {counted(row.lost, 'acknowledged message')})"
     clauses += row.findings[:2]
-    return f" (in “{name}”, {'; '.join(clauses)})" if clauses else ""
+    return f" (in “{name}”, {'; '.join(clauses)})"
 
 
 def _with_advice(candidate: Candidate) -> str:
@@ -87,13 +97,14 @@ def _with_advice(candidate: Candidate) -> str:
     if not has_survived(rows):
         return ""
     changes = listed(f"`{change}`" for change in candidate.changes)
-    text = f"“{candidate.name}” with the advice ({changes}) lost nothing in any event that was tried."
+    text = f"“{candidate.name}” with the advice ({changes}) lost nothing in any event that was tried, one run each."
     if lucky := [row for row in rows if not row.is_promised]:
         text += f" That may have been luck {named_events(lucky)}."
     if stalling := _stalling_rows(candidate):
         text += f" The price is availability: {named_events(stalling)}, sends stop for as long as the fault lasts."
         if candidate.advice_needs_all_replicas:
-            text += " A send then needs every replica, so expect the same while any is down, also for maintenance."
+            text += " A send then needs every replica, so a failover does not help."
+            text += " Expect the same while any replica is down, also for maintenance."
     if known := losses_without_remedy(candidate):
         text += f" It may still have {_known(len(known))}."
     return text

@@ -58,7 +58,7 @@ def upgrade_texts(candidate: Candidate) -> list[str]:
     """Return sentences about each loss that is known of the version after an upgrade, and not of the one before."""
     texts = []
     for loss in _possible_losses(candidate) if candidate.upgrade_to else ():
-        if _is_added_by_upgrade(loss, candidate):
+        if _is_added_by_upgrade(loss, candidate) and not _has_remedy(candidate, loss):
             seen = candidate.upgrade_to if loss.fits(candidate.upgrade_to) else listed(loss.versions)
             text = (
                 f"Before you upgrade: a loss is known of {seen}, and not of {candidate.version}: "

@@ -169,7 +169,7 @@ def _losses(rows: Sequence[Row]) -> str:
 
 def _damage(row: Row) -> str:
     if row.lost:
-        return f" ({counted(row.lost, 'message')})"
+        return f" ({counted(row.lost, 'message')}{' that consumers missed' if row.lost == row.never_handled else ''})"
     return f" ({row.findings[0]})" if row.findings and not row.never_recovered else ""
 
 
@@ -238,7 +238,7 @@ def _effect_of_advice(candidate: Candidate) -> str:
     if still_losing:
         clauses = [f"With {what}, messages were still lost {named_events(still_losing)}"]
     else:
-        where = f" in {counted(len(valid), 'event')}" if unproven else ""
+        where = f" {named_events([row for row in rows if row.event in valid])}" if unproven else ""
         clauses = [f"With {what}, no message was lost{where}"]
     if unproven:
         clauses.append(f"the advice is not confirmed {named_events(unproven)}")

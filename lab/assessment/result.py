@@ -100,6 +100,7 @@ class Row:
     processor_wait_s: float = 0.0  # so much of the standstill a node waited for a processor of this machine, if much
     never_recovered: bool = False  # the cluster did not serve again, although every fault was healed
     findings: tuple[str, ...] = ()  # what failed checks found beside a loss, each as a clause in plain words
+    never_handled: int = 0  # those of `lost` that the consumer group missed, although no broker is known to lack them
 
     @property
     def needs_advice(self) -> bool:

@@ -130,6 +130,12 @@ def lost_in(outcome: Outcome) -> int:
     return (outcome.lost or 0) + (outcome.never_handled or 0)
 
 
+def may_hide_loss(outcome: Outcome) -> bool:
+    """Return whether the check for lost messages was undecided, as it may be beside another check that fails."""
+    undecided_checks = (text for text in outcome.why if text.endswith(" could not be decided."))
+    return bool(outcome.undecided) or any("acknowledged-survive" in text for text in undecided_checks)
+
+
 def never_recovered(outcome: Outcome) -> bool:
     """Return whether the cluster did not serve again, although every fault was healed."""
     return outcome.verdict == INVALID and bool(outcome.examined.get(NEVER_RECOVERED))
@@ -169,6 +175,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         never_recovered=never_recovered(outcome),
         processor_wait_s=_longest_processor_wait(faults).get("s", 0.0),
         findings=findings_of(outcome),
+        never_handled=outcome.never_handled or 0,
     )
     if unsupported := outcome.examined.get("unsupported"):
         row = replace(row, is_promised=False, promise=unsupported) if is_valid else row

@@ -167,7 +167,7 @@ def test_an_interrupted_search_for_advice_is_not_told_as_a_failed_one(render):
         ((), "The lab advises `acks=all`, but no run with all of the advice has confirmed it."),
         ((cured(LOSING), cured(UNSYNCED)), "With `acks=all`, no message was lost."),
         ((cured(LOSING), UNSYNCED), "With `acks=all`, messages were still lost when all nodes lose power."),
-        ((cured(LOSING),), "no message was lost in 1 event; the advice is not confirmed when all nodes lose power."),
+        ((cured(LOSING),), f"lost when {LOSING.title.lower()}; the advice is not confirmed when all nodes lose power."),
     ],
 )
 def test_advice_is_praised_only_as_far_as_its_table_goes(advised_rows, expected):
@@ -326,7 +326,7 @@ def test_the_comparison_has_the_drawbacks_of_moving_and_of_staying():
     new = candidate(kept, notes=("It is deprecated.",))
     staying, moving = comparisons(assessment(now, new))
     assert moving.endswith("fails over without an operator. It is deprecated.")
-    assert f"(`{ACKS}`) lost nothing in any event that was tried. The price is availability" in staying
+    assert f"(`{ACKS}`) lost nothing in any event that was tried, one run each. The price is availability" in staying
     assert staying.endswith("for as long as the fault lasts.")
     pair = replace(now, advice_needs_all_replicas=True, system="rocketmq", version="5.5.1", mode="master-slave")
     assert "also for maintenance. It may still have 2 known losses" in comparisons(assessment(pair, new))[0]
@@ -352,7 +352,8 @@ def test_staying_is_only_advised_if_no_other_candidate_survives_everything():
     assert comparisons(by_luck)[2].endswith("but its settings do not promise that.")
     assert "Only" not in headline(assessment(now, candidate(*kept)))
     stalling = candidate(replace(kept[0], waited_for_healing=("producers",)), UNSYNCED)
-    for other in (candidate(*kept), replace(new, advised_rows=kept), candidate(kept[0], UNDECIDED), stalling):
+    assert comparisons(assessment(now, stalling))[0].endswith("A move to “conf” would not make you safe.")
+    for other in (candidate(*kept), replace(new, advised_rows=kept), candidate(kept[0], UNDECIDED)):
         assert "keep “now”" not in comparisons(assessment(now, other))[0]
 
 
@@ -364,6 +365,26 @@ def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_lo
     (text,) = comparisons(assessment(now, replace(new, configuration=configuration)))
     assert "tested with `allAckInSyncStateSet=true`;" in text
     assert "has 1 known loss without" in text
+
+
+def test_the_comparison_names_a_failure_that_only_the_further_candidate_has():
+    damaged = candidate(replace(LUCKY, verdict="invalid", findings=("a log has a gap",)), name="new")
+    assert comparisons(assessment(candidate(LUCKY), damaged))[0].endswith(
+        "(in “new”, no loss is proven; a log has a gap)."
+    )
+
+
+def test_the_comparison_tells_missed_messages_from_lost_ones_and_names_advice_that_failed():
+    new = candidate(replace(LOSING, never_handled=LOSING.lost), name="new", changes=(ACKS,), advised_rows=(LOSING,))
+    own, with_advice = comparisons(assessment(candidate(LOSING), new))[0].split(f"With `{ACKS}`, “new” failed")
+    assert "consumers missed 412 acknowledged messages" in own
+    assert "412 messages were lost" in with_advice
+
+
+def test_an_upgrade_adds_no_loss_whose_remedy_the_user_has():
+    text = " ".join(open_questions(candidate(SAFE, system="rocketmq", version="4.9.7", upgrade_to="5.3.3")))
+    assert "SYNC_MASTER waits for no slave" in text
+    assert "transientStorePoolEnable" not in text
 
 
 def test_the_first_table_has_the_standstill_that_the_advice_costs():

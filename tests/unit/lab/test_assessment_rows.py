@@ -6,6 +6,7 @@ import pytest
 
 from checkers.claims import Claims
 from checkers.summary import Cause
+from lab.assessment.advice import Trial
 from lab.assessment.events import EVENTS, Target
 from lab.assessment.rendering_phrases import shown_row
 from lab.assessment.rows import new_copies_text, row_of, what_got_worse, why_nothing_at_risk
@@ -114,6 +115,12 @@ def test_checks_that_fail_beside_an_explained_loss_are_told_in_plain_words():
     )
     assert row(outcome=losing).reason == named
     assert "df32/12/42" in row(outcome=replace(losing, why=("64 are lost.", *lines))).reason
+
+
+@pytest.mark.parametrize(("check", "confirms"), [("acknowledged-survive", False), ("no-dirty-reads", True)])
+def test_a_run_that_cannot_tell_whether_it_lost_messages_confirms_no_advice(check, confirms):
+    outcome = replace(SURVIVED, verdict="invalid", why=("One check fails.", f"{check} could not be decided."))
+    assert Trial({}, outcome, "").avoids_loss is confirms
 
 
 def test_a_failed_check_without_a_loss_says_what_is_damaged():
