@@ -32,7 +32,10 @@ def _choice(first: Candidate, others: Sequence[Candidate]) -> str:
     events = named_events(_stalling_rows(first))
     if not stalling or not names:
         unsafe = " or ".join(f"“{each.name}”" for each in others)
-        return f"By these runs, keep “{first.name}” and follow the advice. A move to {unsafe} would not make you safe."
+        return (
+            f"By these runs, keep “{first.name}” and follow the advice. With the settings that were tried, a move to "
+            f"{unsafe} would not make you safe."
+        )
     return (
         f"By these runs, keep “{first.name}” and follow the advice if losing no message matters most. If sends must "
         f"resume by themselves {events}, move to {names}, with the drawbacks that follow.{deprecated}"
@@ -48,7 +51,7 @@ def _stalling_rows(candidate: Candidate) -> list[Row]:
 
 
 def _compared(other: Candidate, first: Candidate) -> str:
-    """Return where either candidate is safer with its own settings, and where both fail."""
+    """Return a paragraph on where either candidate is safer, and on the failures and known losses of the other."""
     firsts = {row.event: row for row in first.rows}
     rows = [row for row in other.rows if row.event in firsts]
     sentences = []
@@ -78,8 +81,8 @@ def _compared(other: Candidate, first: Candidate) -> str:
 
 
 def _is_safer(row: Row, other: Row) -> bool:
-    """One run without a loss may be luck, so the settings must also promise it. Only lost messages count against
-    the other, since systems differ in their further checks."""
+    """Return whether `row` survived as promised, and `other` lost messages or did not recover. Further checks do not
+    count, since systems differ in them."""
     return shown_row(replace(row, exceeds_downtime=False)).tone == "valid" and other.needs_advice
 
 

@@ -55,10 +55,11 @@ def losses_without_remedy(candidate: Candidate) -> list[KnownLoss]:
 
 
 def upgrade_texts(candidate: Candidate) -> list[str]:
-    """Return sentences about each loss that is known of the version after an upgrade, and not of the one before."""
+    """Return sentences about each loss that is known of the version after an upgrade, and not of the one before.
+    Only a default that nothing overrides silences one, since a remedy that is set may be set on the wrong node."""
     texts = []
     for loss in _possible_losses(candidate) if candidate.upgrade_to else ():
-        if _is_added_by_upgrade(loss, candidate) and not _has_remedy(candidate, loss):
+        if _is_added_by_upgrade(loss, candidate) and not (loss.is_default and _has_remedy(candidate, loss)):
             seen = candidate.upgrade_to if loss.fits(candidate.upgrade_to) else listed(loss.versions)
             text = (
                 f"Before you upgrade: a loss is known of {seen}, and not of {candidate.version}: "

@@ -156,6 +156,7 @@ def test_a_change_that_still_loses_is_no_advice(runs):
     advice = candidate.rows[0].advice
     assert (advice.changes, advice.is_confirmed, advice.is_unavoidable, candidate.changes) == ((), False, True, ())
     assert advice.text.endswith("it still lost 50. In that run: The cause.")
+    assert advice.failures.endswith("it still lost 50.")
 
 
 def test_a_change_whose_run_is_undecided_is_not_confirmed(runs):

@@ -62,3 +62,10 @@ def test_only_a_broker_with_a_timer_wheel_gets_the_second_compiler():
 def test_only_dledger_is_called_deprecated(candidate, mode):
     result = candidate(mode=mode).result(SimpleNamespace(of=lambda cell: []))
     assert any("deprecated" in note for note in result.notes) == result.is_deprecated == (mode == "dledger")
+
+
+@pytest.mark.parametrize("copies", [1, 2])
+def test_advice_that_waits_for_the_only_slave_needs_all_replicas(candidate, copies):
+    runs = candidate(mode="master-slave")
+    runs.advised = runs.users.changed({"brokerRole": "SYNC_MASTER", "inSyncReplicas": str(copies)})
+    assert runs.result(SimpleNamespace(of=lambda cell: [])).advice_needs_all_replicas is (copies == 2)

@@ -352,7 +352,7 @@ def test_staying_is_only_advised_if_no_other_candidate_survives_everything():
     assert comparisons(by_luck)[2].endswith("but its settings do not promise that.")
     assert "Only" not in headline(assessment(now, candidate(*kept)))
     stalling = candidate(replace(kept[0], waited_for_healing=("producers",)), UNSYNCED)
-    assert comparisons(assessment(now, stalling))[0].endswith("A move to “conf” would not make you safe.")
+    assert comparisons(assessment(now, stalling))[0].endswith("tried, a move to “conf” would not make you safe.")
     for other in (candidate(*kept), replace(new, advised_rows=kept), candidate(kept[0], UNDECIDED)):
         assert "keep “now”" not in comparisons(assessment(now, other))[0]
 
@@ -381,8 +381,10 @@ def test_the_comparison_tells_missed_messages_from_lost_ones_and_names_advice_th
     assert "412 messages were lost" in with_advice
 
 
-def test_an_upgrade_adds_no_loss_whose_remedy_the_user_has():
-    text = " ".join(open_questions(candidate(SAFE, system="rocketmq", version="4.9.7", upgrade_to="5.3.3")))
+def test_an_upgrade_adds_no_loss_that_a_default_avoids():
+    apache = candidate(SAFE, system="rocketmq", version="4.9.7", upgrade_to="5.3.3")
+    only_on_slave = replace(apache.configuration, tables={"slave": {"inSyncReplicas": 2}})
+    text = " ".join(open_questions(replace(apache, configuration=only_on_slave)))
     assert "SYNC_MASTER waits for no slave" in text
     assert "transientStorePoolEnable" not in text
 

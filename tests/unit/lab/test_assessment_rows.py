@@ -123,6 +123,11 @@ def test_a_run_that_cannot_tell_whether_it_lost_messages_confirms_no_advice(chec
     assert Trial({}, outcome, "").avoids_loss is confirms
 
 
+def test_a_row_tells_how_many_of_its_lost_messages_consumers_missed():
+    mixed = row(outcome=replace(SURVIVED, verdict="invalid", lost=2, never_handled=5))
+    assert (mixed.lost, mixed.never_handled) == (7, 5)
+
+
 def test_a_failed_check_without_a_loss_says_what_is_damaged():
     why = ("One check fails.", "replicas-agree: 4 × different-content; for example: 71")
     failed = row(outcome=replace(SURVIVED, verdict="invalid", why=why))
