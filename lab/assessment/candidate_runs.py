@@ -15,7 +15,7 @@ from checkers.summary import NOT_RECOVERED
 from lab.assessment.advice import AdviceSearch, Trial
 from lab.assessment.events import Event, NotApplicableError, events_of
 from lab.assessment.result import Candidate, Change, Row
-from lab.assessment.rows import needs_advice, new_copies_text, row_of, stalls_with_fault, untried_row, what_got_worse
+from lab.assessment.rows import needs_advice, new_copies_text, row_of, untried_row, what_got_worse
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell, worst_run
@@ -141,10 +141,7 @@ class CandidateRuns:
         rows = [self._row_with_advice(cell, runs) for cell in self.cells(users)]
         advised = [] if self.advised is None else self.cells(self.advised)
         advised_rows = [self._final_row(cell, runs) for cell in advised]
-        worse = {
-            before.event: what_got_worse(before, after, newly_stalls=_stalls(cell, runs) and not _stalls(own, runs))
-            for before, after, own, cell in zip(rows, advised_rows, self.cells(users), advised, strict=False)
-        }
+        worse = {before.event: what_got_worse(before, after) for before, after in zip(rows, advised_rows, strict=False)}
         changes: Changes = {} if self.advised is None else self.advised.changes
         title, version = _title_and_version(plan)
         notes = [*users.claims.caveats, *self._notes, new_copies_text(rows, advised_rows)]
@@ -227,10 +224,6 @@ def _unshown_failures(cells: Sequence[EventCell], runs: TableRuns) -> Iterator[s
             continue
         for text in (text for run in runs.of(cell.cell) for text in run.outcome.why if NOT_RECOVERED in text):
             yield f"In another run of `{cell.event.name}`{advice}, {text.partition('). ')[0]})."
-
-
-def _stalls(cell: EventCell, runs: TableRuns) -> bool:
-    return (trial := trial_of(cell, runs)) is not None and stalls_with_fault(trial.outcome)
 
 
 def _title_and_version(plan: Plan) -> tuple[str, str]:

@@ -25,8 +25,9 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
         f"# {markdown_cell(phrases.page_title(candidates))}",
         f"**{markdown_cell(summary.headline(assessment))}**",
         _prose(summary.incompleteness(assessment)),
-        _items(comparisons(assessment)),
     ]
+    for title, texts in comparisons(assessment).items():
+        blocks += [f"**{markdown_cell(title)}**", _items(texts)]
     if not is_alone and (tradeoffs := costs.tradeoffs(candidates)):
         blocks += [f"**{costs.TITLE}**", _table(costs.head(candidates), tradeoffs), costs.method(candidates)]
     for candidate in candidates:

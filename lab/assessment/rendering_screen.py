@@ -39,8 +39,8 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
         blocks.append([f"{candidate.name}: {phrases.heading(candidate)}", *_items(texts, width)])
     blocks += [[f"{title}:", *_items(lines, width)] for title, lines in summary.closing_lists(assessment).items()]
     if not is_alone:
-        compared = _items(comparisons(assessment), width)
-        blocks += [["The candidates compared:", *compared] if compared else [], _side_by_side(candidates)]
+        blocks += [[f"{title}:", *_items(lines, width)] for title, lines in comparisons(assessment).items()]
+        blocks.append(_side_by_side(candidates))
         if tradeoffs := costs.tradeoffs(candidates):
             blocks.append(
                 [*render_columns([costs.head(candidates), *tradeoffs]), *_wrapped(costs.method(candidates), width)]

@@ -24,7 +24,9 @@ def headline(assessment: Assessment) -> str:
     candidates = assessment.candidates
     cured = listed(f"“{each.name}”" for each in candidates if is_safe(each.advised_rows))
     if cured and len(candidates) > 1 and all(is_unsafe(each.rows) for each in candidates):
-        return f"Only {cured} with changed settings was safe in every event that was tried. {verdict}"
+        tried, omitted = len({row.event for row in assessment.rows}), len(assessment.omitted_events)
+        share = f" ({tried} of {tried + omitted})" if omitted else ""
+        return f"Only {cured} with changed settings was safe in every event that was tried{share}. {verdict}"
     return verdict
 
 
@@ -62,14 +64,13 @@ def _where_lost(candidates: Sequence[Candidate]) -> str:
     keeping = listed(f"“{each.name}”" for each in candidates if is_safe(each.rows))
     lucky = listed(f"“{each.name}”" for each in candidates if has_survived(each.rows) and is_unsafe(each.rows))
     others = (keeping and f"{keeping} lost none", lucky and f"{lucky} lost none, which may have been luck")
-    failing = [f"“{each.name}” failed a check{_damage(row)}" for each in candidates if (row := _other_failure(each))]
+    failing = [f"“{each.name}” failed a check" for each in candidates if _fails_without_loss(each)]
     return "; ".join(filter(None, (losing, *failing, *others)))
 
 
-def _other_failure(candidate: Candidate) -> Row | None:
-    """Return the first invalid row of a candidate that lost no message."""
+def _fails_without_loss(candidate: Candidate) -> bool:
     counting = [row for row in candidate.rows if not row.is_accepted]
-    return None if any(row.lost for row in counting) else next((r for r in counting if r.verdict == INVALID), None)
+    return not any(row.lost for row in counting) and any(row.verdict == INVALID for row in counting)
 
 
 def has_survived(rows: Sequence[Row]) -> bool:

@@ -6,7 +6,7 @@ from typing import Final
 from lab.assessment.latency_cost import LIMITS
 from lab.assessment.rendering_phrases import NAMED, counted, listed
 from lab.assessment.result import INVALID, VALID, Candidate, Row
-from lab.assessment.rows import ADD_OPERATOR, PRODUCERS
+from lab.assessment.rows import PRODUCERS
 from lab.stored.formatting import NOTHING, cell
 from lab.stored.spread import SEND_FIGURES, Spread
 
@@ -63,7 +63,7 @@ def _standstills(rows: Sequence[Row]) -> str:
     unbounded = {"until the run ended": endless, "until the fault ends": waiting}
     clauses = [f"{how_long} in {_events(where)}" for how_long, where in unbounded.items() if where]
     if bounded := [end for end, row in ends if end is not None and row not in waiting]:
-        operator = ", without your operator's time" if any(ADD_OPERATOR in row.operator for row in rows) else ""
+        operator = ", without your operator's time" if any(row.needs_promotion for row in rows) else ""
         clauses.append(f"{'otherwise ' if clauses else ''}up to {cell(float(max(bounded)), ' s')}{operator}")
     return "; ".join(clauses) or NOTHING
 

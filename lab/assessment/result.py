@@ -101,6 +101,9 @@ class Row:
     never_recovered: bool = False  # the cluster did not serve again, although every fault was healed
     findings: tuple[str, ...] = ()  # what failed checks found beside a loss, each as a clause in plain words
     never_handled: int = 0  # those of `lost` that the consumer group missed, although no broker is known to lack them
+    is_loss_excluded: bool = False  # nothing was lost, and every check was decided; another check may have failed
+    needs_promotion: bool = False  # no node took over until the lab promoted one, as an operator would
+    stalls: bool = False  # sends stopped until the fault ended, although brokers were running
 
     @property
     def needs_advice(self) -> bool:

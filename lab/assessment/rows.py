@@ -48,8 +48,6 @@ _EMPTIED_BY_DELIVERY: Final = (
 )
 """The history cannot tell a backlog in the queue from one in the buffer of a consumer's library."""
 _HANDOVER: Final = re.compile(" to hand over | appointed ")
-ADD_OPERATOR: Final = "Add your operator's time to the standstill."
-STALLS: Final = "With the advice, sends stop for as long as the fault lasts."
 REACHES_BACK: Final = (
     "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."
 )
@@ -132,8 +130,16 @@ def lost_in(outcome: Outcome) -> int:
 
 def may_hide_loss(outcome: Outcome) -> bool:
     """Return whether the check for lost messages was undecided, as it may be beside another check that fails."""
-    undecided_checks = (text for text in outcome.why if text.endswith(" could not be decided."))
-    return bool(outcome.undecided) or any("acknowledged-survive" in text for text in undecided_checks)
+    return bool(outcome.undecided) or "acknowledged-survive" in _undecided_checks(outcome)
+
+
+def _undecided_checks(outcome: Outcome) -> str:
+    return " ".join(text for text in outcome.why if text.endswith(" could not be decided."))
+
+
+def _is_loss_excluded(outcome: Outcome) -> bool:
+    is_decided = outcome.verdict != UNKNOWN and not outcome.undecided and not _undecided_checks(outcome)
+    return is_decided and outcome.lost is not None and not needs_advice(outcome)
 
 
 def never_recovered(outcome: Outcome) -> bool:
@@ -176,6 +182,9 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         processor_wait_s=_longest_processor_wait(faults).get("s", 0.0),
         findings=findings_of(outcome),
         never_handled=outcome.never_handled or 0,
+        is_loss_excluded=_is_loss_excluded(outcome),
+        needs_promotion=bool(faults.get(OPERATOR, {}).get("targets")),
+        stalls=_has_endless_stall(faults),
     )
     if unsupported := outcome.examined.get("unsupported"):
         row = replace(row, is_promised=False, promise=unsupported) if is_valid else row
@@ -243,7 +252,7 @@ def _operator_text(faults: Faults, claims: Claims) -> str:
         return " ".join(text for kind, text in claims.operated_faults.items() if kind in kinds)
     return (
         f"No node takes over by itself, so the lab promoted {promoted[0]} after a few seconds, as an operator would. "
-        f"{ADD_OPERATOR}"
+        "Add your operator's time to the standstill."
     )
 
 
@@ -291,13 +300,9 @@ def _roll_notes(outcome: Outcome, faults: Faults) -> Iterator[str]:
         yield f"{many(failed, 'send')} failed or got no answer in time; your producers must repeat such sends."
 
 
-def stalls_with_fault(outcome: Outcome) -> bool:
-    """Return whether sends worked again only when a fault was healed, so that no timer ends the standstill."""
-    return _has_endless_stall(outcome.examined.get("faults", {}))
-
-
 def _has_endless_stall(faults: Faults) -> bool:
-    """No cluster serves while all its brokers are without power, so only the other faults count."""
+    """Return whether sends worked again only when a fault was healed, so that no timer ends the standstill.
+    No cluster serves while all its brokers are without power, so only the other faults count."""
     return any(_waited(fault, PRODUCERS) for fault in _lasting(faults) if fault is not faults.get(ALL_BROKERS))
 
 
@@ -306,7 +311,7 @@ def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
     standstills = [interval for interval in (row.producers_down_s, row.consumers_down_s) if interval is not None]
     if any(lower > allowed_s for lower, _ in standstills):
         return replace(row, exceeds_downtime=True)
-    if _has_endless_stall(faults):
+    if row.stalls:
         return replace(row, exceeds_downtime=True, notes=(*row.notes, "Such a standstill exceeds every limit."))
     doubtful = [interval for interval in standstills if interval[1] is None or interval[1] > allowed_s]
     still_waited = any(fault["reaction"].get("consumers") is False for fault in faults.values())
@@ -320,17 +325,16 @@ def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
     return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")
 
 
-def what_got_worse(before: Row, after: Row, *, newly_stalls: bool) -> str:
-    """Return a sentence if the row with the advice is worse than the user's, else an empty text. `newly_stalls` says
-    that only with the advice sends wait for the end of the fault."""
+def what_got_worse(before: Row, after: Row) -> str:
+    """Return a sentence if the row with the advice is worse than the user's, else an empty text."""
     if NOT_TRIED in (before.verdict, after.verdict):
         return ""
     if after.lost and not before.lost:
         return f"With the advice it lost {after.lost:,} messages, and none without it."
     if after.verdict == INVALID and before.verdict == VALID:
         return f"With the advice a check fails: {after.reason}"
-    if newly_stalls:
-        return STALLS
+    if after.stalls and not before.stalls:
+        return "With the advice, sends stop for as long as the fault lasts."
     for who, first, second in (
         ("producers", before.producers_down_s, after.producers_down_s),
         ("consumers", before.consumers_down_s, after.consumers_down_s),

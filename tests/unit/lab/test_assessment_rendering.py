@@ -7,12 +7,10 @@ import pytest
 
 from lab.assessment.assess import read_candidates
 from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
-from lab.assessment.rendering_comparison import comparisons
 from lab.assessment.rendering_phrases import shown_row
-from lab.assessment.rendering_summary import closing_lists, headline, open_questions, three_answers, verdict_text
+from lab.assessment.rendering_summary import closing_lists, open_questions, three_answers, verdict_text
 from lab.assessment.rendering_tradeoffs import tradeoffs
 from lab.assessment.result import Advice, Change
-from lab.assessment.rows import ADD_OPERATOR, STALLS
 from lab.stored.spread import Spread
 from lab.systems.configuration import Origin
 from tests.assessments import (
@@ -305,80 +303,6 @@ def test_the_first_lines_say_how_several_events_got_worse():
 def test_an_upgrade_adds_no_loss_of_another_mode(mode):
     apache = candidate(SAFE, system="rocketmq", version="5.3.3", upgrade_to="5.5.1", mode=mode)
     assert ("With controllers" in " ".join(open_questions(apache))) is (mode == "controller")
-
-
-@every_form
-def test_a_candidate_is_safer_only_by_a_promise_that_it_kept(render):
-    now, kept = candidate(LOSING, UNSYNCED, name="now"), cured(LOSING)
-    new = candidate(kept, UNSYNCED, name="new")
-    assert "“new” is safer than “now” when" in render(assessment(now, new))
-    assert comparisons(assessment(new, now))[0].startswith("“new” is safer than “now” when")
-    assert "Neither “now” nor “new” is safe when all nodes lose power" in comparisons(assessment(now, new))[0]
-    assert not comparisons(assessment(candidate(replace(LOSING, lost=0)), new)), "the other may only have fewer checks"
-    dead = replace(kept, producers_down_s=(9.0, None))
-    for doubtful in (replace(kept, is_promised=False), replace(kept, verdict="unknown"), dead):
-        assert "safer" not in " ".join(comparisons(assessment(now, candidate(doubtful))))
-
-
-def test_the_comparison_has_the_drawbacks_of_moving_and_of_staying():
-    by_hand, kept = replace(LOSING, operator=ADD_OPERATOR), replace(cured(LOSING), operator="")
-    now = candidate(by_hand, name="now", changes=(ACKS,), advised_rows=(kept,), worse={LOSING.event: STALLS})
-    new = candidate(kept, notes=("It is deprecated.",))
-    staying, moving = comparisons(assessment(now, new))
-    assert moving.endswith("fails over without an operator. It is deprecated.")
-    assert f"(`{ACKS}`) lost nothing in any event that was tried, one run each. The price is availability" in staying
-    assert staying.endswith("for as long as the fault lasts.")
-    pair = replace(now, advice_needs_all_replicas=True, system="rocketmq", version="5.5.1", mode="master-slave")
-    assert "also for maintenance. It may still have 2 known losses" in comparisons(assessment(pair, new))[0]
-    assert comparisons(assessment(replace(now, advised_rows=(kept, UNDECIDED)), new)) == [moving]
-
-
-def test_staying_is_only_advised_if_no_other_candidate_survives_everything():
-    kept = (cured(LOSING), cured(UNSYNCED))
-    now = candidate(LOSING, UNSYNCED, name="now", changes=(ACKS,), advised_rows=kept, worse={LOSING.event: STALLS})
-    in_vain = Advice(is_unavoidable=True, failures="With `a=b` alone it still lost 1.")
-    new = candidate(kept[0], replace(UNSYNCED, advice=in_vain), name="new")
-    choice, _, moving = comparisons(assessment(now, new))
-    assert "keep “now”" in choice
-    assert "move to “new”" in choice
-    choice = comparisons(assessment(now, replace(new, name="old", is_deprecated=True), new))[0]
-    assert ", move to “new”, with" in choice
-    assert "Do not move to “old”" in choice
-    assert moving.endswith(in_vain.failures)
-    assert headline(assessment(now, new)).startswith("Only “now” with changed settings was safe")
-    by_luck = assessment(now, candidate(kept[0], replace(kept[1], is_promised=False)))
-    assert headline(by_luck).endswith("lost none, which may have been luck")
-    assert "keep “now”" in comparisons(by_luck)[0]
-    assert comparisons(by_luck)[2].endswith("but its settings do not promise that.")
-    assert "Only" not in headline(assessment(now, candidate(*kept)))
-    stalling = candidate(replace(kept[0], waited_for_healing=("producers",)), UNSYNCED)
-    assert comparisons(assessment(now, stalling))[0].endswith("tried, a move to “conf” would not make you safe.")
-    for other in (candidate(*kept), replace(new, advised_rows=kept), candidate(kept[0], UNDECIDED)):
-        assert "keep “now”" not in comparisons(assessment(now, other))[0]
-
-
-def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_losses():
-    now = candidate(LOSING, system="rocketmq", version="5.5.1", mode="master-slave")
-    new = replace(now, rows=(cured(LOSING),), mode="controller")
-    assert "tested with" not in comparisons(assessment(now, new))[0]
-    configuration = replace(new.configuration, tables={"broker": {"allAckInSyncStateSet": True}})
-    (text,) = comparisons(assessment(now, replace(new, configuration=configuration)))
-    assert "tested with `allAckInSyncStateSet=true`;" in text
-    assert "has 1 known loss without" in text
-
-
-def test_the_comparison_names_a_failure_that_only_the_further_candidate_has():
-    damaged = candidate(replace(LUCKY, verdict="invalid", findings=("a log has a gap",)), name="new")
-    assert comparisons(assessment(candidate(LUCKY), damaged))[0].endswith(
-        "(in “new”, no loss is proven; a log has a gap)."
-    )
-
-
-def test_the_comparison_tells_missed_messages_from_lost_ones_and_names_advice_that_failed():
-    new = candidate(replace(LOSING, never_handled=LOSING.lost), name="new", changes=(ACKS,), advised_rows=(LOSING,))
-    own, with_advice = comparisons(assessment(candidate(LOSING), new))[0].split(f"With `{ACKS}`, “new” failed")
-    assert "consumers missed 412 acknowledged messages" in own
-    assert "412 messages were lost" in with_advice
 
 
 def test_an_upgrade_adds_no_loss_that_a_default_avoids():

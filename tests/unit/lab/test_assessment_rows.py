@@ -7,7 +7,7 @@ import pytest
 from checkers.claims import Claims
 from checkers.summary import Cause
 from lab.assessment.advice import Trial
-from lab.assessment.events import EVENTS, Target
+from lab.assessment.events import EVENTS, OPERATOR, Target
 from lab.assessment.rendering_phrases import shown_row
 from lab.assessment.rows import new_copies_text, row_of, what_got_worse, why_nothing_at_risk
 from lab.errors import PlanError
@@ -51,8 +51,35 @@ def test_a_standstill_that_this_machine_prolonged_is_not_blamed_on_the_advice():
     slow = replace(SURVIVED, rto_s=(55.0, 55.3))
     waited = row(outcome=slow, processor_wait={"node": "broker-a-1", "s": 46.0})
     assert "had no processor for broker-a-1 for 46 s" in waited.notes[0]
-    assert not what_got_worse(row(), waited, newly_stalls=False)
-    assert "instead of 4.0–4.2 s" in what_got_worse(row(), row(outcome=slow), newly_stalls=False)
+    assert not what_got_worse(row(), waited)
+    assert "instead of 4.0–4.2 s" in what_got_worse(row(), row(outcome=slow))
+
+
+def test_the_advice_is_blamed_only_for_a_stall_that_it_brings():
+    stalling = row(producers="after heal")
+    assert "sends stop" in what_got_worse(row(), stalling)
+    assert not what_got_worse(stalling, stalling)
+
+
+def test_a_row_tells_whether_the_lab_had_to_promote_a_node():
+    rows = (row(OPERATOR), row(OPERATOR, targets=[]), row())
+    assert [each.needs_promotion for each in rows] == [True, False, False]
+
+
+@pytest.mark.parametrize(
+    "doubt",
+    [
+        {"why": ("One check fails.", "delivery could not be decided.")},
+        {"undecided": 1},
+        {"lost": None},
+        {"never_handled": 1},
+        {"verdict": "unknown"},
+    ],
+)
+def test_a_loss_beside_a_failed_check_is_excluded_only_if_all_checks_are_decided(doubt):
+    failed = replace(SURVIVED, verdict="invalid", why=("One check fails.",))
+    assert row(outcome=failed).is_loss_excluded
+    assert not row(outcome=replace(failed, **doubt)).is_loss_excluded
 
 
 def test_second_copies_are_named_if_only_the_advice_brings_them():

@@ -48,6 +48,19 @@ KNOWN_LOSSES: Final = (
     ),
     KnownLoss(
         ("5.5.1",),
+        "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH`.",
+        "rocketmq/controller-power-cut",
+        mode="controller",
+    ),
+    KnownLoss(
+        ("5.5.1",),
+        "With controllers, consumers read unacknowledged messages from an isolated master, and skip those offsets at "
+        "its successor.",
+        "rocketmq/controller-unconfirmed-read",
+        mode="controller",
+    ),
+    KnownLoss(
+        ("5.5.1",),
         "A master whose disk is suddenly full leaves messages out of its consume queues.",
         "rocketmq/full-disk",
     ),

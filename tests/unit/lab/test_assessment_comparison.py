@@ -1,0 +1,122 @@
+"""What an assessment of several candidates recommends, and what it says for and against each."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.assessment.rendering import render_html, render_markdown, render_text
+from lab.assessment.rendering_comparison import CHOICE, comparisons
+from lab.assessment.rendering_summary import headline
+from lab.assessment.result import Advice
+from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessment, candidate, cured
+
+KEPT = (cured(LOSING), cured(UNSYNCED))
+NOW = candidate(LOSING, UNSYNCED, name="now", changes=(ACKS,), advised_rows=(replace(KEPT[0], stalls=True), KEPT[1]))
+NEW = candidate(KEPT[0], UNSYNCED, name="new")
+STAYING, MOVING = "“now” with the advice", "compared with"
+ROCKETMQ = {"system": "rocketmq", "version": "5.5.1", "mode": "master-slave"}
+
+
+def text_below(heading, *candidates):
+    lists = comparisons(assessment(*candidates))
+    return " ".join(point for title, points in lists.items() if heading in title for point in points)
+
+
+@pytest.mark.parametrize("render", [render_text, render_markdown, lambda result: render_html(result).decode()])
+def test_each_form_has_the_comparison(render):
+    text = render(assessment(NOW, NEW))
+    assert text.index(CHOICE) < text.index("“new”, compared with “now”") < text.index("It is safer when")
+
+
+def test_the_name_of_a_candidate_stays_text_in_the_headings():
+    result = assessment(NOW, replace(NEW, name="<q>**\x1b"))
+    assert "“<q>" not in render_markdown(result) + render_html(result).decode()
+    assert "\x1b" not in render_text(result)
+
+
+def test_a_candidate_is_safer_only_by_a_promise_that_it_kept():
+    assert text_below(MOVING, NEW, NOW).startswith("It is less safe when the leader is cut off")
+    assert not text_below(MOVING, candidate(replace(LOSING, lost=0)), NEW), "the other may only have fewer checks"
+    for doubt in ({"is_promised": False}, {"verdict": "unknown"}, {"producers_down_s": (9.0, None)}):
+        assert "safer" not in text_below(MOVING, NOW, candidate(replace(KEPT[0], **doubt)))
+
+
+def test_moving_has_its_gain_and_its_drawbacks():
+    by_hand = candidate(replace(LOSING, needs_promotion=True))
+    moving = text_below(MOVING, by_hand, replace(NEW, notes=("It is deprecated.",)))
+    assert moving.endswith("fails over without an operator. It is deprecated.")
+    in_vain = Advice(is_unavoidable=True, failures="With `a=b` alone it still lost 1.")
+    assert text_below(MOVING, NOW, candidate(replace(UNSYNCED, lost=7, advice=in_vain))) == (
+        "When all nodes lose power, it lost 7 acknowledged messages (“now” lost 1,630). No known setting avoids that. "
+        f"{in_vain.failures}"
+    )
+
+
+def test_staying_has_its_price():
+    staying = text_below(STAYING, NOW, NEW)
+    assert staying.startswith(f"With `{ACKS}`, it lost nothing in any event that was tried, one run each. The price is")
+    assert "replica" not in staying
+    staying = text_below(STAYING, replace(NOW, advice_needs_all_replicas=True, **ROCKETMQ), NEW)
+    assert "maintenance" in staying
+    assert "It may still have 2 known losses" in staying
+    assert "price" not in text_below(STAYING, replace(NOW, rows=(replace(LOSING, stalls=True),)), NEW)
+    assert not text_below(STAYING, replace(NOW, advised_rows=(KEPT[0], UNDECIDED)), NEW)
+
+
+def test_staying_is_only_advised_if_every_other_candidate_is_unsafe():
+    lucky = candidate(KEPT[0], replace(KEPT[1], is_promised=False))
+    assert text_below(MOVING, NOW, lucky).endswith("but its settings do not promise that.")
+    for other in (NEW, lucky):
+        assert "keep “now”" in text_below(CHOICE, NOW, other)
+    accepted = candidate(KEPT[0], replace(UNSYNCED, is_accepted=True))
+    assert text_below(MOVING, NOW, accepted).endswith("You have accepted this event.")
+    for other in (candidate(*KEPT), replace(NEW, advised_rows=KEPT), candidate(KEPT[0], UNDECIDED), accepted):
+        assert "keep “now”" not in text_below(CHOICE, NOW, other)
+
+
+def test_a_move_is_only_advised_to_a_supported_candidate_that_goes_on_sending():
+    choice = text_below(CHOICE, NOW, replace(NEW, name="old", is_deprecated=True), NEW)
+    assert ", move to “new”, with" in choice
+    assert "Do not move to “old”" in choice
+    stalling = candidate(replace(KEPT[0], waited_for_healing=("producers",)), UNSYNCED)
+    assert "none of these candidates" in text_below(CHOICE, NOW, stalling)
+
+
+def test_the_headline_names_the_only_safe_candidate_and_the_share_of_the_events():
+    assert headline(assessment(NOW, NEW)).startswith("Only “now” with changed settings was safe")
+    assert "tried (2 of 3)" in headline(assessment(NOW, NEW, omitted_events=("restart",)))
+    lucky = candidate(KEPT[0], replace(KEPT[1], is_promised=False))
+    assert headline(assessment(NOW, lucky)).endswith("lost none, which may have been luck")
+    assert "Only" not in headline(assessment(NOW, candidate(*KEPT)))
+
+
+def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_losses():
+    now = candidate(LOSING, **ROCKETMQ)
+    new = replace(now, rows=KEPT, mode="controller")
+    assert "tested with" not in text_below(MOVING, now, new)
+    configuration = replace(new.configuration, tables={"broker": {"allAckInSyncStateSet": True}})
+    text = text_below(MOVING, now, replace(new, configuration=configuration))
+    assert "tested with `allAckInSyncStateSet=true`;" in text
+    assert "has 3 known losses without" in text
+
+
+@pytest.mark.parametrize(
+    ("fields", "harm"),
+    [
+        ({}, "the lab could not tell whether it lost messages, and a check failed: a log has a gap"),
+        ({"is_loss_excluded": True}, "it lost nothing and served its clients again, but a check failed: a log has"),
+        ({"is_loss_excluded": True, "consumers_down_s": (9.0, None)}, "it lost nothing, but"),
+        ({"never_recovered": True}, "it did not recover"),
+        ({"lost": 3, "never_handled": 3}, "its consumers missed 3 acknowledged messages"),
+    ],
+)
+def test_a_failure_says_what_it_meant_for_clients(fields, harm):
+    damaged = candidate(replace(LUCKY, verdict="invalid", findings=("a log has a gap",), **fields))
+    assert text_below(MOVING, candidate(LUCKY), damaged).startswith(f"When the leader is killed, {harm}")
+
+
+def test_advice_that_failed_is_named_with_its_losses_first():
+    rows = (*[replace(LUCKY, verdict="invalid")] * 3, UNSYNCED)
+    text = text_below(STAYING, replace(NOW, advised_rows=rows), NEW)
+    assert text.startswith(f"Setting `{ACKS}` did not make it safe. When all nodes lose power, it lost 1,630")
+    assert text.endswith("It also failed when the leader is killed.")
