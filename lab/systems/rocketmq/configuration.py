@@ -69,7 +69,6 @@ ADVISED: Final = (
     "brokerRole", "flushDiskType", "inSyncReplicas", "minInSyncReplicas", "allAckInSyncStateSet",
     "transientStorePoolEnable", "enableAutoInSyncReplicas", "enableSlaveActingMaster", "fileReservedTime",
 )  # fmt: skip
-OF_MASTERS: Final = ("brokerRole", "inSyncReplicas", "minInSyncReplicas", "allAckInSyncStateSet")
 NAME_SERVER_KEYS: Final = re.compile(
     r"(?m)^\s*(enableControllerInNamesrv|controllerDLeger\w+|jRaft\w+|kvConfigPath|scanNotActiveBrokerInterval"
     r"|enableElectUncleanMaster|supportActingMaster)\s*[=:]"
@@ -191,8 +190,8 @@ def _apply_brokers(reading: Reading, brokers: Sequence[Broker], built: LabCluste
             if name != "brokerRole" and (not slaves or of_slaves.get(name) == value):
                 reading.put("broker", name, of_masters.pop(name))
                 of_slaves.pop(name, None)
-    for name in ADVISED:
-        reading.belongs(name, masters if name in OF_MASTERS else [*masters, *slaves])
+    for name in ADVISED:  # a slave needs them too, once it is promoted
+        reading.belongs(name, masters if name == "brokerRole" else [*masters, *slaves])
     if not any("registerNameServerPeriod" in part.entries for _, part in parts):
         reading.put("broker", "registerNameServerPeriod", "30000")  # the lab prefers 10 s
     if not any("autoCreateTopicEnable" in part.entries for _, part in parts):

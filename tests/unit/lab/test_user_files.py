@@ -122,3 +122,9 @@ def test_the_audit_of_another_system_points_to_the_assessment(tmp_path):
     result = CliRunner().invoke(main, ["audit", str(tmp_path)])
     assert result.exit_code == 2
     assert "lab assess" in result.output
+
+
+def test_advice_names_the_file_of_a_slave_unless_it_is_about_the_role(tmp_path):
+    origins = read(tmp_path, FILES["rocketmq"]).origins
+    assert [origin.file.name for origin in origins["inSyncReplicas"]] == ["a.conf", "b.conf"]
+    assert [origin.file.name for origin in origins["brokerRole"]] == ["a.conf"]
