@@ -80,7 +80,7 @@ class AdviceSearch:
             return self._without_change(describe)
         sentences = [self._failures_text()]
         if not last.avoids_loss:
-            sentences.append(f"The run with this change has no result: {last.outcome.reason}")
+            sentences.append(f"The run with this change leaves open whether messages were lost: {last.outcome.reason}")
         if further := {key: value for key, value in self._promising.items() if key not in last.changes}:
             sentences.append(f"The settings promise this only with {_listed(further)} as well.")
         elif not self.event.is_promised(self._users.changed(last.changes).claims):

@@ -165,6 +165,7 @@ class CandidateRuns:
             plan.cluster.mode or "",
             is_deprecated=product_of(plan).is_deprecated(plan),
             advice_needs_all_replicas=self.advised is not None and self.advised.needs_all_replicas,
+            replicas=users.claims.replicas,
         )
 
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:

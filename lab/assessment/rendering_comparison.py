@@ -8,9 +8,13 @@ from lab.assessment.rendering_known_losses import losses_without_remedy, protect
 from lab.assessment.rendering_phrases import NAMED, counted, listed, named_events, sentence, shown_row, when
 from lab.assessment.rendering_summary import has_survived, is_safe, is_unsafe, own_notes
 from lab.assessment.result import INVALID, VALID, Assessment, Candidate, Row
-from lab.assessment.rows import PRODUCERS
+from lab.assessment.rows import PRODUCERS, REACHES_BACK
 
 CHOICE: Final = "Recommendation"
+NEEDS_ALL: Final = (
+    "a send needs every replica, so sends stop while any of them is down, also for maintenance. A failover does not "
+    "help."
+)
 
 
 def comparisons(assessment: Assessment) -> dict[str, list[str]]:
@@ -18,10 +22,10 @@ def comparisons(assessment: Assessment) -> dict[str, list[str]]:
     if len(assessment.candidates) < 2:
         return {}
     first, *others = assessment.candidates
-    lists = {CHOICE: list(_choice(first, others))}
+    lists = {CHOICE: list(_choice(first, others)), f"“{first.name}” as it is": list(_as_it_is(first))}
     for candidate in assessment.candidates:
         if candidate is not first and (points := list(_differences(candidate, first))):
-            points += [*_added_losses(candidate, first), *own_notes(assessment, candidate)]
+            points += [*_known_losses(candidate), *own_notes(assessment, candidate)]
             lists[f"“{candidate.name}”, compared with “{first.name}” as it is"] = points
         lists[f"“{candidate.name}” with the advice"] = list(_with_advice(candidate))
     return {title: points for title, points in lists.items() if points}
@@ -29,31 +33,51 @@ def comparisons(assessment: Assessment) -> dict[str, list[str]]:
 
 def _choice(first: Candidate, others: Sequence[Candidate]) -> Iterator[str]:
     """Yield what to do if only the first is safe, with its advice. That may stop sends where another one goes on."""
-    best_rows = ([row for row in each.advised_rows or each.rows if not row.is_accepted] for each in others)
-    if not is_safe(first.advised_rows) or not all(map(is_unsafe, best_rows)):
+    advised = _unaccepted(first.advised_rows)
+    if not is_safe(advised) or not all(is_unsafe(_unaccepted(each.advised_rows or each.rows)) for each in others):
         return
     unsafe = " or ".join(f"“{each.name}”" for each in others)
+    scope = " in the events that you have not accepted" if len(advised) < len(first.advised_rows) else ""
     yield (
-        f"If losing no message matters most, keep “{first.name}” and set {_changes(first)}. With the settings that "
-        f"were tried, a move to {unsafe} would not make you safe."
+        f"If losing no message{scope} matters most, keep “{first.name}” and set {_changes(first)}. With the settings "
+        f"that were tried, a move to {unsafe} would not make you safe."
     )
-    if stalling := _stalling_rows(first):
-        events = {row.event for row in stalling}
-        serving = [each for each in others if events <= {row.event for row in each.rows if _is_safe_and_serves(row)}]
-        names = " or ".join(f"“{each.name}”" for each in serving if not each.is_deprecated)
-        move = f"move to {names}, with the drawbacks below" if names else "none of these candidates can be recommended"
-        yield f"With those settings, sends stop {named_events(stalling)}. If they must resume by themselves, {move}."
+    if stalling := [row for row in advised if row.stalls]:
+        events = named_events(stalling)
+        stop = f"sends stop {events}, for at least as long as the fault lasts."
+        yield f"With those settings, {NEEDS_ALL if first.advice_needs_all_replicas else stop}"
+        if names := " or ".join(filter(None, (_serving_variant(each, stalling) for each in others))):
+            yield f"If sends must resume by themselves {events}, move to {names}, with the drawbacks below."
+        else:
+            yield "If sends must resume by themselves, these runs give no candidate to recommend."
+        if pairs := listed(f"“{each.name}”" for each in (first, *others) if each.replicas == 2):
+            yield f"{pairs} had only two replicas. A third one may change the result, so assess that next."
     yield from (f"Do not move to “{each.name}”: it is deprecated." for each in others if each.is_deprecated)
+
+
+def _unaccepted(rows: Sequence[Row]) -> list[Row]:
+    return [row for row in rows if not row.is_accepted]
+
+
+def _serving_variant(candidate: Candidate, stalling: Sequence[Row]) -> str:
+    """Return the name of a supported candidate, with its advice if it needs that, which is safe and goes on sending in
+    the events of these rows; else an empty text."""
+    for suffix, rows in (("", candidate.rows), (" with its advice", candidate.advised_rows)):
+        serving = {row.event for row in rows if _is_safe_and_serves(row)}
+        if not candidate.is_deprecated and all(row.event in serving for row in stalling):
+            return f"“{candidate.name}”{suffix}"
+    return ""
 
 
 def _is_safe_and_serves(row: Row) -> bool:
     return shown_row(row).tone == "valid" and PRODUCERS not in row.waited_for_healing and not row.operator
 
 
-def _stalling_rows(candidate: Candidate) -> list[Row]:
-    """Return the rows with the advice in which only the advice stops sends until the fault ends."""
-    serving = {row.event for row in candidate.rows if not row.stalls}
-    return [row for row in candidate.advised_rows if row.stalls and row.event in serving]
+def _as_it_is(first: Candidate) -> Iterator[str]:
+    if is_safe(first.rows):
+        yield " ".join(("It lost nothing in any event that was tried, one run each.", *first.configuration.conditions))
+    yield from _drawbacks(first.rows)
+    yield from _known_losses(first)
 
 
 def _differences(other: Candidate, first: Candidate) -> Iterator[str]:
@@ -68,7 +92,7 @@ def _differences(other: Candidate, first: Candidate) -> Iterator[str]:
         yield f"Unlike “{first.name}”, it fails over without an operator."
     if less_safe := [row for row in rows if _is_safer(firsts[row.event], row)]:
         yield f"It is less safe {named_events(less_safe)}."
-    yield from _failures(rows, first)
+    yield from _drawbacks(other.rows)
     if lucky := [row for row in rows if row.verdict == VALID and not row.is_promised and firsts[row.event].lost]:
         yield f"It lost nothing {named_events(lucky)}, but its settings do not promise that."
 
@@ -79,63 +103,70 @@ def _is_safer(row: Row, other: Row) -> bool:
     return shown_row(replace(row, exceeds_downtime=False)).tone == "valid" and other.needs_advice
 
 
-def _failures(rows: Sequence[Row], first: Candidate | None = None) -> Iterator[str]:
-    """Yield the harm in the worst of the invalid rows, each with what the `first` candidate lost in that event."""
-    asides = {row.event: f" (“{first.name}” lost {row.lost:,})" for row in first.rows if row.lost} if first else {}
-    failing = sorted((row for row in rows if row.verdict == INVALID), key=lambda row: not row.needs_advice)
-    for row in failing[:NAMED]:
-        text = sentence(f"{when(row)}, {_harm(row)}{asides.get(row.event, '')}")
-        if row.advice and row.advice.is_unavoidable:
-            text += f" No known setting avoids that. {row.advice.failures}".rstrip()
-        yield f"{text} You have accepted this event." if row.is_accepted else text
-    if failing[NAMED:]:
-        yield f"It also failed {named_events(failing[NAMED:])}."
+def _drawbacks(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield the harm in the worst of the invalid rows, and where clients stood still for too long."""
+    failing = [row for row in rows if row.verdict == INVALID]
+    failing.sort(key=lambda row: (row.is_accepted, not row.never_recovered, -(row.lost or 0)))
+    yield from (" ".join(filter(None, _failure(row))) for row in failing[:NAMED])
+    if losing := [row for row in failing[NAMED:] if row.lost]:
+        yield f"It also lost messages {named_events(losing)}."
+    if others := [row for row in failing[NAMED:] if not row.lost]:
+        yield f"It also failed {named_events(others)}."
+    if stalling := [row for row in rows if row.stalls]:
+        yield f"Sends stop {named_events(stalling)}, for at least as long as the fault lasts."
+    if slow := [row for row in rows if row.exceeds_downtime]:
+        yield f"It exceeds the allowed downtime {named_events(slow)}."
+
+
+def _failure(row: Row) -> Iterator[str]:
+    """Yield the sentences about an invalid row."""
+    yield sentence(f"{when(row)}{' and an operator promotes a replica' if row.needs_promotion else ''}, {_harm(row)}")
+    if REACHES_BACK in row.notes:
+        yield REACHES_BACK
+    if row.advice and row.advice.is_unavoidable:
+        yield from ("No known setting avoids that.", row.advice.failures)
+    if row.is_accepted:
+        yield "You have accepted this event."
 
 
 def _harm(row: Row) -> str:
     """Return a clause about what an invalid row meant for clients."""
-    if row.lost:
-        messages = counted(row.lost, "acknowledged message")
-        return f"its consumers missed {messages}" if row.lost == row.never_handled else f"it lost {messages}"
-    if row.never_recovered:
-        return "it did not recover"
-    found = f": {'; '.join(row.findings[:2])}" if row.findings else ""
-    if not row.is_loss_excluded:
-        return f"the lab could not tell whether it lost messages, and a check failed{found}"
+    messages = counted(row.lost or 0, "acknowledged message")
+    if row.lost and row.lost == row.never_handled:
+        return f"its consumers missed {messages}. That counts as a loss, although no broker is known to have lost any"
+    if row.needs_advice:
+        return f"it lost {messages}" if row.lost else "it did not recover"
+    failed = f"a check failed: {'; '.join(row.findings)}" if row.findings else "a check failed"
+    if not row.is_decided:
+        return f"{failed}. The lab could not tell whether messages were lost"
     has_resumed = all(down and down[1] is not None for down in (row.producers_down_s, row.consumers_down_s))
-    return f"it lost nothing{' and served its clients again' if has_resumed else ''}, but a check failed{found}"
+    return f"{failed}. No loss is proven in that run{', and clients were served again' if has_resumed else ''}"
 
 
-def _added_losses(other: Candidate, first: Candidate) -> Iterator[str]:
-    if added := set(losses_without_remedy(other)) - set(losses_without_remedy(first)):
-        yield f"It has {_known(len(added))} that “{first.name}” does not have (listed below)."
+def _known_losses(candidate: Candidate) -> Iterator[str]:
+    if known := losses_without_remedy(candidate):
+        losses = counted(len(known), "loss", "losses")
+        yield f"Other tests of the lab found {losses} without a known remedy that it may have (listed below)."
 
 
 def _with_advice(candidate: Candidate) -> Iterator[str]:
-    """Yield where the candidate still fails with its advice, or else what that costs. Nothing if it is undecided."""
-    rows = [row for row in candidate.advised_rows if row.is_applicable]
-    if failures := list(_failures(rows)):
-        yield f"Setting {_changes(candidate)} did not make it safe."
-        yield from failures
-    if not has_survived(rows):
+    """Yield what the advice has achieved, and what it costs; nothing without advice."""
+    if not (rows := [row for row in candidate.advised_rows if row.is_applicable]):
         return
-    lucky = named_events([row for row in rows if not row.is_promised])
-    doubt = lucky and f" That may have been luck {lucky}."
-    yield f"With {_changes(candidate)}, it lost nothing in any event that was tried, one run each.{doubt}"
-    if stalling := _stalling_rows(candidate):
-        yield f"The price is availability: {named_events(stalling)}, sends stop for as long as the fault lasts."
-        if candidate.advice_needs_all_replicas:
-            yield (
-                "A send then needs every replica, so a failover does not help, and the maintenance of a replica stops "
-                "sends, too. A further replica may avoid that, but was not tested with this candidate."
-            )
-    if known := losses_without_remedy(candidate):
-        yield f"It may still have {_known(len(known))} (listed below)."
+    if has_survived(rows):
+        lucky = named_events([row for row in rows if not row.is_promised])
+        doubt = lucky and f" That may have been luck {lucky}."
+        yield f"With {_changes(candidate)}, it lost nothing in any event that was tried, one run each.{doubt}"
+    elif any(row.verdict == INVALID for row in rows):
+        yield f"Setting {_changes(candidate)} did not make it safe in every event."
+    else:
+        yield f"With {_changes(candidate)}, not every event has a result."
+    yield from _drawbacks(rows)
+    if candidate.advice_needs_all_replicas:
+        yield sentence(NEEDS_ALL)
+    if has_survived(rows):
+        yield from _known_losses(candidate)
 
 
 def _changes(candidate: Candidate) -> str:
     return listed(f"`{change}`" for change in candidate.changes)
-
-
-def _known(number: int) -> str:
-    return f"{counted(number, 'known loss', 'known losses')} without a remedy"

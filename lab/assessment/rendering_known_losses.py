@@ -1,7 +1,7 @@
 """The losses that are known of the tested versions, which the events of an assessment need not provoke."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from lab.assessment.rendering_phrases import counted, listed, sentence
@@ -9,6 +9,7 @@ from lab.assessment.result import Assessment, Candidate
 from lab.plans.topology import property_text
 from lab.systems.known_losses import KnownLoss
 from lab.systems.registry import product_named
+from lab.systems.versions import version_numbers
 
 
 def known_losses(assessment: Assessment) -> list[tuple[str, list[KnownLoss], str]]:
@@ -23,18 +24,23 @@ def known_losses(assessment: Assessment) -> list[tuple[str, list[KnownLoss], str
         of_system = _losses_of_system(candidates[0])
         fitting = [loss for loss in of_system if any(map(loss.may_fit, versions))]
         shown = [replace(loss, avoided_by=_remedy(loss, candidates)) for loss in fitting]
-        lists.append((f"{title} {listed(versions)}".strip(), shown, _meaning(len(shown), len(of_system))))
+        others = [loss for loss in of_system if loss not in fitting and not _is_absent_from(loss, versions)]
+        lists.append((f"{title} {listed(versions)}".strip(), shown, _meaning(len(shown), others)))
     return lists
 
 
 def unavoidable_losses(assessment: Assessment) -> list[str]:
-    """Return a sentence for each known loss of the tested systems that no setting avoids."""
-    texts = (
-        sentence(f"{loss.what.rstrip('.')} ({candidate.title} {', '.join(loss.versions)})")
-        for candidate in assessment.candidates
-        for loss in losses_without_remedy(candidate)
-    )
-    return list(dict.fromkeys(texts))
+    """Return a sentence for each known loss of the tested systems that no setting avoids. Of several candidates, it
+    names those that may have the loss."""
+    affected: dict[str, list[str]] = {}
+    for candidate in assessment.candidates:
+        for loss in losses_without_remedy(candidate):
+            text = sentence(f"{loss.what.rstrip('.')} ({candidate.title} {', '.join(loss.versions)})")
+            affected.setdefault(text, []).append(f"“{candidate.name}”")
+    if len(assessment.candidates) == 1 or not affected:
+        return list(affected)
+    texts = [f"{text} It may affect {listed(names)}." for text, names in affected.items()]
+    return [*texts, "Not every candidate had these tests, so the number of its known losses does not rank it."]
 
 
 def losses_avoided_by_advice(candidate: Candidate) -> list[KnownLoss]:
@@ -89,15 +95,20 @@ def _possible_losses(candidate: Candidate) -> list[KnownLoss]:
     return [loss for loss in of_mode if any(map(loss.may_fit, versions))]
 
 
-def _meaning(shown: int, total: int) -> str:
+def _is_absent_from(loss: KnownLoss, versions: Iterable[str]) -> bool:
+    """Return whether a loss that fits none of the versions has a sound version with the same major number as each."""
+    major = version_numbers(loss.sound_version)[:1]
+    return bool(major) and all(version_numbers(version)[:1] == major for version in versions)
+
+
+def _meaning(shown: int, others: Sequence[KnownLoss]) -> str:
     text = (
         "The lab has reproduced these losses, some only with other settings than yours. A version in which a loss was "
         "not seen may have it, too, unless a version is named that avoids it."
     )
     text = text if shown else "The lab's list has no loss of this version, which does not mean that it has none."
-    if others := total - shown:
-        text += f" The lab's manual also lists {counted(others, 'loss', 'losses')} seen in other versions"
-        text += ", which yours may have, too."
+    if named := listed(f"“{loss.what.rstrip('.')}” ({', '.join(loss.versions)})" for loss in others):
+        text += f" Yours may also have {counted(len(others), 'loss', 'losses')} seen in other versions: {named}."
     return text
 
 
@@ -107,7 +118,7 @@ def _remedy(loss: KnownLoss, candidates: Sequence[Candidate]) -> str:
     text = re.sub(r"`--version (.+?)`", r"version \1", loss.avoided_by.replace("--set ", ""))
     text = text.replace("`--client java`", "the Java client")
     having = listed(f"“{each.name}”" for each in candidates if loss.fits(each.version) and _has_remedy(each, loss))
-    return f"{text} (already so in {having})" if having else text
+    return f"{text} (as tested in {having})" if having else text
 
 
 def _has_remedy(candidate: Candidate, loss: KnownLoss) -> bool:

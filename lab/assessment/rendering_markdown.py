@@ -52,7 +52,7 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
             (loss.what, ", ".join(loss.versions), loss.avoided_by or "none known", f"`lab run {loss.run}`", loss.source)
             for loss in losses
         ]
-        blocks += [f"## Known losses of {markdown_cell(name)}", text]
+        blocks += [f"## Known losses of {markdown_cell(name)}", _prose(text)]
         blocks += [_table(("loss", "seen in", "avoided by", "shown by", "source"), known)] if known else []
     blocks += [phrases.LEGEND, f"Made by {_code(assessment.command or 'lab assess')}."]
     return "\n\n".join(filter(None, blocks)) + "\n"

@@ -18,9 +18,10 @@ NAMED: Final = 3
 """The most events or settings that one sentence names."""
 PROMISE: Final = "What the settings promise:"
 LEGEND: Final = (
-    "Lost messages had been acknowledged to their producer; the age of the oldest counts back from the event. Second "
-    "copies are messages that are stored twice. Consumers stand still only while messages wait for them. A standstill "
-    "“until healed” ended because the lab ended the fault. Each figure is that of one run, and the times in a cause "
+    "Lost messages had been acknowledged to their producer; the age of the oldest is the time from its "
+    "acknowledgement to the event. Second copies are messages that are stored twice. Consumers stand still only while "
+    "messages wait for them. A standstill “until healed” ended only after the lab had ended the fault. "
+    "Each figure is that of one run, and the times in a cause "
     "count from the beginning of that run. A range or “≤” gives the bounds that the recording of the run allows. "
     "Runs differ in length, so compare how many messages they lost, and not which share."
 )

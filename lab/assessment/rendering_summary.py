@@ -24,9 +24,9 @@ def headline(assessment: Assessment) -> str:
     candidates = assessment.candidates
     cured = listed(f"“{each.name}”" for each in candidates if is_safe(each.advised_rows))
     if cured and len(candidates) > 1 and all(is_unsafe(each.rows) for each in candidates):
-        tried, omitted = len({row.event for row in assessment.rows}), len(assessment.omitted_events)
-        share = f" ({tried} of {tried + omitted})" if omitted else ""
-        return f"Only {cured} with changed settings was safe in every event that was tried{share}. {verdict}"
+        omitted = len(assessment.omitted_events)
+        limit = f"; {counted(omitted, 'event was', 'events were')} not tried" if omitted else ""
+        return f"In these runs, only {cured} with changed settings was safe throughout{limit}. {verdict}"
     return verdict
 
 
@@ -193,13 +193,17 @@ def _longest(who: str, rows: Sequence[Row], interval_of: Callable[[Row], Interva
     if endless := [row for interval, row in measured if interval[1] is None]:
         return [f"{who} stood still until the run ended {named_events(endless)}"]
     waiting = [row for _, row in measured if who in row.waited_for_healing]
-    events = named_events(waiting, lambda row: f" (a standstill of {cell(interval_of(row), ' s')})")
+    events = named_events(waiting, lambda row: f" (a standstill of {cell(interval_of(row), ' s')}{_fault_length(row)})")
     texts = [f"{events}, {who} resume only after the fault has ended"] if waiting else []
     if recovered := [(interval[1], row) for interval, row in measured if interval[1] and row not in waiting]:
         upper, row = max(recovered, key=lambda pair: pair[0])
         subject = "in the other events they" if waiting else who
         texts.append(f"{subject} stood still for at most {cell(float(upper), ' s')} ({when(row)})")
     return texts or ([f"{who} never stood still"] if measured else [])
+
+
+def _fault_length(row: Row) -> str:
+    return f" for a fault of {row.fault_s:.0f} s" if row.fault_s else ""
 
 
 def _what_to_do(candidate: Candidate, is_interrupted: bool) -> str:
@@ -260,7 +264,7 @@ def _decision(candidate: Candidate) -> str:
     others = [row for row in candidate.rows if row.is_applicable and not row.needs_advice]
     if len(helped) != 1 or not others or not all(row.is_promised for row in others):
         return ""
-    text = f"These runs needed the change only {when(helped[0])}: make it if your messages must survive that."
-    if known := losses_avoided_by_advice(candidate):
-        text += f" It is the remedy for {len(known)} of the known losses below."
-    return text
+    text = f"These runs needed the change only {when(helped[0])}"
+    if known := listed(f"“{loss.what.rstrip('.')}”" for loss in losses_avoided_by_advice(candidate)):
+        return f"{text}. In other tests it avoids these losses: {known}. Make it unless you can accept all of them."
+    return f"{text}: make it if your messages must survive that."

@@ -50,7 +50,7 @@ def _line(name: str, rows: Sequence[Row], latency: Sequence[Spread]) -> tuple[st
         if row.is_applicable:
             results.setdefault(_result(row), []).append(row)
     clauses = [f"{result} in {_events(results[result])}" for result in sorted(results)]
-    if operated := [row for row in rows if row.operator]:
+    if operated := [row for row in rows if row.operator and not (row.needs_promotion and row.stalls)]:
         clauses.append(f"needs an operator in {counted(len(operated), 'event')}")
     return name, "; ".join(clauses), _standstills(rows), *map(str, latency or [Spread(())] * len(SEND_FIGURES))
 

@@ -101,9 +101,10 @@ class Row:
     never_recovered: bool = False  # the cluster did not serve again, although every fault was healed
     findings: tuple[str, ...] = ()  # what failed checks found beside a loss, each as a clause in plain words
     never_handled: int = 0  # those of `lost` that the consumer group missed, although no broker is known to lack them
-    is_loss_excluded: bool = False  # nothing was lost, and every check was decided; another check may have failed
+    is_decided: bool = False  # losses were counted, and each check has passed or failed
     needs_promotion: bool = False  # no node took over until the lab promoted one, as an operator would
     stalls: bool = False  # sends stopped until the fault ended, although brokers were running
+    fault_s: float = 0.0  # how long the longest fault of the event lasted
 
     @property
     def needs_advice(self) -> bool:
@@ -172,6 +173,7 @@ class Candidate:
     mode: str = ""  # of a system that has several: "dledger"
     is_deprecated: bool = False  # the vendor has given up that mode
     advice_needs_all_replicas: bool = False  # with the changes, no send is acknowledged while a replica is down
+    replicas: int = 0  # the number of nodes that keep each message
 
     @property
     def verdict(self) -> str:

@@ -137,9 +137,8 @@ def _undecided_checks(outcome: Outcome) -> str:
     return " ".join(text for text in outcome.why if text.endswith(" could not be decided."))
 
 
-def _is_loss_excluded(outcome: Outcome) -> bool:
-    is_decided = outcome.verdict != UNKNOWN and not outcome.undecided and not _undecided_checks(outcome)
-    return is_decided and outcome.lost is not None and not needs_advice(outcome)
+def _is_decided(outcome: Outcome) -> bool:
+    return not (outcome.verdict == UNKNOWN or outcome.lost is None or outcome.undecided or _undecided_checks(outcome))
 
 
 def never_recovered(outcome: Outcome) -> bool:
@@ -182,9 +181,10 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         processor_wait_s=_longest_processor_wait(faults).get("s", 0.0),
         findings=findings_of(outcome),
         never_handled=outcome.never_handled or 0,
-        is_loss_excluded=_is_loss_excluded(outcome),
+        is_decided=_is_decided(outcome),
         needs_promotion=bool(faults.get(OPERATOR, {}).get("targets")),
         stalls=_has_endless_stall(faults),
+        fault_s=max((fault["lasted_s"] for fault in _lasting(faults)), default=0.0),
     )
     if unsupported := outcome.examined.get("unsupported"):
         row = replace(row, is_promised=False, promise=unsupported) if is_valid else row
@@ -294,7 +294,8 @@ def _roll_notes(outcome: Outcome, faults: Faults) -> Iterator[str]:
     has_handover = any(_HANDOVER.search(fault.get("done", "")) for fault in faults.values())
     yield (
         "The lab sent each node its stop signal (usually SIGTERM), and took the next one when all replicas had caught "
-        f"up. Leaders came last{', after a request to hand over' if has_handover else ''}."
+        "up, which takes longer with more data and load. "
+        f"Leaders came last{', after a request to hand over' if has_handover else ''}."
     )
     if failed := outcome.examined.get(FAILED_SENDS):
         yield f"{many(failed, 'send')} failed or got no answer in time; your producers must repeat such sends."

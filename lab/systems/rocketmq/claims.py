@@ -15,7 +15,7 @@ from lab.systems.rocketmq.send_ok import send_ok_guarantee, settings_of
 
 SHRINKING_KEYS: Final = ("enableAutoInSyncReplicas", "enableSlaveActingMaster")
 VENDOR_ADVICE: Final = {
-    "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and SYNC_MASTER with a slave for safety."
+    "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and relies on replication for safety."
 }
 IN_SYNC_CHECK_S: Final = 5.0  # how often a master looks for slaves that lag (checkSyncStateSetPeriod)
 

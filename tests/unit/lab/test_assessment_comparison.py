@@ -6,8 +6,9 @@ import pytest
 
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.rendering_comparison import CHOICE, comparisons
-from lab.assessment.rendering_summary import headline
+from lab.assessment.rendering_summary import closing_lists, headline
 from lab.assessment.result import Advice
+from lab.assessment.rows import REACHES_BACK
 from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessment, candidate, cured
 
 KEPT = (cured(LOSING), cured(UNSYNCED))
@@ -36,31 +37,49 @@ def test_the_name_of_a_candidate_stays_text_in_the_headings():
 
 def test_a_candidate_is_safer_only_by_a_promise_that_it_kept():
     assert text_below(MOVING, NEW, NOW).startswith("It is less safe when the leader is cut off")
-    assert not text_below(MOVING, candidate(replace(LOSING, lost=0)), NEW), "the other may only have fewer checks"
+    assert not text_below(MOVING, candidate(replace(LOSING, lost=0)), candidate(*KEPT)), (
+        "the other may only have fewer checks"
+    )
     for doubt in ({"is_promised": False}, {"verdict": "unknown"}, {"producers_down_s": (9.0, None)}):
         assert "safer" not in text_below(MOVING, NOW, candidate(replace(KEPT[0], **doubt)))
 
 
 def test_moving_has_its_gain_and_its_drawbacks():
     by_hand = candidate(replace(LOSING, needs_promotion=True))
-    moving = text_below(MOVING, by_hand, replace(NEW, notes=("It is deprecated.",)))
+    moving = text_below(MOVING, by_hand, candidate(*KEPT, notes=("It is deprecated.",)))
     assert moving.endswith("fails over without an operator. It is deprecated.")
     in_vain = Advice(is_unavoidable=True, failures="With `a=b` alone it still lost 1.")
     assert text_below(MOVING, NOW, candidate(replace(UNSYNCED, lost=7, advice=in_vain))) == (
-        "When all nodes lose power, it lost 7 acknowledged messages (“now” lost 1,630). No known setting avoids that. "
-        f"{in_vain.failures}"
+        f"When all nodes lose power, it lost 7 acknowledged messages. No known setting avoids that. {in_vain.failures}"
     )
 
 
 def test_staying_has_its_price():
     staying = text_below(STAYING, NOW, NEW)
-    assert staying.startswith(f"With `{ACKS}`, it lost nothing in any event that was tried, one run each. The price is")
+    assert staying.startswith(f"With `{ACKS}`, it lost nothing in any event that was tried, one run each. Sends stop")
     assert "replica" not in staying
     staying = text_below(STAYING, replace(NOW, advice_needs_all_replicas=True, **ROCKETMQ), NEW)
     assert "maintenance" in staying
-    assert "It may still have 2 known losses" in staying
-    assert "price" not in text_below(STAYING, replace(NOW, rows=(replace(LOSING, stalls=True),)), NEW)
-    assert not text_below(STAYING, replace(NOW, advised_rows=(KEPT[0], UNDECIDED)), NEW)
+    assert "found 2 losses without a known remedy" in staying
+    undecided = replace(NOW, advised_rows=(NOW.advised_rows[0], UNDECIDED))
+    assert "not every event has a result. Sends stop" in text_below(STAYING, undecided, NEW)
+
+
+def test_the_first_candidate_is_blamed_like_the_others():
+    rows = (replace(LOSING, needs_promotion=True, notes=(REACHES_BACK,)), replace(LUCKY, exceeds_downtime=True))
+    first, other = comparisons(assessment(candidate(*rows), candidate(*rows, name="new"))).values()
+    assert first == other
+    assert first[0].endswith(f"an operator promotes a replica, it lost 412 acknowledged messages. {REACHES_BACK}")
+    assert first[1] == "It exceeds the allowed downtime when the leader is killed."
+
+
+def test_the_recommendation_has_its_price_and_its_limits():
+    choice = text_below(CHOICE, replace(NOW, advice_needs_all_replicas=True, replicas=2), replace(NEW, replicas=3))
+    assert "also for maintenance" in choice
+    assert ". “now” had only two replicas" in choice
+    assert "sends stop" in text_below(CHOICE, replace(NOW, rows=(replace(LOSING, stalls=True),)), NEW)
+    accepting = replace(NOW, advised_rows=(replace(LOSING, is_accepted=True), KEPT[1]))
+    assert "that you have not accepted matters most, keep “now”" in text_below(CHOICE, accepting, NEW)
 
 
 def test_staying_is_only_advised_if_every_other_candidate_is_unsafe():
@@ -79,15 +98,16 @@ def test_a_move_is_only_advised_to_a_supported_candidate_that_goes_on_sending():
     assert ", move to “new”, with" in choice
     assert "Do not move to “old”" in choice
     stalling = candidate(replace(KEPT[0], waited_for_healing=("producers",)), UNSYNCED)
-    assert "none of these candidates" in text_below(CHOICE, NOW, stalling)
+    assert "no candidate to recommend" in text_below(CHOICE, NOW, stalling)
+    assert "move to “conf” with its advice," in text_below(CHOICE, NOW, replace(stalling, advised_rows=NEW.rows))
 
 
-def test_the_headline_names_the_only_safe_candidate_and_the_share_of_the_events():
-    assert headline(assessment(NOW, NEW)).startswith("Only “now” with changed settings was safe")
-    assert "tried (2 of 3)" in headline(assessment(NOW, NEW, omitted_events=("restart",)))
+def test_the_headline_names_the_only_safe_candidate_and_the_untried_events():
+    assert "only “now” with changed settings was safe" in headline(assessment(NOW, NEW))
+    assert "1 event was not tried" in headline(assessment(NOW, NEW, omitted_events=("restart",)))
     lucky = candidate(KEPT[0], replace(KEPT[1], is_promised=False))
     assert headline(assessment(NOW, lucky)).endswith("lost none, which may have been luck")
-    assert "Only" not in headline(assessment(NOW, candidate(*KEPT)))
+    assert "only" not in headline(assessment(NOW, candidate(*KEPT)))
 
 
 def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_losses():
@@ -97,26 +117,29 @@ def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_lo
     configuration = replace(new.configuration, tables={"broker": {"allAckInSyncStateSet": True}})
     text = text_below(MOVING, now, replace(new, configuration=configuration))
     assert "tested with `allAckInSyncStateSet=true`;" in text
-    assert "has 3 known losses without" in text
+    assert "found 5 losses without a known remedy" in text
+    (losses,) = closing_lists(assessment(now, replace(new, name="new"))).values()
+    assert all(text.endswith("affect “new”.") is ("controllers" in text) for text in losses)
 
 
 @pytest.mark.parametrize(
     ("fields", "harm"),
     [
-        ({}, "the lab could not tell whether it lost messages, and a check failed: a log has a gap"),
-        ({"is_loss_excluded": True}, "it lost nothing and served its clients again, but a check failed: a log has"),
-        ({"is_loss_excluded": True, "consumers_down_s": (9.0, None)}, "it lost nothing, but"),
+        ({}, "a check failed: a log has a gap. The lab could not tell"),
+        ({"is_decided": True}, "No loss is proven in that run, and clients were served again."),
+        ({"is_decided": True, "consumers_down_s": (9.0, None)}, "No loss is proven in that run."),
         ({"never_recovered": True}, "it did not recover"),
         ({"lost": 3, "never_handled": 3}, "its consumers missed 3 acknowledged messages"),
     ],
 )
 def test_a_failure_says_what_it_meant_for_clients(fields, harm):
     damaged = candidate(replace(LUCKY, verdict="invalid", findings=("a log has a gap",), **fields))
-    assert text_below(MOVING, candidate(LUCKY), damaged).startswith(f"When the leader is killed, {harm}")
+    assert harm in text_below(MOVING, candidate(LUCKY), damaged)
 
 
 def test_advice_that_failed_is_named_with_its_losses_first():
-    rows = (*[replace(LUCKY, verdict="invalid")] * 3, UNSYNCED)
+    rows = (replace(LUCKY, verdict="invalid"), *[LOSING] * 3, UNSYNCED)
     text = text_below(STAYING, replace(NOW, advised_rows=rows), NEW)
-    assert text.startswith(f"Setting `{ACKS}` did not make it safe. When all nodes lose power, it lost 1,630")
+    assert text.startswith(f"Setting `{ACKS}` did not make it safe in every event. When all nodes lose power, it lost")
+    assert "It also lost messages when the leader is cut off" in text
     assert text.endswith("It also failed when the leader is killed.")

@@ -55,7 +55,7 @@ def test_each_form_has_the_rows_the_advice_and_the_limits_of_the_assessment(rend
         "after an unclean election",
     ):
         assert part in text
-    assert "last in-sync replica" not in text, "that loss is known of 3.9.1"
+    assert "last in-sync replica loses power” (3.9.1)" in text, "that loss is not one of the tested version"
     assert text.index("It needs root") < text.index("412 of 4,020"), "the first lines name what was not tried"
 
 
@@ -141,6 +141,7 @@ def test_a_standstill_that_ended_with_the_fault_is_not_told_as_a_recovery():
         "When all nodes lose power (a standstill of 60.0 s), producers resume only after the fault has ended. "
         "In the other events they stood still for at most 9.3"
     )
+    assert "60.0 s for a fault of 5 s)" in three_answers(candidate(replace(healed, fault_s=5.0)))[1]
     longest = replace(healed, consumers_down_s=(70.0, 70.0))
     assert "Consumers stood still for at most 70.0 s" in three_answers(candidate(LUCKY, longest))[1]
 
@@ -240,7 +241,7 @@ UNCLEAN = "unclean.leader.election.enable"
 def test_a_known_loss_says_if_the_user_has_its_remedy(tables, system, remedies):
     kafka = candidate(SAFE, system=system, server_system="kafka")
     text = render_markdown(assessment(replace(kafka, configuration=replace(kafka.configuration, tables=tables))))
-    assert text.count("already so in") == remedies
+    assert text.count("as tested in") == remedies
 
 
 @pytest.mark.parametrize("render", [render_markdown, page_text])
@@ -258,19 +259,19 @@ def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
     )
     assert "needed the change only when all nodes lose power" in one
     assert "needed the change only" not in two
-    assert "known losses" not in one
+    assert "other tests" not in one
     lucky = candidate(LUCKY, UNSYNCED, changes=(FLUSH,), advised_rows=(LUCKY, cured(UNSYNCED)))
     assert "needed the change only" not in three_answers(lucky)[2]
     older = candidate(SAFE, UNSYNCED, version="3.9.1", changes=(FLUSH,), advised_rows=(SAFE, cured(UNSYNCED)))
-    assert three_answers(older)[2].endswith("It is the remedy for 1 of the known losses below.")
-    assert "make it" not in three_answers(replace(older, advised_rows=older.rows))[2]
+    assert "when the last in-sync replica loses power”. Make it unless" in three_answers(older)[2]
+    assert "Make it" not in three_answers(replace(older, advised_rows=older.rows))[2]
 
 
 @pytest.mark.parametrize(("version", "is_told"), [("2.12.1", True), ("2.10.22", False)])
 def test_a_remedy_counts_only_in_a_version_in_which_it_was_tried(version, is_told):
     nats = candidate(SAFE, system="nats", version=version)
     configuration = replace(nats.configuration, tables={"broker": {"sync_interval": "always"}})
-    assert ("already so" in render_markdown(assessment(replace(nats, configuration=configuration)))) is is_told
+    assert ("as tested" in render_markdown(assessment(replace(nats, configuration=configuration)))) is is_told
 
 
 @pytest.mark.parametrize(("version", "upgrade_to", "warns"), [("2.12.1", "2.15.1", True), ("2.15.1", "2.15.4", False)])
@@ -290,7 +291,7 @@ def test_a_remedy_counts_only_in_its_mode(mode):
     apache = candidate(SAFE, system="rocketmq", version="5.5.1", mode=mode)
     configuration = replace(apache.configuration, tables={"broker": {"flushDiskType": "SYNC_FLUSH"}})
     text = render_markdown(assessment(replace(apache, configuration=configuration)))
-    assert ("already so" in text) is (mode == "master-slave")
+    assert ("as tested" in text) is (mode == "master-slave")
 
 
 def test_the_first_lines_say_how_several_events_got_worse():
@@ -343,6 +344,22 @@ def test_the_first_lines_name_the_racks_of_kafka(tmp_path, racks, is_told):
         (tmp_path / f"server-{number}.properties").write_text(lines)
     (configuration,) = read_candidates([tmp_path], None, None, [], None)
     assert ["3 racks" in text for text in configuration.conditions] == [True] * is_told
+
+
+@pytest.mark.parametrize("has_consumer", [True, False])
+def test_the_first_lines_say_that_java_consumers_are_assumed(tmp_path, has_consumer):
+    (tmp_path / "server.properties").write_text("process.roles=broker,controller\nnode.id=1\nlog.dirs=/data\n")
+    (tmp_path / "producer.properties").write_text("bootstrap.servers=kafka:9092\nacks=all\n")
+    if has_consumer:
+        (tmp_path / "consumer.properties").write_text("bootstrap.servers=kafka:9092\ngroup.id=orders\n")
+    (configuration,) = read_candidates([tmp_path], None, None, [], None)
+    assert any("librdkafka" in text for text in configuration.conditions) is not has_consumer
+
+
+@pytest.mark.parametrize(("version", "is_named"), [("2.12.1", False), ("3.0.0", True)])
+def test_a_loss_of_another_version_is_named_unless_the_tested_one_is_known_to_lack_it(version, is_named):
+    text = render_markdown(assessment(candidate(SAFE, system="nats", version=version)))
+    assert ("while catching up" in text) is is_named
 
 
 def test_the_first_lines_say_that_publisher_confirms_are_assumed(tmp_path):

@@ -37,6 +37,7 @@ def row(fault_id="leader", outcome=SURVIVED, claims=None, downtime_s=None, **fau
 def test_consumers_that_waited_for_the_healing_get_no_second_figure():
     waited = row("disk", consumers="after heal", reaction={"failover": True, "producers": True, "consumers": False})
     assert waited.waited_for_healing == ("consumers",)
+    assert waited.fault_s == 10.0
     assert waited.notes == (
         "Consumers went on only when the lab had ended the fault; a longer fault stops them longer.",
     )
@@ -72,14 +73,13 @@ def test_a_row_tells_whether_the_lab_had_to_promote_a_node():
         {"why": ("One check fails.", "delivery could not be decided.")},
         {"undecided": 1},
         {"lost": None},
-        {"never_handled": 1},
         {"verdict": "unknown"},
     ],
 )
-def test_a_loss_beside_a_failed_check_is_excluded_only_if_all_checks_are_decided(doubt):
+def test_a_row_with_a_failed_check_is_decided_only_if_all_other_checks_are(doubt):
     failed = replace(SURVIVED, verdict="invalid", why=("One check fails.",))
-    assert row(outcome=failed).is_loss_excluded
-    assert not row(outcome=replace(failed, **doubt)).is_loss_excluded
+    assert row(outcome=failed).is_decided
+    assert not row(outcome=replace(failed, **doubt)).is_decided
 
 
 def test_second_copies_are_named_if_only_the_advice_brings_them():

@@ -93,6 +93,11 @@ def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Seque
                 reading.belongs(name, [part], name, spelled)
         if not parts:
             reading.assumed.append(f"No file of a {side} was found, so it has the Java client's defaults.")
+    if not clients["consumer"]:
+        reading.conditions.append(
+            "The results hold only if your consumers use the Java client, which your files do not show. With "
+            "librdkafka's defaults, a consumer that is killed loses the messages that it holds."
+        )
     acks, commits = (
         reading.overruled.get(name) or reading.value(f"client.{name}", RULES.defaults[name])
         for name in ("acks", "enable.auto.commit")
