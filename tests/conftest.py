@@ -37,8 +37,10 @@ JOINED = {
     "tests/browser/test_runs_pages.py": "tests/browser/test_report_page.py",
 }
 """Files that belong to the group of another one, with which they share the browser."""
+SPLIT = ("tests/unit/checkers/linearizability/test_brute_force.py",) if THOROUGH else ()
+"""Files in which each test is a group, since one process would still run them long after the others have ended."""
 FIRST = (
-    *(["tests/unit/checkers/linearizability/test_brute_force.py"] if THOROUGH else []),
+    *SPLIT,
     "tests/interop/test_java_clients.py",
     "tests/live/test_foreign_folders.py",
     "tests/live/test_judged_runs.py",
@@ -65,7 +67,7 @@ SLOWEST = 10
 
 def _group(nodeid: str) -> str:
     file = nodeid.split("::")[0]
-    return JOINED.get(file, file)
+    return nodeid if file in SPLIT else JOINED.get(file, file)
 
 
 def _place(nodeid: str) -> int:

@@ -17,6 +17,7 @@ import brokerlab
 from lab.cluster import abilities
 from lab.systems.rocketmq.apache.release import COPY_GOAL, ReleaseMissing, cache_folder, resolve
 from tests.interop.golang import go_for
+from tests.live.judged import with_others
 
 SOURCES = Path(__file__).with_name("grpc_clients")
 BUILT = cache_folder().parent / "grpc-clients"
@@ -153,9 +154,12 @@ def test_every_type_of_message_arrives_through_a_change_of_master(command, syste
     if missing := abilities.missing(*abilities.REQUIRED):
         (pytest.fail if os.environ.get("CI") else pytest.skip)(f"this machine lacks {missing}")
     options, change_master = system()
-    with brokerlab.cluster(
-        topics=list(TYPES), topic_types=TYPES, ordered_groups=[ORDERED_GROUP], out=tmp_path, **options
-    ) as cluster:
+    with (
+        with_others(),
+        brokerlab.cluster(
+            topics=list(TYPES), topic_types=TYPES, ordered_groups=[ORDERED_GROUP], out=tmp_path, **options
+        ) as cluster,
+    ):
         program = cluster.spawn(*command, env={"HOME": str(tmp_path)}, cwd=tmp_path)
         wait_for_round(program, 1)
         change_master(cluster)

@@ -10,6 +10,7 @@ import pytest
 from lab.cluster import abilities
 from lab.systems.rocketmq.apache.release import ReleaseMissing, resolve
 from nodes import proxy
+from tests.live.judged import with_others
 
 SHOW = Path(__file__).resolve().parents[2] / "examples" / "rocketmq5-defects" / "show.py"
 
@@ -25,7 +26,8 @@ def shown(folder, *arguments):
     if missing := abilities.missing(*abilities.REQUIRED):
         (pytest.fail if os.environ.get("CI") else pytest.skip)(f"this machine lacks {missing}")
     command = [sys.executable, SHOW, *map(str, arguments)]
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    with with_others():
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
     return done.returncode, done.stdout + done.stderr
 
 

@@ -13,6 +13,7 @@ import brokerlab
 from lab.cluster import abilities
 from lab.systems.rocketmq.apache.release import ReleaseMissing, resolve
 from nodes.differences import Difference
+from tests.live.judged import with_others
 
 pytestmark = pytest.mark.interop
 
@@ -75,7 +76,7 @@ def answers_and_warnings(folder, *, strict, **options):
     options |= {"mode": "master-slave", "namesrvs": 1, "replicas": 1, "proxies": 1, "topic_types": TYPES}
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", brokerlab.CompatibilityWarning)
-        with brokerlab.cluster(topics=TOPICS, settings=settings, out=folder, **options) as cluster:
+        with with_others(), brokerlab.cluster(topics=TOPICS, settings=settings, out=folder, **options) as cluster:
             probes = cluster.spawn(sys.executable, PROBES, 60 if strict else 5, env={"HOME": str(folder)})
             command = "updateTopic -c DefaultCluster -t mixed -a +message.type=MIXED"
             admin = cluster.spawn(MQADMIN, *command.split(), "-n", cluster.namesrv)

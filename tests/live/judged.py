@@ -87,7 +87,7 @@ def lab(folder: Path, *arguments: str, shall_be_unknown: bool = False) -> Judged
     """Run `lab ARGUMENTS --out FOLDER` to its end."""
     if "--simulated" in arguments:  # its result does not depend on the machine
         return lab_in_this_process(folder, *_with_small_load(folder, arguments))
-    with _with_others():
+    with with_others():
         judged = _run(folder, arguments)
     hidden = "slow-group" in arguments and "Overloaded:" in judged.out
     shall_be_unknown |= "--lever-flaw" in arguments
@@ -147,7 +147,8 @@ def _run(folder: Path, arguments: tuple[str, ...]) -> Judged:
 
 
 @contextlib.contextmanager
-def _with_others() -> Iterator[None]:
+def with_others() -> Iterator[None]:
+    """Keep a repeated run from starting meanwhile. For heavy clusters that `lab` does not start; never around `lab`."""
     with contextlib.ExitStack() as running:
         with _locked("start", fcntl.LOCK_EX):  # a run that needs to be alone keeps this lock, so that no other begins
             running.enter_context(_locked("running", fcntl.LOCK_SH))
