@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from typing import Final
 
 from lab.assessment.rendering_phrases import counted, listed, sentence
 from lab.assessment.result import Assessment, Candidate
@@ -10,6 +11,9 @@ from lab.plans.topology import property_text
 from lab.systems.known_losses import KnownLoss
 from lab.systems.registry import product_named
 from lab.systems.versions import version_numbers
+
+_TABLES_OF_OTHER_NODES: Final = ("slave", "namesrv", "proxy")
+"""The master decides when a send is acknowledged, so a remedy that only these tables have does not count."""
 
 
 def known_losses(assessment: Assessment) -> list[tuple[str, list[KnownLoss], str]]:
@@ -131,8 +135,13 @@ def _has_remedy(candidate: Candidate, loss: KnownLoss) -> bool:
 def _lacking(candidate: Candidate, loss: KnownLoss) -> list[str]:
     """Return the keys of a remedy that the candidate is not known to have. A compose file's are in no table."""
     has_defaults = loss.is_default and candidate.server_system in ("", candidate.system)
-    given = {key: (_values(candidate, key), value) for key, value in _settings(loss).items()}
-    return [key for key, (values, value) in given.items() if values != {value} and (values or not has_defaults)]
+    tables = candidate.configuration.tables
+    deciding = [table for name, table in tables.items() if name not in _TABLES_OF_OTHER_NODES]
+    return [
+        key
+        for key, value in _settings(loss).items()
+        if _values(tables.values(), key) - {value} or not (has_defaults or _values(deciding, key))
+    ]
 
 
 def _settings(loss: KnownLoss) -> dict[str, str]:
@@ -143,7 +152,7 @@ def _key(setting: str) -> str:
     return setting.removeprefix("client.").removeprefix("topic.")
 
 
-def _values(candidate: Candidate, key: str) -> set[str]:
-    """Return the values that the user gives a key, for servers, topic or clients, in files or with --set."""
-    tables = [table for table in candidate.configuration.tables.values() if isinstance(table, Mapping)]
-    return {property_text(value) for table in tables for name, value in table.items() if f".{name}".endswith(f".{key}")}
+def _values(tables: Iterable[object], key: str) -> set[str]:
+    """Return the values that a key has in these tables of a plan, for servers, topic or clients."""
+    entries = (entry for table in tables if isinstance(table, Mapping) for entry in table.items())
+    return {property_text(value) for name, value in entries if f".{name}".endswith(f".{key}")}

@@ -294,6 +294,14 @@ def test_a_remedy_counts_only_in_its_mode(mode):
     assert ("as tested" in text) is (mode == "master-slave")
 
 
+@pytest.mark.parametrize("table", ["master", "slave", "namesrv", "proxy"])
+def test_a_remedy_counts_only_on_the_node_that_acknowledges(table):
+    apache = candidate(SAFE, system="rocketmq", version="5.5.1", mode="master-slave")
+    configuration = replace(apache.configuration, tables={table: {"inSyncReplicas": 2}})
+    text = render_markdown(assessment(replace(apache, configuration=configuration)))
+    assert ("as tested" in text) is (table == "master")
+
+
 def test_the_first_lines_say_how_several_events_got_worse():
     worse = dict.fromkeys((LOSING.event, UNSYNCED.event), "With the advice, sends stop.")
     result = candidate(LOSING, UNSYNCED, changes=(ACKS,), advised_rows=(cured(LOSING), cured(UNSYNCED)), worse=worse)
