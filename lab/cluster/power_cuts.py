@@ -18,7 +18,7 @@ from typing import Final
 
 from lab.cluster.crash_states import describe_cut
 from lab.cluster.disks import Disk, DiskError, Disks, mount, unmount
-from lab.cluster.failing.disk_faults import FOR_EVER_S, DiskFaults
+from lab.cluster.failing.disk_faults import NO_SYNC
 from lab.cluster.failing.fuse_mount import FuseMount
 from lab.cluster.parent_thread import ParentThread
 from lab.cluster.permissions import read_file
@@ -30,8 +30,6 @@ SHUT_DOWN: Final = 0x8004587D  # EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN have th
 WITHOUT_LOG: Final = 2  # the journal is not written out either
 SYNCED: Final = ".power-synced"
 UNSYNCED: Final = ".power-unsynced"
-NO_SYNC: Final = DiskFaults(sync_delay_s=FOR_EVER_S)
-"""With this fault no sync returns any more."""
 
 
 class PowerCuts:

@@ -56,3 +56,7 @@ class DiskFaults:
     def decoded(cls, message: bytes) -> DiskFaults:
         """Return the faults that `encoded` wrote."""
         return cls(*_CODED.unpack(message))
+
+
+NO_SYNC: Final = DiskFaults(sync_delay_s=FOR_EVER_S)
+"""The fault of a disk whose power is being cut: no sync returns any more."""

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.cluster.disks import DiskError
-from lab.cluster.failing.disk_faults import DiskFaults
+from lab.cluster.failing.disk_faults import NO_SYNC, DiskFaults
 from lab.cluster.failing.fuse_mount import FuseMount
 from lab.cluster.parent_thread import ParentThread
 from nemesis.world import DiskFailure, DiskProbe, LeverError
@@ -65,7 +65,8 @@ class FailingDisks:
         for node, troubles in self._troubles.items():
             troubles.clear()
             with contextlib.suppress(LeverError):
-                await self._renew(node)
+                async with self.eased(node):  # also ends the NO_SYNC of a power cut that was cancelled
+                    pass
 
     async def close(self) -> None:
         """Unmount all FUSE file systems, after the nodes have ended. Raises DiskError."""
@@ -171,6 +172,8 @@ class FailingDisks:
 
     async def _apply(self, node: str, layer: FuseMount) -> int:
         """Send the disk its present faults; return how many requests the previous faults have affected."""
+        if layer.faults is NO_SYNC and not self._eased[node]:
+            return 0  # the waiting syncs would save what the power cut must lose; its kill applies the faults
         wrongs = () if self._eased[node] else [wrong for _, wrong in self._troubles[node].values()]
         try:
             return await asyncio.to_thread(layer.go_wrong, reduce(DiskFaults.beside, wrongs, DiskFaults()))

@@ -35,7 +35,7 @@ class FuseMount:
         self.front = front
         self._process: subprocess.Popen[bytes] | None = None
         self._control: socket.socket | None = None
-        self._wrong = DiskFaults()
+        self.faults = DiskFaults()
         self._asking = threading.Lock()
         self._unanswered = 0  # commands; the answer to one that timed out may still come
 
@@ -71,8 +71,8 @@ class FuseMount:
             server_end.close()
         lab_end.settimeout(ANSWER_S)
         self._control, self._unanswered = lab_end, 0
-        if self._wrong.any:
-            self.go_wrong(self._wrong)
+        if self.faults.any:
+            self.go_wrong(self.faults)
 
     def unmount(self) -> None:
         """Write out cached data, unmount, and end the server process. Raises DiskError."""
@@ -94,7 +94,7 @@ class FuseMount:
     def go_wrong(self, wrong: DiskFaults) -> int:
         """Replace the present faults by these; return how many requests the previous ones have affected. Blocking.
         Raises DiskError."""
-        self._wrong = wrong
+        self.faults = wrong
         return self._send(wrong.encoded())
 
     def hits(self) -> int:

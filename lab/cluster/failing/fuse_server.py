@@ -320,6 +320,7 @@ class Server:
         self._hit = 0  # requests that the present faults have affected
         self._held: list[bytes] = []
         self._later: list[tuple[float, int, bytes]] = []  # when to answer, request's number, request
+        self._interrupted: set[int] = set()  # numbers of delayed syncs whose process has got a signal
 
     def serve(self) -> None:
         """Handle requests and commands until the end."""
@@ -435,6 +436,8 @@ class Server:
             elif self._wrong.sync_delay_s >= FOR_EVER_S:  # delayed syncs that are under way must not return either
                 never = time.monotonic() + FOR_EVER_S
                 self._later = [(never, number, request) for _, number, request in sorted(self._later)]
+                for number in sorted(self._interrupted):  # the kernel does not repeat an interrupt
+                    self._interrupt(number)
         self._control.send(str(hit).encode())
         return True
 
@@ -453,6 +456,7 @@ class Server:
                 self._reply(number, b"", errno.EINTR)
                 return
         if self._wrong.sync_delay_s < FOR_EVER_S:
+            self._interrupted = {entry[1] for entry in self._later} & {number, *self._interrupted}
             return
         delayed = [entry for entry in self._later if entry[1] == number]
         for entry in delayed:

@@ -12,7 +12,7 @@ import pytest
 
 from lab.cluster.disks import DiskError
 from lab.cluster.failing import disks
-from lab.cluster.failing.disk_faults import DiskFaults
+from lab.cluster.failing.disk_faults import NO_SYNC, DiskFaults
 from lab.cluster.failing.fuse_mount import FuseMount
 from nemesis.disk import DiskBehaviour
 from nemesis.world import DiskFailure, LeverError
@@ -78,6 +78,30 @@ def test_a_fault_returns_after_the_last_kill_that_suspended_it(failing):
         assert layer.faults == DiskFaults(writes=errno.EIO, hold=True)
 
     asyncio.run(story())
+
+
+def test_a_fault_that_ends_or_begins_during_a_power_cut_lets_no_sync_through(failing):
+    async def story():
+        layer = failing.layer("node")
+        await failing.trouble("node", "f1", DiskFailure.SLOW, 0.5)
+        layer.go_wrong(NO_SYNC)
+        await failing.mend("node", "f1")
+        await failing.trouble("node", "f2", DiskFailure.SLOW, 0.2)
+        assert layer.faults == NO_SYNC
+        async with failing.eased("node"):
+            assert layer.faults == DiskFaults()
+        assert layer.faults == DiskFaults(sync_delay_s=0.2)
+        layer.go_wrong(NO_SYNC)
+        await failing.let_go()
+        assert layer.faults == DiskFaults()
+
+    asyncio.run(story())
+
+
+def test_a_slow_disk_with_the_longest_delay_is_not_taken_for_a_power_cut(failing):
+    asyncio.run(failing.trouble("node", "f1", DiskFailure.SLOW, NO_SYNC.sync_delay_s))
+    asyncio.run(failing.mend("node", "f1"))
+    assert failing.layer("node").faults == DiskFaults()
 
 
 def test_a_disk_stays_full_until_the_last_such_fault_ends(failing, tmp_path):

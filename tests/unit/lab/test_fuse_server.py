@@ -8,12 +8,11 @@ import socket
 import pytest
 
 from lab.cluster.failing import fuse_protocol
-from lab.cluster.failing.disk_faults import FOR_EVER_S, DiskFaults
+from lab.cluster.failing.disk_faults import FOR_EVER_S, NO_SYNC, DiskFaults
 from lab.cluster.failing.fuse_protocol import Op
 from lab.cluster.failing.fuse_server import Server
 
 SLOW = DiskFaults(sync_delay_s=0.001)
-NO_SYNC = DiskFaults(sync_delay_s=FOR_EVER_S)
 HUNG = DiskFaults(hold=True)
 
 
@@ -60,6 +59,20 @@ def test_a_sync_under_way_does_not_outlive_the_power(disk):
     assert answers(kernel) == []
     set_faults(server, lab, DiskFaults())
     assert answers(kernel) == [(7, 0)]
+
+
+@pytest.mark.parametrize(("then", "code"), [(NO_SYNC, errno.EINTR), (DiskFaults(), 0)])
+def test_a_node_that_was_paused_in_a_slow_sync_does_not_delay_its_power_cut(then, code, disk):
+    """The kernel interrupts a request only once, at the pause. Without a power cut, the sync must succeed."""
+    server, kernel, lab = disk
+    set_faults(server, lab, SLOW)
+    server._take(request(Op.FSYNCDIR, 7))
+    server._take(request(Op.INTERRUPT, 107, fuse_protocol.NUMBER.pack(7)))
+    assert answers(kernel) == []
+    set_faults(server, lab, then)
+    assert answers(kernel) == [(7, code)]
+    set_faults(server, lab, DiskFaults())
+    assert answers(kernel) == []
 
 
 def test_a_process_that_waits_for_a_disk_that_hangs_can_be_stopped_unless_it_reads(disk):

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from lab.cluster import power_cuts
-from lab.cluster.failing.disk_faults import DiskFaults
-from lab.cluster.power_cuts import NO_SYNC, SYNCED, UNSYNCED, PowerCuts
+from lab.cluster.failing.disk_faults import NO_SYNC, DiskFaults
+from lab.cluster.power_cuts import SYNCED, UNSYNCED, PowerCuts
 from nemesis.world import LeverError, Tail
 
 
