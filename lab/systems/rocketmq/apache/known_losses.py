@@ -48,14 +48,14 @@ KNOWN_LOSSES: Final = (
     ),
     KnownLoss(
         ("5.5.1",),
-        "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH` (seen once).",
+        "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH` (1 of 5 runs).",
         "rocketmq/controller-power-cut",
         mode="controller",
     ),
     KnownLoss(
         ("5.5.1",),
         "With controllers, consumers read unacknowledged messages from an isolated master, and skip those offsets at "
-        "its successor (seen once).",
+        "its successor (5 of 5 runs).",
         "rocketmq/controller-unconfirmed-read",
         mode="controller",
     ),
