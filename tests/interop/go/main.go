@@ -428,8 +428,8 @@ func (t *trial) resume() error {
 	return same(got, []string{"after"})
 }
 
-// consumeAll lets a member take all there is. It leaves when the client has noted that: what a handler has not returned
-// from by then comes again.
+// consumeAll lets a member consume all messages, and returns when the broker has its offsets. The commits of Shutdown
+// do not suffice: the client closes the connection without reading their answers, and the reset can discard them.
 func (t *trial) consumeAll() error {
 	got := make(chan *primitive.MessageExt, 10*many)
 	member, err := t.consumer(t.name, t.name, everything, func(message *primitive.MessageExt) consumer.ConsumeResult {
@@ -440,14 +440,14 @@ func (t *trial) consumeAll() error {
 		return err
 	}
 	defer member.Shutdown()
-	if _, err := t.take(got, many); err != nil {
+	messages, err := t.take(got, many)
+	if err != nil {
 		return err
 	}
-	for member.GetOffsetDiffMap()[t.name] > 0 {
-		if t.ctx.Err() != nil {
-			return errors.New("messages were consumed, and not noted as such")
+	for _, message := range messages {
+		if err := t.awaitCommit(message); err != nil {
+			return err
 		}
-		time.Sleep(time.Millisecond)
 	}
 	return nil
 }
