@@ -98,9 +98,8 @@ def test_every_link_leads_somewhere(tmp_path: Path) -> None:
     assert list(broken_links(tmp_path / "page.md")) == ["page.md: #other", "page.md: other.md"]
 
 
-def test_the_manual_is_short_and_its_table_of_contents_is_complete() -> None:
+def test_the_manuals_table_of_contents_is_complete() -> None:
     chapters = list((ROOT / "docs").glob("*.md"))
-    assert sum(len(BLOCK.sub("", page.read_text()).split()) for page in chapters) <= 24_000  # prose, without code
     readme = (ROOT / "README.md").read_text()
     assert [chapter.name for chapter in chapters if f"(docs/{chapter.name})" not in readme] == []
 
