@@ -3,8 +3,8 @@
 from dataclasses import replace
 from pathlib import Path
 
-from lab.assessment.latency_cost import LatencyCost
 from lab.assessment.result import Advice, Assessment, Candidate, Change, Row
+from lab.assessment.trials.latency_cost import LatencyCost
 from lab.stored.spread import Difference, Spread
 from lab.systems.configuration import Configuration, Origin
 

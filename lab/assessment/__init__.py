@@ -1,1 +1,20 @@
 """`lab assess`: from the files of a cluster to one table that says what it survives, and what to change."""
+
+from checkers.module_aliases import serve_paths
+
+serve_paths(
+    {
+        "lab.assessment.advice": "lab.assessment.trials.advice",
+        "lab.assessment.candidate_runs": "lab.assessment.trials.candidate_runs",
+        "lab.assessment.latency_cost": "lab.assessment.trials.latency_cost",
+        "lab.assessment.rows": "lab.assessment.trials.rows",
+        "lab.assessment.rendering_comparison": "lab.assessment.rendering.comparison",
+        "lab.assessment.rendering_known_losses": "lab.assessment.rendering.known_losses",
+        "lab.assessment.rendering_markdown": "lab.assessment.rendering.markdown",
+        "lab.assessment.rendering_phrases": "lab.assessment.rendering.phrases",
+        "lab.assessment.rendering_privacy": "lab.assessment.rendering.privacy",
+        "lab.assessment.rendering_screen": "lab.assessment.rendering.screen",
+        "lab.assessment.rendering_summary": "lab.assessment.rendering.summary",
+        "lab.assessment.rendering_tradeoffs": "lab.assessment.rendering.tradeoffs",
+    }
+)

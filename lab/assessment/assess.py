@@ -7,12 +7,12 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from lab.assessment.candidate_runs import CandidateRuns, EventCell, Gate, seeded_plan, trial_of
-from lab.assessment.latency_cost import measure_latency, measure_latency_cost
 from lab.assessment.reading import configuration_of, configuration_text
 from lab.assessment.rendering import PAGE, render_row, write_page
 from lab.assessment.result import Assessment
-from lab.assessment.rows import examined
+from lab.assessment.trials.candidate_runs import CandidateRuns, EventCell, Gate, seeded_plan, trial_of
+from lab.assessment.trials.latency_cost import measure_latency, measure_latency_cost
+from lab.assessment.trials.rows import examined
 from lab.assessment.variant import Variant, common_load
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell

@@ -165,7 +165,7 @@ class Candidate:
     changes: tuple[Change, ...] = ()  # all the advice
     advised_rows: tuple[Row, ...] = ()  # empty without changes
     worse: Mapping[str, str] = field(default_factory=dict)  # by event: what got worse with the advice
-    latency_cost: Any = None  # of the changes, from `lab.assessment.latency_cost`; None if it was not measured
+    latency_cost: Any = None  # of the changes, from `lab.assessment.trials.latency_cost`; None if it was not measured
     notes: tuple[str, ...] = ()  # what every reader must know, such as the events that this cluster does not have
     server_system: str = ""  # of a compose file: the system of its servers, as plans name it
     upgrade_to: str = ""  # the version of the events upgrade and rollback

@@ -57,8 +57,8 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
 
     from checkers.report.passwords import masked_command
     from lab.assessment.assess import Request, carry_out_assessment, event_names, preview_text, read_candidates
-    from lab.assessment.candidate_runs import Gate
     from lab.assessment.rendering import render_markdown, render_text
+    from lab.assessment.trials.candidate_runs import Gate
     from lab.batch.suite import Execution
     from lab.batch.termination import sigterm_as_interrupt
     from lab.show import show_for

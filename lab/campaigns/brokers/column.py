@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from checkers.safe_files import replace_file
-from lab.assessment import rendering_phrases as phrases
+from lab.assessment.rendering import phrases
 from lab.assessment.result import Assessment, Row
 
 

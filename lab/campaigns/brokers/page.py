@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
 from checkers.report.text_tables import render_markdown
-from lab.assessment.rendering_phrases import MARKS
+from lab.assessment.rendering.phrases import MARKS
 from lab.campaigns.brokers.clusters import CLUSTERS, Cluster
 from lab.campaigns.brokers.column import Cell, Column
 from lab.stored.formatting import NOTHING

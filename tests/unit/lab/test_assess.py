@@ -13,9 +13,9 @@ import pytest
 import brokerlab
 from checkers.summary import NOT_RECOVERED, Cause
 from lab.assessment.assess import read_candidates
-from lab.assessment.rendering_screen import render_text
-from lab.assessment.rendering_tradeoffs import tradeoffs
-from lab.assessment.rows import why_nothing_at_risk
+from lab.assessment.rendering.screen import render_text
+from lab.assessment.rendering.tradeoffs import tradeoffs
+from lab.assessment.trials.rows import why_nothing_at_risk
 from lab.errors import PlanError, SetupError
 from lab.plans.planfile import build_plan, read_plan
 from lab.stored.outcome import Outcome
@@ -86,7 +86,7 @@ def runs(monkeypatch, tmp_path):
 
     state.submit = submit
     monkeypatch.setattr("lab.batch.suite.LocalExecutor", lambda *_: nullcontext(state))
-    monkeypatch.setattr("lab.assessment.candidate_runs.refuse_lacking", lambda plan: None)
+    monkeypatch.setattr("lab.assessment.trials.candidate_runs.refuse_lacking", lambda plan: None)
     monkeypatch.setattr("lab.commands.assess.enter_namespace", lambda: None)
     monkeypatch.chdir(tmp_path)
     text = first_system_file(None).replace("    def program(", PROMISE, 1).replace('node.settings["sync"]', '"true"')
@@ -251,7 +251,7 @@ def test_an_event_that_the_lab_cannot_build_is_unknown(runs, monkeypatch):
         if plan.name == "power-leader":
             raise PlanError("it has no such lever")
 
-    monkeypatch.setattr("lab.assessment.candidate_runs.refuse_lacking", refuse_power)
+    monkeypatch.setattr("lab.assessment.trials.candidate_runs.refuse_lacking", refuse_power)
     assert exit_code("--only", "pause-leader,power-leader") == 3
 
 
@@ -260,7 +260,7 @@ def test_an_event_that_this_machine_cannot_try_is_unknown(runs, monkeypatch):
         if plan.name == "power-leader":
             raise SetupError("it lacks root")
 
-    monkeypatch.setattr("lab.assessment.candidate_runs.refuse_lacking", refuse_power)
+    monkeypatch.setattr("lab.assessment.trials.candidate_runs.refuse_lacking", refuse_power)
     result = assess(only="pause-leader,power-leader")
     assert (result.verdict, result.rows[1].verdict, result.rows[1].reason) == ("unknown", "not tried", "it lacks root")
     assert assess(only="pause-leader,power-leader", accept="power-leader")

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from lab.assessment.rendering import render_html, render_markdown, render_text
-from lab.assessment.rendering_comparison import CHOICE, comparisons
-from lab.assessment.rendering_summary import closing_lists, headline
+from lab.assessment.rendering.comparison import CHOICE, comparisons
+from lab.assessment.rendering.summary import closing_lists, headline
 from lab.assessment.result import Advice
-from lab.assessment.rows import REACHES_BACK
+from lab.assessment.trials.rows import REACHES_BACK
 from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessment, candidate, cured
 
 KEPT = (cured(LOSING), cured(UNSYNCED))

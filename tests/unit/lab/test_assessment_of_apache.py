@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.assessment.candidate_runs import CandidateRuns, Gate
+from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.assessment.variant import COMMON_LOAD
 from lab.systems.configuration import Configuration
 from lab.systems.product import Review

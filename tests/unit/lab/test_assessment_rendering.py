@@ -7,9 +7,9 @@ import pytest
 
 from lab.assessment.assess import read_candidates
 from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
-from lab.assessment.rendering_phrases import shown_row
-from lab.assessment.rendering_summary import closing_lists, open_questions, three_answers, verdict_text
-from lab.assessment.rendering_tradeoffs import tradeoffs
+from lab.assessment.rendering.phrases import shown_row
+from lab.assessment.rendering.summary import closing_lists, open_questions, three_answers, verdict_text
+from lab.assessment.rendering.tradeoffs import tradeoffs
 from lab.assessment.result import Advice, Change
 from lab.stored.spread import Spread
 from lab.systems.configuration import Origin

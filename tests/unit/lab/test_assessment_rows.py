@@ -6,10 +6,10 @@ import pytest
 
 from checkers.claims import Claims
 from checkers.summary import Cause
-from lab.assessment.advice import Trial
 from lab.assessment.events import EVENTS, OPERATOR, Target
-from lab.assessment.rendering_phrases import shown_row
-from lab.assessment.rows import new_copies_text, row_of, what_got_worse, why_nothing_at_risk
+from lab.assessment.rendering.phrases import shown_row
+from lab.assessment.trials.advice import Trial
+from lab.assessment.trials.rows import new_copies_text, row_of, what_got_worse, why_nothing_at_risk
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of

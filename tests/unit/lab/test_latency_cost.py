@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from lab.assessment.latency_cost import measure_latency_cost
+from lab.assessment.trials.latency_cost import measure_latency_cost
 from lab.batch.executors import LocalExecutor
 from lab.batch.suite import FILE, Execution, TableRuns
 from lab.plans.plan import Plan

@@ -4,8 +4,8 @@ import re
 from collections.abc import Callable, Sequence
 
 from checkers.summary import Interval
-from lab.assessment.rendering_known_losses import losses_avoided_by_advice, unavoidable_losses, upgrade_texts
-from lab.assessment.rendering_phrases import NAMED, counted, listed, named_events, sentence, when
+from lab.assessment.rendering.known_losses import losses_avoided_by_advice, unavoidable_losses, upgrade_texts
+from lab.assessment.rendering.phrases import NAMED, counted, listed, named_events, sentence, when
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Assessment, Candidate, Row
 from lab.stored.formatting import cell
 

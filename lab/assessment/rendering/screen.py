@@ -7,11 +7,10 @@ from typing import Final
 
 from checkers.report.escaping import visible_line
 from checkers.report.text_tables import render_columns
-from lab.assessment import rendering_phrases as phrases
-from lab.assessment import rendering_summary as summary
-from lab.assessment import rendering_tradeoffs as costs
-from lab.assessment.rendering_comparison import comparisons
-from lab.assessment.rendering_known_losses import known_losses
+from lab.assessment.rendering import phrases, summary
+from lab.assessment.rendering import tradeoffs as costs
+from lab.assessment.rendering.comparison import comparisons
+from lab.assessment.rendering.known_losses import known_losses
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING
 

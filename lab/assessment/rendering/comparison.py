@@ -4,11 +4,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.assessment.rendering_known_losses import losses_without_remedy, protective_settings
-from lab.assessment.rendering_phrases import NAMED, counted, listed, named_events, sentence, shown_row, when
-from lab.assessment.rendering_summary import has_survived, is_safe, is_unsafe, own_notes
+from lab.assessment.rendering.known_losses import losses_without_remedy, protective_settings
+from lab.assessment.rendering.phrases import NAMED, counted, listed, named_events, sentence, shown_row, when
+from lab.assessment.rendering.summary import has_survived, is_safe, is_unsafe, own_notes
 from lab.assessment.result import INVALID, VALID, Assessment, Candidate, Row
-from lab.assessment.rows import PRODUCERS, REACHES_BACK
+from lab.assessment.trials.rows import PRODUCERS, REACHES_BACK
 
 CHOICE: Final = "Recommendation"
 NEEDS_ALL: Final = (

@@ -7,7 +7,7 @@ from typing import Final, Literal
 
 from checkers.summary import Interval
 from lab.assessment.result import INVALID, NOT_TRIED, VALID, Assessment, Candidate, Change, Row
-from lab.assessment.rows import REACHES_BACK
+from lab.assessment.trials.rows import REACHES_BACK
 from lab.stored.formatting import NOTHING, cell, count
 
 Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]

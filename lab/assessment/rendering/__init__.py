@@ -8,12 +8,11 @@ from markupsafe import Markup, escape
 
 from checkers.report.escaping import template_text
 from checkers.safe_files import replace_file
-from lab.assessment import rendering_phrases, rendering_summary, rendering_tradeoffs
-from lab.assessment.rendering_comparison import comparisons
-from lab.assessment.rendering_known_losses import known_losses
-from lab.assessment.rendering_markdown import markdown_text
-from lab.assessment.rendering_privacy import forwardable
-from lab.assessment.rendering_screen import render_row, render_text
+from lab.assessment.rendering import known_losses, phrases, summary, tradeoffs
+from lab.assessment.rendering.comparison import comparisons
+from lab.assessment.rendering.markdown import markdown_text
+from lab.assessment.rendering.privacy import forwardable
+from lab.assessment.rendering.screen import render_row, render_text
 from lab.assessment.result import Assessment
 from lab.errors import SetupError
 from lab.stored.html_pages import render_page
@@ -43,14 +42,14 @@ def render_markdown(assessment: Assessment, folder: Path = Path()) -> str:
 def render_html(assessment: Assessment, folder: Path = Path()) -> bytes:
     """Return the assessment as one page that loads nothing, with links relative to `folder`."""
     return render_page(
-        "assessment/page.html.j2",
+        "assessment/rendering/page.html.j2",
         assessment=forwardable(assessment),
         links=_links(assessment, folder),
-        phrases=rendering_phrases,
-        summary=rendering_summary,
+        phrases=phrases,
+        summary=summary,
         comparisons=comparisons,
-        costs=rendering_tradeoffs,
-        known_losses=known_losses,
+        costs=tradeoffs,
+        known_losses=known_losses.known_losses,
         prose=_prose,
         version=VERSION,
     )

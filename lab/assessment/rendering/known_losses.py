@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.assessment.rendering_phrases import counted, listed, sentence
+from lab.assessment.rendering.phrases import counted, listed, sentence
 from lab.assessment.result import Assessment, Candidate
 from lab.plans.topology import property_text
 from lab.systems.known_losses import KnownLoss

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import Final
 
-from lab.assessment.latency_cost import LIMITS
-from lab.assessment.rendering_phrases import NAMED, counted, listed
+from lab.assessment.rendering.phrases import NAMED, counted, listed
 from lab.assessment.result import INVALID, VALID, Candidate, Row
-from lab.assessment.rows import PRODUCERS
+from lab.assessment.trials.latency_cost import LIMITS
+from lab.assessment.trials.rows import PRODUCERS
 from lab.stored.formatting import NOTHING, cell
 from lab.stored.spread import SEND_FIGURES, Spread
 

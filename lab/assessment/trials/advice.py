@@ -13,7 +13,7 @@ from checkers.claims import Claims
 from checkers.explanation.formatting import joined
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
-from lab.assessment.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of
+from lab.assessment.trials.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of
 from lab.assessment.variant import Changes, Variant
 from lab.errors import PlanError
 from lab.stored.outcome import Outcome

@@ -6,11 +6,10 @@ from urllib.parse import quote
 
 from checkers.report.escaping import markdown_cell, visible_line
 from checkers.report.text_tables import render_markdown
-from lab.assessment import rendering_phrases as phrases
-from lab.assessment import rendering_summary as summary
-from lab.assessment import rendering_tradeoffs as costs
-from lab.assessment.rendering_comparison import comparisons
-from lab.assessment.rendering_known_losses import known_losses
+from lab.assessment.rendering import phrases, summary
+from lab.assessment.rendering import tradeoffs as costs
+from lab.assessment.rendering.comparison import comparisons
+from lab.assessment.rendering.known_losses import known_losses
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING
 

@@ -12,10 +12,10 @@ import msgspec
 
 from checkers.safe_files import replace_file
 from checkers.summary import NOT_RECOVERED
-from lab.assessment.advice import AdviceSearch, Trial
 from lab.assessment.events import Event, NotApplicableError, events_of
 from lab.assessment.result import Candidate, Change, Row
-from lab.assessment.rows import needs_advice, new_copies_text, row_of, untried_row, what_got_worse
+from lab.assessment.trials.advice import AdviceSearch, Trial
+from lab.assessment.trials.rows import needs_advice, new_copies_text, row_of, untried_row, what_got_worse
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell, worst_run
