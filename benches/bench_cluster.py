@@ -20,8 +20,8 @@ import psutil
 from benches.java_load import JavaLoad
 from benches.ports import HA_PORT, RAFT_PORT, free_ports
 from benches.systems import PythonNodes, System
-from lab.cluster.disks import DiskError, Disks
-from lab.cluster.parent_thread import ParentThread
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.storage.disks import DiskError, Disks
 from lab.errors import SetupError
 from lab.interpreter import python_command
 from nodes.client.admin import AdminClient

@@ -7,9 +7,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 
 from benches.figures import Figure
-from lab.cluster.hosts import Hosts
-from lab.cluster.interfaces import HostInterfaces
-from lab.cluster.network import LabNetwork
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.networking.interfaces import HostInterfaces
+from lab.cluster.networking.network import LabNetwork
 from nemesis.impairment import Impairment, probe_statistics
 from nemesis.world import Pair
 

@@ -13,7 +13,7 @@ of any system, and `audit` compares the logs of a producer and a consumer.
 
 from typing import TYPE_CHECKING, Any, Final
 
-from checkers.module_aliases import lazy_exports, serve_benches, serve_moved, serve_paths
+from checkers.module_aliases import lazy_exports, serve_benches, serve_paths
 
 if TYPE_CHECKING:
     from checkers.api import (
@@ -59,71 +59,160 @@ _STABLE: Final = lazy_exports(
     },
 )
 
-serve_moved(
-    __name__,
-    {
-        "history": "event meta files wrapping=compression plain=compiled_reader rare=rare_operations columns builder",
-        "facts": "observations windows=fault_windows dumps=replica_dumps drain logs=queue_logs terms=term_leaders "
-        "conditions=serving_conditions explain=text",
-        "checks": "wellformed=history_sound fault_proof=faults_proven total_queue=acknowledged_messages_survive "
-        "set_reads=linearizable_sets_and_registers fifo_queue=first_in_first_out append_log=log_follows_time "
-        "queue_log=read_as_written queue_offsets=contradicting_offsets poll_order=poll_and_send_order "
-        "replica_log=replicas_agree served_log=replicas_match_clients leaders=one_leader_per_term "
-        "positions=positions_go_forward durability=acknowledgement_levels_hold "
-        "consumer_offsets=consumer_offsets_kept dirty_reads=no_dirty_reads "
-        "registers=linearizable_sets_and_registers availability=recovery_time departures=deregistration_time "
-        "progress=progress_with_quorum catch_up=follower_catch_up loss=loss_per_fault latency "
-        "routes=routes_lead_to_leaders disagreement=name_server_disagreement process_health=processes_healthy "
-        "delivery=delivery_to_consumer_groups",
-        "linearizability": "linearizability.members=grow_set linearizability.contracts=delivery_contracts "
-        "linearizability.judges=log_checker linearizability.objects=partitions "
-        "linearizability.offsets=log_reduction linearizability.order=event_order "
-        "linearizability.queue_judge=queue_checker linearizability.registers=register_checker "
-        "linearizability.schedule=linearizations linearizability.searched=searched_models "
-        "linearizability.searching=search linearizability.steps=specifications "
-        "linearizability.window=python_search",
-        "linearizability.formats": "linearizability.formats.lab_columns=lab_history "
-        "linearizability.formats.encode=recorded_columns "
-        "linearizability.formats.scan=line_scanner linearizability.formats.values=value_columns",
-    },
-)
+_NEW_PATHS = {
+    "checkers.append_log": "checkers.checks.order.log_follows_time",
+    "checkers.availability": "checkers.checks.service.recovery_time",
+    "checkers.builder": "checkers.history.builder",
+    "checkers.catch_up": "checkers.checks.service.follower_catch_up",
+    "checkers.checks.acknowledged_messages_survive": "checkers.checks.messages.acknowledged_messages_survive",
+    "checkers.checks.acknowledgement_levels_hold": "checkers.checks.messages.acknowledgement_levels_hold",
+    "checkers.checks.append_log": "checkers.checks.order.log_follows_time",
+    "checkers.checks.availability": "checkers.checks.service.recovery_time",
+    "checkers.checks.catch_up": "checkers.checks.service.follower_catch_up",
+    "checkers.checks.consumer_offsets": "checkers.checks.consumers.consumer_offsets_kept",
+    "checkers.checks.consumer_offsets_kept": "checkers.checks.consumers.consumer_offsets_kept",
+    "checkers.checks.consumer_standstill": "checkers.checks.service.consumer_standstill",
+    "checkers.checks.contradicting_offsets": "checkers.checks.order.contradicting_offsets",
+    "checkers.checks.cpu_shortage": "checkers.checks.performance.cpu_shortage",
+    "checkers.checks.delivery": "checkers.checks.consumers.delivery_to_consumer_groups",
+    "checkers.checks.delivery_delay": "checkers.checks.performance.delivery_delay",
+    "checkers.checks.delivery_to_consumer_groups": "checkers.checks.consumers.delivery_to_consumer_groups",
+    "checkers.checks.departures": "checkers.checks.service.deregistration_time",
+    "checkers.checks.deregistration_time": "checkers.checks.service.deregistration_time",
+    "checkers.checks.dirty_reads": "checkers.checks.messages.no_dirty_reads",
+    "checkers.checks.disagreement": "checkers.checks.service.name_server_disagreement",
+    "checkers.checks.durability": "checkers.checks.messages.acknowledgement_levels_hold",
+    "checkers.checks.fault_proof": "checkers.checks.soundness.faults_proven",
+    "checkers.checks.faults_proven": "checkers.checks.soundness.faults_proven",
+    "checkers.checks.fifo_queue": "checkers.checks.order.first_in_first_out",
+    "checkers.checks.first_in_first_out": "checkers.checks.order.first_in_first_out",
+    "checkers.checks.follower_catch_up": "checkers.checks.service.follower_catch_up",
+    "checkers.checks.growth": "checkers.checks.performance.growth",
+    "checkers.checks.history_sound": "checkers.checks.soundness.history_sound",
+    "checkers.checks.invariants_hold": "checkers.checks.soundness.invariants_hold",
+    "checkers.checks.latency": "checkers.checks.performance.latency",
+    "checkers.checks.leaders": "checkers.checks.replication.one_leader_per_term",
+    "checkers.checks.linearizable_sets_and_registers": "checkers.checks.order.linearizable_sets_and_registers",
+    "checkers.checks.log_follows_time": "checkers.checks.order.log_follows_time",
+    "checkers.checks.loss": "checkers.checks.messages.loss_per_fault",
+    "checkers.checks.loss_per_fault": "checkers.checks.messages.loss_per_fault",
+    "checkers.checks.monitoring_notices": "checkers.checks.service.monitoring_notices",
+    "checkers.checks.name_server_disagreement": "checkers.checks.service.name_server_disagreement",
+    "checkers.checks.no_dirty_reads": "checkers.checks.messages.no_dirty_reads",
+    "checkers.checks.nodes_stay_steady": "checkers.checks.performance.nodes_stay_steady",
+    "checkers.checks.noticed": "checkers.checks.service.monitoring_notices",
+    "checkers.checks.one_leader_per_term": "checkers.checks.replication.one_leader_per_term",
+    "checkers.checks.partial_slowdown": "checkers.checks.performance.partial_slowdown",
+    "checkers.checks.poll_and_send_order": "checkers.checks.order.poll_and_send_order",
+    "checkers.checks.poll_order": "checkers.checks.order.poll_and_send_order",
+    "checkers.checks.positions": "checkers.checks.replication.positions_go_forward",
+    "checkers.checks.positions_go_forward": "checkers.checks.replication.positions_go_forward",
+    "checkers.checks.process_health": "checkers.checks.soundness.processes_healthy",
+    "checkers.checks.processes_healthy": "checkers.checks.soundness.processes_healthy",
+    "checkers.checks.progress": "checkers.checks.service.progress_with_quorum",
+    "checkers.checks.progress_with_quorum": "checkers.checks.service.progress_with_quorum",
+    "checkers.checks.queue_log": "checkers.checks.order.read_as_written",
+    "checkers.checks.queue_offsets": "checkers.checks.order.contradicting_offsets",
+    "checkers.checks.read_as_written": "checkers.checks.order.read_as_written",
+    "checkers.checks.received_until_acknowledged": "checkers.checks.consumers.received_until_acknowledged",
+    "checkers.checks.recovery_time": "checkers.checks.service.recovery_time",
+    "checkers.checks.redeliveries": "checkers.checks.consumers.redeliveries",
+    "checkers.checks.registers": "checkers.checks.order.linearizable_sets_and_registers",
+    "checkers.checks.replica_log": "checkers.checks.replication.replicas_agree",
+    "checkers.checks.replicas_agree": "checkers.checks.replication.replicas_agree",
+    "checkers.checks.replicas_match_clients": "checkers.checks.replication.replicas_match_clients",
+    "checkers.checks.replication_lag": "checkers.checks.performance.replication_lag",
+    "checkers.checks.response_times": "checkers.checks.performance.response_times",
+    "checkers.checks.routes": "checkers.checks.service.routes_lead_to_leaders",
+    "checkers.checks.routes_lead_to_leaders": "checkers.checks.service.routes_lead_to_leaders",
+    "checkers.checks.served_log": "checkers.checks.replication.replicas_match_clients",
+    "checkers.checks.set_reads": "checkers.checks.order.linearizable_sets_and_registers",
+    "checkers.checks.steadiness": "checkers.checks.performance.nodes_stay_steady",
+    "checkers.checks.total_queue": "checkers.checks.messages.acknowledged_messages_survive",
+    "checkers.checks.transactions_hold": "checkers.checks.messages.transactions_hold",
+    "checkers.checks.unhandled_messages": "checkers.checks.consumers.unhandled_messages",
+    "checkers.checks.waiting_consumers": "checkers.checks.service.waiting_consumers",
+    "checkers.checks.wellformed": "checkers.checks.soundness.history_sound",
+    "checkers.columns": "checkers.history.columns",
+    "checkers.compose": "checkers.judgement",
+    "checkers.conditions": "checkers.facts.serving_conditions",
+    "checkers.consumer_offsets": "checkers.checks.consumers.consumer_offsets_kept",
+    "checkers.delivery": "checkers.checks.consumers.delivery_to_consumer_groups",
+    "checkers.departures": "checkers.checks.service.deregistration_time",
+    "checkers.dirty_reads": "checkers.checks.messages.no_dirty_reads",
+    "checkers.disagreement": "checkers.checks.service.name_server_disagreement",
+    "checkers.drain": "checkers.facts.drain",
+    "checkers.dumps": "checkers.facts.replica_dumps",
+    "checkers.durability": "checkers.checks.messages.acknowledgement_levels_hold",
+    "checkers.event": "checkers.history.event",
+    "checkers.explain": "checkers.facts.text",
+    "checkers.explanation.described_losses": "checkers.explanation.loss_explanations",
+    "checkers.explanation.general_verdict": "checkers.explanation.explain_verdict",
+    "checkers.facts.conditions": "checkers.facts.serving_conditions",
+    "checkers.facts.dumps": "checkers.facts.replica_dumps",
+    "checkers.facts.explain": "checkers.facts.text",
+    "checkers.facts.general_words": "checkers.facts.text",
+    "checkers.facts.logs": "checkers.facts.queue_logs",
+    "checkers.facts.terms": "checkers.facts.term_leaders",
+    "checkers.facts.windows": "checkers.facts.fault_windows",
+    "checkers.fault_proof": "checkers.checks.soundness.faults_proven",
+    "checkers.fifo_queue": "checkers.checks.order.first_in_first_out",
+    "checkers.files": "checkers.history.files",
+    "checkers.history.plain": "checkers.history.compiled_reader",
+    "checkers.history.rare": "checkers.history.rare_operations",
+    "checkers.history.wrapping": "checkers.history.compression",
+    "checkers.latency": "checkers.checks.performance.latency",
+    "checkers.leaders": "checkers.checks.replication.one_leader_per_term",
+    "checkers.linearizability.contracts": "checkers.linearizability.delivery_contracts",
+    "checkers.linearizability.formats.encode": "checkers.linearizability.formats.recorded_columns",
+    "checkers.linearizability.formats.lab_columns": "checkers.linearizability.formats.lab_history",
+    "checkers.linearizability.formats.scan": "checkers.linearizability.formats.line_scanner",
+    "checkers.linearizability.formats.values": "checkers.linearizability.formats.value_columns",
+    "checkers.linearizability.judges": "checkers.linearizability.log_checker",
+    "checkers.linearizability.members": "checkers.linearizability.grow_set",
+    "checkers.linearizability.objects": "checkers.linearizability.partitions",
+    "checkers.linearizability.offsets": "checkers.linearizability.log_reduction",
+    "checkers.linearizability.order": "checkers.linearizability.event_order",
+    "checkers.linearizability.queue_judge": "checkers.linearizability.queue_checker",
+    "checkers.linearizability.registers": "checkers.linearizability.register_checker",
+    "checkers.linearizability.schedule": "checkers.linearizability.linearizations",
+    "checkers.linearizability.searched": "checkers.linearizability.searched_models",
+    "checkers.linearizability.searching": "checkers.linearizability.search",
+    "checkers.linearizability.steps": "checkers.linearizability.specifications",
+    "checkers.linearizability.window": "checkers.linearizability.python_search",
+    "checkers.logs": "checkers.facts.queue_logs",
+    "checkers.loss": "checkers.checks.messages.loss_per_fault",
+    "checkers.meta": "checkers.history.meta",
+    "checkers.names": "checkers.check_names",
+    "checkers.observations": "checkers.facts.observations",
+    "checkers.plain": "checkers.history.compiled_reader",
+    "checkers.poll_order": "checkers.checks.order.poll_and_send_order",
+    "checkers.positions": "checkers.checks.replication.positions_go_forward",
+    "checkers.process_health": "checkers.checks.soundness.processes_healthy",
+    "checkers.progress": "checkers.checks.service.progress_with_quorum",
+    "checkers.queue_log": "checkers.checks.order.read_as_written",
+    "checkers.queue_offsets": "checkers.checks.order.contradicting_offsets",
+    "checkers.rare": "checkers.history.rare_operations",
+    "checkers.registers": "checkers.checks.order.linearizable_sets_and_registers",
+    "checkers.replica_log": "checkers.checks.replication.replicas_agree",
+    "checkers.routes": "checkers.checks.service.routes_lead_to_leaders",
+    "checkers.served_log": "checkers.checks.replication.replicas_match_clients",
+    "checkers.set_reads": "checkers.checks.order.linearizable_sets_and_registers",
+    "checkers.terms": "checkers.facts.term_leaders",
+    "checkers.total_queue": "checkers.checks.messages.acknowledged_messages_survive",
+    "checkers.wellformed": "checkers.checks.soundness.history_sound",
+    "checkers.windows": "checkers.facts.fault_windows",
+    "checkers.wrapping": "checkers.history.compression",
+}
+"""The present path of each module that a release had elsewhere."""
+
 serve_paths(
-    {
-        "checkers.compose": "checkers.judgement",
-        "checkers.names": "checkers.check_names",
-        "checkers.checks.noticed": "checkers.checks.monitoring_notices",
-        "checkers.checks.steadiness": "checkers.checks.nodes_stay_steady",
-        "checkers.facts.windows": "checkers.facts.fault_windows",
-        "checkers.facts.dumps": "checkers.facts.replica_dumps",
-        "checkers.facts.general_words": "checkers.facts.text",
-        "checkers.explanation.described_losses": "checkers.explanation.loss_explanations",
-        "checkers.explanation.general_verdict": "checkers.explanation.explain_verdict",
-    },
+    _NEW_PATHS,
     {
         "checkers.facts.windows": "AILING=FAILING_DISK HURTING=MACHINE_FAULTS POWER=POWER_LOSS "
         "SPARED=TOLERATED_FAULTS NETWORK=NETWORK_FAULTS LASTING=NEVER_PERMANENT",
         "checkers.facts.dumps": "replicas_decide=values_on_replicas",
     },
-)
-serve_paths(
-    {
-        f"checkers.checks.{name}": f"checkers.checks.{subject}.{name}"
-        for subject, names in (
-            ("soundness", "history_sound faults_proven processes_healthy invariants_hold"),
-            ("messages", "acknowledged_messages_survive acknowledgement_levels_hold loss_per_fault no_dirty_reads"),
-            ("messages", "transactions_hold"),
-            ("order", "contradicting_offsets first_in_first_out linearizable_sets_and_registers log_follows_time"),
-            ("order", "poll_and_send_order read_as_written"),
-            ("replication", "one_leader_per_term positions_go_forward replicas_agree replicas_match_clients"),
-            ("consumers", "consumer_offsets_kept delivery_to_consumer_groups received_until_acknowledged redeliveries"),
-            ("consumers", "unhandled_messages"),
-            ("service", "progress_with_quorum follower_catch_up waiting_consumers recovery_time consumer_standstill"),
-            ("service", "deregistration_time routes_lead_to_leaders name_server_disagreement monitoring_notices"),
-            ("performance", "latency nodes_stay_steady cpu_shortage delivery_delay growth partial_slowdown"),
-            ("performance", "replication_lag response_times"),
-        )
-        for name in names.split()
-    }
 )
 serve_benches(
     {

@@ -118,27 +118,10 @@ def serve_benches(new_paths: Mapping[str, str]) -> None:
     sys.meta_path.insert(0 if IS_CHECKOUT else len(sys.meta_path), _CheckoutFinder(new_paths))
 
 
-def serve_moved(package: str, subpackages: Mapping[str, str]) -> None:
-    """Let modules that moved from `package` into one of its subpackages still be imported by their old paths.
-
-    `subpackages` has for each subpackage the old names of the modules that moved there, separated by blanks.
-    ``old=new`` stands for a module that was also renamed. It is found by its old name in the subpackage too, which is
-    its path in release 7bb13e2.
-    """
-    new_paths = {}
-    for subpackage, names in subpackages.items():
-        for name in names.split():
-            old, _, new = name.partition("=")
-            new_paths[f"{package}.{old}"] = f"{package}.{subpackage}.{new or old}"
-            if new and "." not in old:
-                new_paths[f"{package}.{subpackage}.{old}"] = f"{package}.{subpackage}.{new}"
-    serve_paths(new_paths)
-
-
 def serve_paths(new_paths: Mapping[str, str], old_names: Mapping[str, str] | None = None) -> None:
     """Let modules be imported by their old paths. `new_paths` maps an old path to the new one.
 
-    A new path may be an old path of another table, so a module that moves again needs only one more entry. `old_names`
+    A new path may itself be an old path, so a module that moves again needs only one more entry. `old_names`
     has for an old path the renamed members of the module, as ``old=new`` separated by blanks.
     """
     # First, since Python's own finder would load a module of a moved package a second time under its old path.

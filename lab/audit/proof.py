@@ -15,7 +15,7 @@ from lab.audit.failure_domains import FailureDomain, file_name, plan_tables_of
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell, worst_run
 from lab.batch.suite_table import render_outcome
-from lab.cluster.sudo_user import lab_command
+from lab.cluster.privileges.sudo_user import lab_command
 from lab.errors import InterruptedJudgingError
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, Plan
 from lab.plans.planfile import build_plan, tables_text

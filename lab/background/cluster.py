@@ -34,7 +34,7 @@ from lab.background.program_targets import PARTITION, checked_action, isolation_
 from lab.background.standstill import RESUME_MIN_S, end_of, interrupting_fault, standstill_text
 from lab.background.startup import reap, start_cluster, with_spare_hosts
 from lab.background.system_clients import SystemConsumer, SystemProducer
-from lab.cluster.manifest import Owner
+from lab.cluster.cleanup.manifest import Owner
 from lab.errors import LabError, PlanError, ProgramError, UnprovenError
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plans.plan import Plan

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from lab.cluster.netns import inside
+from lab.cluster.kernel.netns import inside
 from lab.systems.programs import HABIT_KINDS, Habit
 
 KEPT_BYTES: Final = 32_768  # of each direction

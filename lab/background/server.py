@@ -21,8 +21,8 @@ from lab.background.hosted_programs import HostedPrograms
 from lab.background.known_topics import KnownTopics
 from lab.background.masters import Masters
 from lab.background.stored_topics import is_unknown, other_topics, send_message, store_doubts
-from lab.cluster.machines import Machines
-from lab.cluster.manifest import start_ticks
+from lab.cluster.cleanup.manifest import start_ticks
+from lab.cluster.processes.machines import Machines
 from lab.errors import LabError, SetupError
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_tables

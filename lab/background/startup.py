@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.background.control_socket import STOP_S
-from lab.cluster.manifest import Owner, clean
+from lab.cluster.cleanup.manifest import Owner, clean
 from lab.errors import SetupError
 from lab.interpreter import python_command
 from lab.plan_checks.checked_plan import CheckedPlan

@@ -23,8 +23,8 @@ import psutil
 
 from checkers.report.text_tables import render_columns
 from lab.campaigns.leaks import MachineResources, list_resources
-from lab.cluster.machines import TEMPORARY
-from lab.cluster.mount_points import is_left_behind
+from lab.cluster.kernel.mount_points import is_left_behind
+from lab.cluster.processes.machines import TEMPORARY
 from lab.errors import ExitCode
 from lab.interpreter import python_command
 

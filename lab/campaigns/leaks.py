@@ -11,9 +11,9 @@ import subprocess
 from dataclasses import dataclass, fields
 from pathlib import Path
 
-from lab.cluster.cgroups import find_root
-from lab.cluster.disks import IMAGE_PREFIX
-from lab.cluster.manifest import owner_of, start_ticks
+from lab.cluster.cleanup.manifest import owner_of, start_ticks
+from lab.cluster.kernel.cgroups import find_root
+from lab.cluster.storage.disks import IMAGE_PREFIX
 
 COMMAND_S = 20.0
 SOURCE = "brokerlab"

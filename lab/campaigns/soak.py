@@ -19,9 +19,9 @@ from checkers.report.text_tables import render_columns
 from lab.batch.process import run_once
 from lab.batch.repeated_runs import batch_code
 from lab.campaigns.leaks import list_resources
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import plan_of
 from lab.errors import ExitCode
+from lab.plan_checks.options import RunOptions
 from lab.plans.duration import Duration
 from lab.plans.plan import Drain, FaultStep, Nemesis, Plan
 from lab.plans.shipped_plans import SHIPPED

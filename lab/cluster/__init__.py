@@ -1,0 +1,10 @@
+"""Hosts, network, disks and node processes on this machine; the implementation of `lab.infrastructure`.
+
+* `networking`: hosts, partitions, degraded links, and the probes that prove them
+* `processes`: the nodes' processes; `containers`: nodes that run as containers
+* `storage`: disks, power cuts and flipped bits; `failing`: disks that fail on command
+* `clocks`: wall clocks that can be wrong
+* `cleanup`: removes what a lab has created
+* `privileges`: what this user may do on this machine
+* `kernel`: namespaces, cgroups and mounts
+"""

@@ -19,8 +19,8 @@ from typing import Any, Final, NoReturn
 
 import click
 
-from lab.cluster.netns import is_machine_root
-from lab.cluster.sudo_user import COMMANDS, OPTION, sudo_user
+from lab.cluster.kernel.netns import is_machine_root
+from lab.cluster.privileges.sudo_user import COMMANDS, OPTION, sudo_user
 from lab.errors import ExitCode, SetupError
 
 OUTPUT_OPTIONS: Final = ("out", "to", "folder")

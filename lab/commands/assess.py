@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from lab.cluster.sudo_user import lab_command
+from lab.cluster.privileges.sudo_user import lab_command
 from lab.commands.console import end, enter_namespace, out_option, parse_time
 from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text

@@ -6,12 +6,12 @@ from typing import Final
 
 from lab.background.control_socket import ask
 from lab.background.startup import start_cluster, with_spare_hosts
-from lab.cluster.sudo_user import lab_command
+from lab.cluster.privileges.sudo_user import lab_command
 from lab.commands.background_cluster import answer_text, still_running_text
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import tables_of
 from lab.plan_checks.checked_plan import check_tables
 from lab.plan_checks.machine import refuse_lacking
+from lab.plan_checks.options import RunOptions
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import show_for
 

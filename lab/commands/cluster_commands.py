@@ -28,7 +28,7 @@ from lab.plans.system_names import names_text
 def up(plan: Path | None, out: Path, **options: Any) -> None:
     """Start a cluster for experiments by hand; it runs in the background until `lab down`."""
     from lab.commands.background_start import bring_up
-    from lab.commands.options import RunOptions
+    from lab.plan_checks.options import RunOptions
 
     end(ExitCode.VALID, bring_up(plan, RunOptions(**options), out))
 
@@ -103,7 +103,7 @@ def down(out: Path) -> None:
 def serve(folder: Path, owner: str | None, plan: Path | None) -> None:
     """The background process of `lab up`."""
     from lab.background.server import serve_folder
-    from lab.cluster.abilities import missing
+    from lab.cluster.privileges.abilities import missing
     from lab.run.local_infrastructure import FUSE, LIMITS, MACHINES, PRELOAD
 
     enter_namespace()

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
-from lab.cluster.permissions import keep_others_from_writing
+from lab.cluster.privileges.permissions import keep_others_from_writing
 from lab.errors import ExitCode, LabBugError, LabError, SetupError
 from nodes.terminal import protect_terminals
 
@@ -301,7 +301,7 @@ def enter_namespace(*, or_go_on: bool = False) -> None:
 
     With `or_go_on` the command continues without them.
     """
-    from lab.cluster.userns import NoPrivilegeError, ensure
+    from lab.cluster.privileges.userns import NoPrivilegeError, ensure
 
     _add_system_tools()
     try:

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from lab.cluster.abilities import IN_HOSTS, OF_NEEDS, REQUIRED, missing
+from lab.cluster.privileges.abilities import IN_HOSTS, OF_NEEDS, REQUIRED, missing
 from lab.systems.rocketmq.apache.release import bringing
 from nemesis.effects import Need
 

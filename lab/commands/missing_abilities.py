@@ -17,7 +17,7 @@ def main() -> None:
     except SetupError as error:
         sys.stderr.write(f"{error}\n")
         sys.exit(error.exit_code)
-    from lab.cluster.abilities import REQUIRED, missing
+    from lab.cluster.privileges.abilities import REQUIRED, missing
 
     end(ExitCode.VALID, missing(*REQUIRED, *sys.argv[1:]) or "")
 

@@ -90,8 +90,8 @@ def try_(
     """
     from lab.background.cluster_arguments import with_proxy
     from lab.background.trial import Application, checked_trial, try_program
-    from lab.commands.options import RunOptions
     from lab.commands.run_and_judge import tables_to_run
+    from lab.plan_checks.options import RunOptions
     from lab.show import show_for
 
     if handled is None and (consumers or "handled" in once):
@@ -150,8 +150,8 @@ def ci(plans: tuple[Path, ...], times: int, to: Path, simulated: bool, out: Path
 
     from lab.batch.ci import run_ci
     from lab.batch.termination import sigterm_as_interrupt
-    from lab.commands.options import RunOptions
     from lab.commands.run_and_judge import plan_of
+    from lab.plan_checks.options import RunOptions
     from lab.show import show_for
 
     read = [(file, plan_of(file, RunOptions(simulated=simulated))) for file in plans]

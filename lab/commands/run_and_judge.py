@@ -14,12 +14,12 @@ import msgspec
 from checkers.history.event import HistoryError
 from checkers.report.passwords import masked_text, secrets_in
 from checkers.verdict import Verdict
-from lab.cluster.manifest import boot_id, owner_of
-from lab.cluster.netns import NamespaceError
-from lab.commands.options import RunOptions, apply_options, default_tables
+from lab.cluster.cleanup.manifest import boot_id, owner_of
+from lab.cluster.kernel.netns import NamespaceError
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables, plan_of_tables
 from lab.plan_checks.machine import refuse_lacking
+from lab.plan_checks.options import RunOptions, apply_options, default_tables
 from lab.plan_checks.upgrade import with_upgrade
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.other_system import for_system
@@ -280,7 +280,7 @@ def json_text(verdict: Verdict, folder: RunDir | None, flaws: Sequence[str] = ()
 
 def doctor_text() -> tuple[ExitCode, str]:
     """Carry out `lab doctor`: list the features of the lab, with what this machine lacks for them."""
-    from lab.cluster.abilities import REQUIRED, missing
+    from lab.cluster.privileges.abilities import REQUIRED, missing
     from lab.commands.doctor import features
 
     lines = []
@@ -296,7 +296,7 @@ def doctor_text() -> tuple[ExitCode, str]:
 
 def clean_text() -> str:
     """Carry out `lab clean`: remove leftovers of labs that ended, and list them."""
-    from lab.cluster.manifest import clean
+    from lab.cluster.cleanup.manifest import clean
 
     lines = []
     for cleaned in clean():

@@ -69,8 +69,8 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
     Without one: three name servers, one DLedger group of three, a cut around the leader and a kill of the leader.
     A compose file in its place is run with a kill, a partition and, as root, a power cut.
     """
-    from lab.commands.options import RunOptions
     from lab.commands.run_and_judge import run_and_report, tables_to_run
+    from lab.plan_checks.options import RunOptions
 
     if dry_run:
         from lab.run.preview import checked_preview

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from checkers.verdict import Verdict
 from lab.commands.console import enter_namespace
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import carry_out_checked, tables_of
 from lab.errors import LabError
 from lab.plan_checks.checked_plan import check_tables
+from lab.plan_checks.options import RunOptions
 from lab.workers.worker import PR_SET_PDEATHSIG
 
 

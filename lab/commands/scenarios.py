@@ -8,10 +8,10 @@ from typing import Any, Final
 
 from checkers.verdict import Validity, Verdict
 from lab.batch.suite_cells import Cell
-from lab.commands.options import RunOptions, apply_options
 from lab.commands.result_screen import result_text
 from lab.commands.run_and_judge import carry_out, json_text, plan_of, planted
 from lab.errors import ExitCode, PlanError
+from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.plans.planfile import build_plan, nearest, read_plan
 from lab.plans.shipped_plans import SHIPPED

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 from click.core import ParameterSource
 
-from lab.cluster.sudo_user import lab_command
+from lab.cluster.privileges.sudo_user import lab_command
 from lab.commands.console import end, enter_namespace, out_option, parse_time
 from lab.errors import PlanError
 
@@ -106,8 +106,8 @@ def search(
     On real servers it exits with 1 for a finding, 0 without one, and 3 if fewer than half of the runs had a verdict.
     """
     from lab.batch.termination import sigterm_as_interrupt
-    from lab.commands.options import RunOptions
     from lab.commands.search_run import SearchOptions, render_json, render_text, run_search, tables_to_search
+    from lab.plan_checks.options import RunOptions
     from lab.plans.plan import MASTER_SLAVE, Cluster
 
     overrides = {key: asked.pop(key) for key in PLAN_OPTIONS}

@@ -20,10 +20,10 @@ from lab.batch.result_file import ResultFile
 from lab.batch.seed_search import FAILURES, SeedSearch, render_counts
 from lab.batch.simulated_runs import CRASHED, Trial
 from lab.batch.smaller_plans import render_faults, render_size, written_out
-from lab.commands.options import RunOptions, apply_options, default_tables
 from lab.commands.run_and_judge import tables_of
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.plan_checks.checked_plan import plan_of_tables
+from lab.plan_checks.options import RunOptions, apply_options, default_tables
 from lab.plans.duration import Duration
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.plan import MAX_TIME_LIMIT, PLAN_NAME, Cluster, Plan

@@ -45,8 +45,8 @@ def scenario_run(
     name: str, configuration: str | None, seed: int | None, out: Path, as_json: bool, **options: Any
 ) -> None:
     """Run one scenario in one configuration; exits with 0 if the verdict is the expected one."""
-    from lab.commands.options import RunOptions
     from lab.commands.scenarios import plans_folder, read_scenarios, run_scenario
+    from lab.plan_checks.options import RunOptions
 
     if not options["simulated"]:
         enter_namespace()

@@ -9,10 +9,10 @@ import click
 from lab.batch.suite import FILE, Execution, Suite, TableRuns
 from lab.batch.suite_cells import Cell, CellRun, State
 from lab.batch.suite_table import NOT_YET, Table, build_table, render_document, render_text, write_page
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import carry_out
 from lab.commands.scenarios import plans_folder, read_scenarios, select_cells
 from lab.errors import ExitCode, SetupError
+from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import show_for

@@ -25,10 +25,10 @@ method is wrong; the output names it.
 @out_option
 def try_system(system: str, out: Path, **options: Any) -> None:
     """Try a system file, and end with the exit code of the trial."""
-    from lab.commands.options import RunOptions
     from lab.commands.run_and_judge import tables_of
     from lab.commands.system_trial import WrongMethodError, has_idle_consumer, try_contract
     from lab.plan_checks.checked_plan import check_tables
+    from lab.plan_checks.options import RunOptions
     from lab.show import show_for
 
     enter_namespace()

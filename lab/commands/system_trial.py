@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
 
-from lab.cluster.manifest import clean
+from lab.cluster.cleanup.manifest import clean
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.plan import Plan

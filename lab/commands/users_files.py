@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.manifest import owner_of
+from lab.cluster.cleanup.manifest import owner_of
 from lab.recording.rundir import RunDir
 from lab.systems.downloading import cache_root
 

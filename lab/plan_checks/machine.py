@@ -20,7 +20,7 @@ def refuse_lacking(plan: Plan) -> None:
     needs += [Need.FAILING_DISK] if disks_fail(plan) else []
     if disk == "folder" and not needs:
         return
-    from lab.cluster.abilities import OF_NEEDS, missing  # imported late, since it loads all fault injection
+    from lab.cluster.privileges.abilities import OF_NEEDS, missing  # imported late, since it loads all fault injection
 
     names = [name for need, name in OF_NEEDS.items() if need in needs]
     names += [] if disk == "folder" else ["private-mounts", f"loop-{disk}"]

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from lab.cluster.permissions import READABLE, SHARED, make_folders
+from lab.cluster.privileges.permissions import READABLE, SHARED, make_folders
 from lab.errors import SetupError
 
 LATEST = "latest"
@@ -50,7 +50,7 @@ class RunDir:
 
     @property
     def manifest(self) -> Path:
-        """The list of what was created outside this folder, for people; see `lab.cluster.manifest`."""
+        """The list of what was created outside this folder, for people; see `lab.cluster.cleanup.manifest`."""
         return self.path / "manifest.json"
 
     @property

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from lab.cluster.log_tails import LogTails
+from lab.cluster.processes.log_tails import LogTails
 from lab.generator.aiming import Aim, Aiming, Step
 from lab.generator.episodes import Episode, Episodes
 from lab.generator.faults import FaultPlan

@@ -11,7 +11,7 @@ from checkers.report.html import write_report
 from checkers.safe_files import replace_file
 from checkers.summary import Summary
 from checkers.verdict import Verdict
-from lab.cluster.sudo_user import lab_command
+from lab.cluster.privileges.sudo_user import lab_command
 from lab.recording.rundir import RunDir
 from lab.stored.settings import changed_settings, read_tables, settings_text
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.report.passwords import masked_command, masked_text
-from lab.cluster.sudo_user import typed_command
+from lab.cluster.privileges.sudo_user import typed_command
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plans.topology import majority
 from lab.recording.event import LAB

@@ -7,18 +7,18 @@ from collections.abc import Callable, Collection, Coroutine, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from lab.cluster.cleanup.manifest import Kind, Manifest
 from lab.cluster.clocks.host_clocks import Clocks, new_folder
-from lab.cluster.corruption import Corruption
-from lab.cluster.disks import FileSystem
-from lab.cluster.hosts import Hosts
-from lab.cluster.interfaces import HostInterfaces
-from lab.cluster.limits import Limits
-from lab.cluster.machines import Machines
-from lab.cluster.manifest import Kind, Manifest
-from lab.cluster.netns import NamespaceError
-from lab.cluster.network import LabNetwork, LeverName
-from lab.cluster.parent_thread import ParentThread
-from lab.cluster.supervisor import Supervisor
+from lab.cluster.kernel.netns import NamespaceError
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.networking.interfaces import HostInterfaces
+from lab.cluster.networking.network import LabNetwork, LeverName
+from lab.cluster.processes.limits import Limits
+from lab.cluster.processes.machines import Machines
+from lab.cluster.processes.supervisor import Supervisor
+from lab.cluster.storage.corruption import Corruption
+from lab.cluster.storage.disks import FileSystem
 from lab.errors import SetupError
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plans.plan import FAST_HEAL, Plan
@@ -30,7 +30,7 @@ from nemesis.effects import Need
 from nemesis.world import LeverError
 
 if TYPE_CHECKING:
-    from lab.cluster.sampling import Sampler
+    from lab.cluster.processes.sampling import Sampler
 
 FUSE: Final = "fuse"
 PRELOAD: Final = "preload"
@@ -141,7 +141,7 @@ class LocalInfrastructure:
         self, running: Callable[[], Mapping[str, int]], extras: Callable[[str], Mapping[str, object]]
     ) -> None:
         """See `lab.infrastructure.Infrastructure`."""
-        from lab.cluster.sampling import Sampler  # imported late, because the import of psutil takes long
+        from lab.cluster.processes.sampling import Sampler  # imported late, because the import of psutil takes long
 
         self._sampler = Sampler(running, self._folder.metrics, extras=extras)
         self._sampler.start()

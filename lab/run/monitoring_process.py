@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 from urllib.parse import urlsplit
 
-from lab.cluster.manifest import start_ticks
+from lab.cluster.cleanup.manifest import start_ticks
 from lab.errors import PlanError, SetupError
 from lab.infrastructure import Hosts
 from lab.interpreter import python_command

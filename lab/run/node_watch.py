@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Final, TypeVar
 
-from lab.cluster.log_tails import LogTails
+from lab.cluster.processes.log_tails import LogTails
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
 from lab.systems.contract import Views

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from checkers.facts.group_changes import LATE_GROUPS
-from lab.cluster.manifest import clean
+from lab.cluster.cleanup.manifest import clean
 from lab.errors import InterruptedJudgingError, SetupError
 from lab.generator.faults import fault_schedule, with_leader
 from lab.generator.threads import Threads, threads_of

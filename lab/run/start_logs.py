@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.log_causes import cause_line
-from lab.cluster.permissions import open_below, regular_files
+from lab.cluster.privileges.permissions import open_below, regular_files
+from lab.cluster.processes.log_causes import cause_line
 
 READ_MOST: Final = 1 << 20  # bytes of one file before the start, and after it
 _NUMBER: Final = re.compile(r"[0-9a-f]*\d[0-9a-f]*")

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.disks import DiskError, Disks, FileSystem, sync_file_system
 from lab.cluster.failing.disks import FailingDisks
-from lab.cluster.parent_thread import ParentThread
-from lab.cluster.power_cuts import PowerCuts
-from lab.cluster.supervisor import Supervisor
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.processes.supervisor import Supervisor
+from lab.cluster.storage.disks import DiskError, Disks, FileSystem, sync_file_system
+from lab.cluster.storage.power_cuts import PowerCuts
 from lab.errors import SetupError
 from lab.recording.rundir import RunDir
 

@@ -22,7 +22,7 @@ import psutil
 
 from lab.cluster.containers.layers import resolved
 from lab.cluster.failing.disks import LOOK
-from lab.cluster.power_cuts import SYNCED, UNSYNCED
+from lab.cluster.storage.power_cuts import SYNCED, UNSYNCED
 from lab.container_spec import Container, MountKind
 from lab.run.testcluster import TestCluster
 from lab.systems.contract import TopicUnreadError

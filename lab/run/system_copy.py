@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from lab.cluster.permissions import READABLE
+from lab.cluster.privileges.permissions import READABLE
 from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir, readable
 from lab.systems import product_of

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from lab.cluster.node_table import NodeTable
+from lab.cluster.processes.node_table import NodeTable
 from lab.infrastructure import NodeExit, NodeNotReadyError, NodeSpec
 from lab.plans.plan import Simulation
 from lab.simulation.disk import DiskEvent, Folder, ProcessDisk

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.manifest import owner_of
-from lab.cluster.remedies import in_container
+from lab.cluster.cleanup.manifest import owner_of
+from lab.cluster.privileges.remedies import in_container
 from lab.errors import PlanError
 from lab.recording.rundir import RunDir
 

@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.safe_files import read_regular, replace_file
-from lab.cluster.manifest import owner_of
+from lab.cluster.cleanup.manifest import owner_of
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import Outcome, read_outcome
 from lab.stored.run_folders import RunFolder, run_folder, run_folders

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Protocol
 
-from lab.cluster.permissions import OTHERS_WRITE, make_folders
+from lab.cluster.privileges.permissions import OTHERS_WRITE, make_folders
 from lab.errors import SetupError
 from lab.interrupts import interrupts_deferred
 

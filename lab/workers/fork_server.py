@@ -13,7 +13,7 @@ from dataclasses import replace
 from multiprocessing.connection import Connection
 from multiprocessing.reduction import recv_handle, send_handle
 
-from lab.cluster.parent_thread import die_with_parent
+from lab.cluster.kernel.parent_thread import die_with_parent
 from lab.workers.worker import Restart, WorkerSpec, worker_main
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import abilities
+from lab.cluster.privileges import abilities
 from tests.interop.conftest import release_or_skip
 from tests.live.judged import FEW_POLLS, ROOT, Judged, lab, lab_in_this_process
 

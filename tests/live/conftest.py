@@ -13,11 +13,11 @@ from typing import TypeVar
 
 import pytest
 
-from lab.cluster import abilities
-from lab.cluster.hosts import Hosts
-from lab.cluster.network import LabNetwork, LeverName
-from lab.cluster.parent_thread import ParentThread
-from lab.cluster.supervisor import Supervisor
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.networking.network import LabNetwork, LeverName
+from lab.cluster.privileges import abilities
+from lab.cluster.processes.supervisor import Supervisor
 from lab.infrastructure import NodeSpec
 from tests.live.stand_in import argv
 

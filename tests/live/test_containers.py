@@ -12,13 +12,13 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
+from lab.cluster.cleanup.manifest import start_ticks
 from lab.cluster.containers.images import VARIABLE, load_image
-from lab.cluster.disks import FileSystem
-from lab.cluster.hosts import Hosts
-from lab.cluster.manifest import start_ticks
-from lab.cluster.netns import is_machine_root
-from lab.cluster.parent_thread import ParentThread
-from lab.cluster.supervisor import Supervisor
+from lab.cluster.kernel.netns import is_machine_root
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.processes.supervisor import Supervisor
+from lab.cluster.storage.disks import FileSystem
 from lab.container_spec import HOST_GATEWAY, Container, Endpoint, Mount, MountKind
 from lab.errors import SetupError
 from lab.infrastructure import NodeSpec

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster.hosts import Hosts
+from lab.cluster.networking.hosts import Hosts
 from nemesis import FaultRun, LeverFlaw, ProofTimeouts, Verified, World, parse, with_flawed_levers
 from tests.live.conftest import PORT
 from tests.live.test_levers import FixedRoles

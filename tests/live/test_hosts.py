@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster.hosts import HOSTS_MAX, Hosts
-from lab.cluster.netns import inside, own_netns
-from lab.cluster.nft import Nft, NftError, NftLever, rules
-from lab.cluster.reachability import GRACE_S, ReachabilityProber
+from lab.cluster.kernel.netns import inside, own_netns
+from lab.cluster.networking.hosts import HOSTS_MAX, Hosts
+from lab.cluster.networking.nft import Nft, NftError, NftLever, rules
+from lab.cluster.networking.reachability import GRACE_S, ReachabilityProber
 
 pytestmark = pytest.mark.live
 

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from lab.cluster.manifest import clean
+from lab.cluster.cleanup.manifest import clean
 from tests.live.test_levers import in_sessions
 
 pytestmark = pytest.mark.live

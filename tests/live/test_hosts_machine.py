@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import abilities
-from lab.cluster.cgroups import find_root
-from lab.cluster.disks import DiskError, Disks, FileSystem
-from lab.cluster.hosts import Hosts
-from lab.cluster.parent_thread import ParentThread
+from lab.cluster.kernel.cgroups import find_root
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.privileges import abilities
+from lab.cluster.storage.disks import DiskError, Disks, FileSystem
 from lab.commands import doctor
 from lab.errors import SetupError
 from lab.plan_checks.checked_plan import check_plan
@@ -59,7 +59,7 @@ def test_the_doctor_names_what_is_missing_and_how_to_get_it(monkeypatch: pytest.
 @pytest.mark.live
 def test_a_container_that_may_not_set_sysctls_is_told_so(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """And not that some probe did not arrive, or that the lab has a bug."""
-    monkeypatch.setattr("lab.cluster.hosts._sysctl", lambda key, value: False)
+    monkeypatch.setattr("lab.cluster.networking.hosts._sysctl", lambda key, value: False)
     with pytest.raises(SetupError, match=r"ip_forward cannot be set to 1.*not privileged"):
         TestCluster(check_plan(Plan()), RunDir(tmp_path))
 
@@ -130,11 +130,11 @@ def test_a_small_disk_is_full_when_it_is_full(tmp_path: Path) -> None:
 
 
 LAB = """
-from lab.cluster import userns
+from lab.cluster.privileges import userns
 userns.ensure()
 import os, asyncio, subprocess
-from lab.cluster.hosts import Hosts
-from lab.cluster.network import LabNetwork, LeverName
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.networking.network import LabNetwork, LeverName
 async def story():
     hosts = Hosts.build(["a", "b", "c"])
     network = LabNetwork(hosts, lever=LeverName.NFT)

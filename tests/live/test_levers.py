@@ -16,10 +16,10 @@ from typing import Any
 
 import pytest
 
-from lab.cluster.cgroups import find_root
-from lab.cluster.hosts import Hosts
-from lab.cluster.iptables import IptablesLever
-from lab.cluster.network import LeverName
+from lab.cluster.kernel.cgroups import find_root
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.networking.iptables import IptablesLever
+from lab.cluster.networking.network import LeverName
 from lab.infrastructure import NodeNotReadyError
 from nemesis import FaultRun, LeverFlaw, ProofTimeouts, Role, RoleReport, Verified, World, parse, with_flawed_levers
 from nemesis.world import LeverError, NodeState, PortState
@@ -135,7 +135,7 @@ def test_a_cut_that_lies_is_caught_on_real_wires(with_cluster: Play, flaw: Lever
 @pytest.mark.flaws
 def test_a_rule_that_somebody_left_is_caught_at_healing(with_cluster: Play) -> None:
     async def story(cluster: Cluster) -> None:
-        from lab.cluster.nft import Nft
+        from lab.cluster.networking.nft import Nft
 
         nft = Nft(cluster.hosts.fd("node-2"))
         fault_run = FaultRun("f1", parse("partition:isolate:node-1").fault(), world(cluster, SHORT))

@@ -9,11 +9,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.cluster import abilities
-from lab.cluster.hosts import Hosts
-from lab.cluster.interfaces import HostInterfaces
-from lab.cluster.links import LabLinks, Netem, PacketRelay
-from lab.cluster.network import LabNetwork
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.networking.interfaces import HostInterfaces
+from lab.cluster.networking.links import LabLinks, Netem, PacketRelay
+from lab.cluster.networking.network import LabNetwork
+from lab.cluster.privileges import abilities
 from nemesis import FaultRun, LeverFlaw, ProofTimeouts, Verified, World, parse, with_flawed_levers
 from nemesis.impairment import UNIMPAIRED
 from tests.live.conftest import NAMES

@@ -22,7 +22,7 @@ import pytest
 from lab.background.cluster import cluster
 from lab.background.control_socket import ask, newest_cluster, wait_for_end
 from lab.campaigns.leaks import list_resources
-from lab.cluster.manifest import Kind, Manifest, boot_id, clean
+from lab.cluster.cleanup.manifest import Kind, Manifest, boot_id, clean
 from lab.recording.rundir import RunDir
 from tests.live.judged import ROOT
 from tests.live.leftovers import assert_nothing_left

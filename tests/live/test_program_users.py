@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 
 from lab.cluster.clocks.host_clocks import Clocks, new_folder
-from lab.cluster.disks import FileSystem
-from lab.cluster.hosts import Hosts
-from lab.cluster.netns import in_user_namespace
-from lab.cluster.parent_thread import ParentThread
-from lab.cluster.supervisor import Supervisor
+from lab.cluster.kernel.netns import in_user_namespace
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.processes.supervisor import Supervisor
+from lab.cluster.storage.disks import FileSystem
 from lab.recording.rundir import RunDir
 from lab.run.store_disks import StoreDisks
 from lab.systems.files.api import Node, Program, Settings
@@ -167,7 +167,7 @@ def test_it_dies_with_its_parent(tmp_path):
     uid = pwd.getpwnam(USER).pw_uid
     parent = f"""
 import subprocess, sys
-from lab.cluster.other_user import command
+from lab.cluster.processes.other_user import command
 argv, env = command({uid}, sys.argv[1], ["/bin/sh", "-c", "echo $$; exec sleep 600"], {{}})
 subprocess.run(argv, env=env)
 """

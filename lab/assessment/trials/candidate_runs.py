@@ -19,7 +19,7 @@ from lab.assessment.trials.rows import needs_advice, new_copies_text, row_of, un
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell, worst_run
-from lab.cluster.sudo_user import lab_command
+from lab.cluster.privileges.sudo_user import lab_command
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.upgrade import first_version

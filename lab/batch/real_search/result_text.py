@@ -8,7 +8,7 @@ from checkers.explanation.formatting import many
 from checkers.report.escaping import clipped, visible_line
 from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
 from lab.batch.real_search.result import Doubt, Finding, RealSearchResult, Subject, Tried
-from lab.cluster.sudo_user import lab_command
+from lab.cluster.privileges.sudo_user import lab_command
 from lab.generator.envelope import Envelope, Reach
 
 SHOWN_SEEDS: Final = 8

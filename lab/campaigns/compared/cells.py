@@ -8,8 +8,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any, Final
 
-from lab.commands.options import RunOptions
 from lab.errors import PlanError
+from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import nearest
 from lab.plans.shipped_plans import SHIPPED
 

@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Final
 
 from lab.cluster.clocks.clock_page import ClockPage
-from lab.cluster.permissions import PRIVATE, READABLE
-from lab.cluster.supervisor import Supervisor
+from lab.cluster.privileges.permissions import PRIVATE, READABLE
+from lab.cluster.processes.supervisor import Supervisor
 from lab.infrastructure import NodeSpec
 from nemesis.world import LeverError, WrongTime
 

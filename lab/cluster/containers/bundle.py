@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.cluster.containers.images import image_file
-from lab.cluster.netns import is_machine_root
-from lab.cluster.permissions import read_file
+from lab.cluster.kernel.netns import is_machine_root
+from lab.cluster.privileges.permissions import read_file
 from lab.container_spec import Container, Mount, MountKind
 
 PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

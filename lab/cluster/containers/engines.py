@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from lab.cluster.sudo_user import sudo_user
+from lab.cluster.privileges.sudo_user import sudo_user
 
 IMAGES_VARIABLE: Final = "BROKERLAB_IMAGES"
 RELAY_VARIABLE: Final = "_BROKERLAB_PODMAN_RELAY"

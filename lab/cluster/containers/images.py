@@ -21,9 +21,9 @@ import msgspec
 from lab.cluster.containers.archives import ARCHITECTURE, Configuration, Defaults, Listed, opened
 from lab.cluster.containers.engines import IMAGES_VARIABLE, run_engine
 from lab.cluster.containers.layers import resolved
-from lab.cluster.netns import is_machine_root
-from lab.cluster.permissions import PRIVATE, is_private, make_folders
-from lab.cluster.sudo_user import OPTION, sudo_user
+from lab.cluster.kernel.netns import is_machine_root
+from lab.cluster.privileges.permissions import PRIVATE, is_private, make_folders
+from lab.cluster.privileges.sudo_user import OPTION, sudo_user
 from lab.container_spec import Image
 from lab.errors import LabError, SetupError
 

@@ -18,14 +18,14 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-from lab.cluster import remedies
 from lab.cluster.containers.bundle import configuration_of, process_of, refusal_of
 from lab.cluster.containers.layers import resolved
 from lab.cluster.containers.output import OutputCopier
 from lab.cluster.containers.storage import Storage
-from lab.cluster.endpoints import RESOLVER, NameServer
-from lab.cluster.hosts import Hosts
-from lab.cluster.parent_thread import MS_REC, MS_SHARED, ParentThread, mount
+from lab.cluster.kernel.parent_thread import MS_REC, MS_SHARED, ParentThread, mount
+from lab.cluster.networking.endpoints import RESOLVER, NameServer
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.privileges import remedies
 from lab.container_spec import Completed, Container, Mount, MountKind
 from lab.errors import SetupError
 from lab.infrastructure import NodeSpec

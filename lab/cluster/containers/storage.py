@@ -17,8 +17,8 @@ from typing import Final
 from urllib.parse import quote
 
 from lab.cluster.containers.images import image_file
-from lab.cluster.netns import is_machine_root
-from lab.cluster.parent_thread import detach, mount
+from lab.cluster.kernel.netns import is_machine_root
+from lab.cluster.kernel.parent_thread import detach, mount
 from lab.container_spec import Container, Mount, MountKind
 
 STORE_OPTIONS: Final = "mode=755,size=4g"

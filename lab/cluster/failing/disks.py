@@ -18,10 +18,10 @@ from functools import reduce
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.disks import DiskError
 from lab.cluster.failing.disk_faults import NO_SYNC, DiskFaults
 from lab.cluster.failing.fuse_mount import FuseMount
-from lab.cluster.parent_thread import ParentThread
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.storage.disks import DiskError
 from nemesis.world import DiskFailure, DiskProbe, LeverError
 
 FILLER: Final = ".filler"  # beside the node's store, where the node does not see it

@@ -14,8 +14,8 @@ import threading
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.disks import DiskError, when_free
 from lab.cluster.failing.disk_faults import DiskFaults
+from lab.cluster.storage.disks import DiskError, when_free
 from lab.interpreter import python_command
 
 MS_NOSUID: Final = 2

@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from checkers.explanation.formatting import joined, plural
-from lab.cluster.permissions import make_folders
+from lab.cluster.privileges.permissions import make_folders
 from lab.plans.plan import BROKER, HELPER
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.project import Project

@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
-from lab.cluster.log_causes import cause_text
-from lab.cluster.permissions import read_file
+from lab.cluster.privileges.permissions import read_file
+from lab.cluster.processes.log_causes import cause_text
 from lab.infrastructure import NodeExit, NodeProcesses, NodeSpec, RunsContainers
 from lab.systems.compose.services import COMPLETED, HEALTHY, HealthCheck, Service
 from nemesis.world import LeverError

@@ -17,12 +17,12 @@ from pathlib import Path
 from typing import Final
 
 from checkers.explanation.formatting import joined
-from lab.cluster import userns
 from lab.cluster.containers.runtime import require_runtime
-from lab.cluster.hosts import Hosts
-from lab.cluster.netns import NamespaceError
-from lab.cluster.parent_thread import ParentThread
-from lab.cluster.supervisor import Supervisor
+from lab.cluster.kernel.netns import NamespaceError
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.privileges import userns
+from lab.cluster.processes.supervisor import Supervisor
 from lab.errors import ExitCode, LabError, PlanError, SetupError
 from lab.infrastructure import NodeSpec
 from lab.interpreter import python_command

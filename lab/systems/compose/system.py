@@ -12,8 +12,8 @@ from typing import Any, Final
 import msgspec
 
 from checkers.claims import Claims
-from lab.cluster.abilities import missing
-from lab.cluster.remedies import is_root
+from lab.cluster.privileges.abilities import missing
+from lab.cluster.privileges.remedies import is_root
 from lab.container_spec import MountKind
 from lab.errors import SetupError
 from lab.infrastructure import HasEndpoints, Hosts, NodeNotReadyError, NodeProcesses, NodeSpec

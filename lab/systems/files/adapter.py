@@ -14,7 +14,7 @@ import msgspec
 from checkers.claims import Claims
 from checkers.explanation.formatting import plural
 from checkers.report.passwords import masked_tables
-from lab.cluster.port_probe import probe_port
+from lab.cluster.networking.port_probe import probe_port
 from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
 from lab.infrastructure import Hosts, NodeSpec

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.other_user import User, closed_folder, find_user
+from lab.cluster.processes.other_user import User, closed_folder, find_user
 from lab.errors import PlanError, SetupError
 from lab.infrastructure import NodeSpec
 from lab.plans.plan import Plan

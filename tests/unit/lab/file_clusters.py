@@ -6,9 +6,9 @@ import time
 from types import SimpleNamespace
 from unittest import mock
 
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import tables_of
 from lab.plan_checks.checked_plan import check_tables
+from lab.plan_checks.options import RunOptions
 from lab.recording.rundir import RunDir
 from lab.run.testcluster import TestCluster
 from nemesis.world import NodeState, PortState

@@ -9,7 +9,7 @@ import sys
 import pytest
 from click.testing import CliRunner
 
-from lab.cluster.manifest import boot_id, start_ticks
+from lab.cluster.cleanup.manifest import boot_id, start_ticks
 from lab.commands.cli import main
 from lab.commands.users_files import handed_back
 from lab.errors import PlanError

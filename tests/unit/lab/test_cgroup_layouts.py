@@ -4,12 +4,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.cluster import cgroups, node_cgroups
-from lab.cluster.cgroups import Tree, find_tree
-from lab.cluster.cleanup_process import CleanupProcess
-from lab.cluster.limits import Limits
-from lab.cluster.manifest import CGROUP
-from lab.cluster.node_cgroups import NodeCgroups
+from lab.cluster.cleanup.cleanup_process import CleanupProcess
+from lab.cluster.cleanup.manifest import CGROUP
+from lab.cluster.kernel import cgroups
+from lab.cluster.kernel.cgroups import Tree, find_tree
+from lab.cluster.processes import node_cgroups
+from lab.cluster.processes.limits import Limits
+from lab.cluster.processes.node_cgroups import NodeCgroups
 
 USER = "user.slice/user@1000.service"
 TERMINAL = f"{USER}/app.slice/terminal.scope"

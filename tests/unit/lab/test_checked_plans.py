@@ -7,7 +7,7 @@ import pytest
 
 from lab.background.cluster import Cluster
 from lab.background.startup import with_spare_hosts
-from lab.cluster import abilities
+from lab.cluster.privileges import abilities
 from lab.errors import LabBugError, PlanError, SetupError
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables, refuse_mistakes
 from lab.plan_checks.checks import CHECKS

@@ -16,8 +16,8 @@ from click.testing import CliRunner
 import lab.commands
 from lab.background.control_socket import newest_cluster
 from lab.campaigns.leaks import MachineResources
-from lab.cluster import abilities
-from lab.cluster.userns import NoPrivilegeError
+from lab.cluster.privileges import abilities
+from lab.cluster.privileges.userns import NoPrivilegeError
 from lab.commands import background_cluster
 from lab.commands.cli import SECTIONS, main
 from lab.commands.console import COMMAND_SYNONYMS
@@ -114,7 +114,7 @@ def test_the_doctor_looks_from_where_runs_look(refused: bool, monkeypatch: pytes
         seen.append(os.environ["PATH"])
         return ExitCode.SETUP_FAILED if refused else ExitCode.VALID, "found"
 
-    monkeypatch.setattr("lab.cluster.userns.ensure", ensure)
+    monkeypatch.setattr("lab.cluster.privileges.userns.ensure", ensure)
     monkeypatch.setattr("lab.commands.run_and_judge.doctor_text", doctor_text)
     monkeypatch.setenv("PATH", "/usr/bin:/sbin")
     found = CliRunner().invoke(main, ["doctor"])
@@ -302,7 +302,7 @@ def test_a_broken_pipe_of_the_labs_own_is_told(monkeypatch: pytest.MonkeyPatch) 
 
 def test_a_path_without_the_tools_of_a_run_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     """`lab run` ended with a traceback and called it a bug of the lab."""
-    monkeypatch.setattr("lab.cluster.userns.ensure", lambda: None)
+    monkeypatch.setattr("lab.cluster.privileges.userns.ensure", lambda: None)
     monkeypatch.setattr("lab.commands.console.shutil.which", lambda tool: None if tool == "setpriv" else f"/bin/{tool}")
     found = CliRunner().invoke(main, ["run"])
     assert found.exit_code == ExitCode.SETUP_FAILED

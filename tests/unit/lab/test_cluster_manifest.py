@@ -14,11 +14,11 @@ from typing import cast
 
 import pytest
 
-from lab.cluster import supervisor
+from lab.cluster.cleanup.manifest import Kind, Manifest, Owner, boot_id, clean, registry_folder, start_ticks
 from lab.cluster.clocks.host_clocks import new_folder
-from lab.cluster.hosts import Hosts
-from lab.cluster.manifest import Kind, Manifest, Owner, boot_id, clean, registry_folder, start_ticks
-from lab.cluster.parent_thread import ParentThread
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.processes import supervisor
 from lab.recording.rundir import RunDir
 
 
@@ -276,7 +276,7 @@ def test_a_cgroup_that_the_machine_refused_is_not_on_record(
 ) -> None:
     """Without root there is none; the record of a lab that ended in order would be "cleaned" by the next one."""
     (tmp_path / "file").touch()
-    monkeypatch.setattr("lab.cluster.node_cgroups.find_root", lambda: tmp_path / "file")
+    monkeypatch.setattr("lab.cluster.processes.node_cgroups.find_root", lambda: tmp_path / "file")
     manifest = Manifest(tmp_path / "run" / "manifest.json", registry=registry)
     nodes = supervisor.Supervisor(cast(Hosts, None), cast(ParentThread, None), manifest=manifest)
     asyncio.run(nodes.stop())

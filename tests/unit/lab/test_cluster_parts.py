@@ -21,14 +21,16 @@ from typing import cast
 
 import pytest
 
-from lab.cluster import disks, limits, userns
-from lab.cluster.cgroups import Cgroup
-from lab.cluster.cleanup_process import CleanupProcess
-from lab.cluster.hosts import Hosts
-from lab.cluster.nft import rules
-from lab.cluster.parent_thread import ParentThread
-from lab.cluster.sampling import Sampler
-from lab.cluster.supervisor import Supervisor, is_explained
+from lab.cluster.cleanup.cleanup_process import CleanupProcess
+from lab.cluster.kernel.cgroups import Cgroup
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.networking.nft import rules
+from lab.cluster.privileges import userns
+from lab.cluster.processes import limits
+from lab.cluster.processes.sampling import Sampler
+from lab.cluster.processes.supervisor import Supervisor, is_explained
+from lab.cluster.storage import disks
 from lab.infrastructure import NodeSpec
 from lab.run.lab_journal import SAMPLES_KEPT, thinned
 from nemesis.world import LeverError, Share

@@ -18,11 +18,11 @@ from lab.campaigns.compared.cells import ROOT, Cell, read_cells
 from lab.campaigns.compared.page import page, rto_text
 from lab.campaigns.compared.results import Result, read_results, run_cell, with_verdict, write_results
 from lab.commands.cli import main as lab_main
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import plan_of
 from lab.errors import ExitCode, LabError, PlanError, SetupError
 from lab.generator.faults import fault_schedule
 from lab.plan_checks.checked_plan import refuse_mistakes
+from lab.plan_checks.options import RunOptions
 from lab.stored.outcome import NOT_RUN
 from lab.systems.rocketmq.send_ok import settings_of
 

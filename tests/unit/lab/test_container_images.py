@@ -22,7 +22,7 @@ from lab.cluster.containers.bundle import account_of, refusal_of
 from lab.cluster.containers.images import VARIABLE, MissingImageError, cache_folder, image_file, load_image
 from lab.cluster.containers.output import Masker
 from lab.cluster.containers.storage import Storage
-from lab.cluster.node_process import NodeProcess
+from lab.cluster.processes.node_process import NodeProcess
 from lab.container_spec import Container, Image, Mount, MountKind
 from lab.errors import SetupError
 

@@ -5,9 +5,9 @@ import shutil
 
 import pytest
 
-from lab.cluster.crash_states import PAGE, Unsynced, commits_journal, survivor
-from lab.cluster.journal_order import Change, judge_order
-from lab.cluster.unsynced_tails import WINDOW, damage, remember
+from lab.cluster.storage.crash_states import PAGE, Unsynced, commits_journal, survivor
+from lab.cluster.storage.journal_order import Change, judge_order
+from lab.cluster.storage.unsynced_tails import WINDOW, damage, remember
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.world import Arises, CrashState, Tail
 
@@ -18,7 +18,7 @@ UNSYNCED = bytes(random.Random(2).choices(range(1, 256), k=20_000))
 @pytest.fixture(autouse=True)
 def without_syncs(monkeypatch):
     """The folder lies on the machine's own disk, which would take long to sync."""
-    monkeypatch.setattr("lab.cluster.unsynced_tails._libc.syncfs", lambda _: 0)
+    monkeypatch.setattr("lab.cluster.storage.unsynced_tails._libc.syncfs", lambda _: 0)
 
 
 def files_after(tmp_path, tail):

@@ -9,8 +9,8 @@ import click
 import pytest
 
 from lab.commands.cli import main
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import plan_of
+from lab.plan_checks.options import RunOptions
 from lab.plans.plan_template import new_plan
 
 ROOT = Path(__file__).resolve().parents[3]

@@ -10,10 +10,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.cluster.disks import DiskError
 from lab.cluster.failing import disks
 from lab.cluster.failing.disk_faults import NO_SYNC, DiskFaults
 from lab.cluster.failing.fuse_mount import FuseMount
+from lab.cluster.storage.disks import DiskError
 from nemesis.disk import DiskBehaviour
 from nemesis.world import DiskFailure, LeverError
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from lab.commands.options import RunOptions, apply_options
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import refuse_mistakes
+from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
 from lab.systems.rocketmq.apache.java_compilation import compiled

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from checkers.verdict import Validity
-from lab.cluster.manifest import Owner
+from lab.cluster.cleanup.manifest import Owner
 from lab.commands.run_and_judge import check_history, report_again
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.recording.rundir import RunDir

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.cluster.log_causes import cause_text
+from lab.cluster.processes.log_causes import cause_text
 
 FRAMES = "\tat kafka.Kafka.main(Kafka.scala:90)\n" * 40
 SHUTDOWN = "".join(f"[12:00:01] INFO stopping part {number}\n" for number in range(9))

@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from lab.cluster.machines import private_folders, reason_to_share
-from lab.cluster.mount_points import MountPoints, is_left_behind
+from lab.cluster.kernel.mount_points import MountPoints, is_left_behind
+from lab.cluster.processes.machines import private_folders, reason_to_share
 
 
 def test_the_last_lab_removes_a_folder_that_the_first_one_created(tmp_path):

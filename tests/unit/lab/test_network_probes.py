@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.cluster import link_probes, reachability
+from lab.cluster.networking import link_probes, reachability
 from nemesis.impairment import Impairment, render_deviations
 
 AB, BA, AC = ("a", "b"), ("b", "a"), ("a", "c")

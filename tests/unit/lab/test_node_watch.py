@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from lab.cluster.log_tails import LINE_MOST, LOOK_EVERY, LogTails
+from lab.cluster.processes.log_tails import LINE_MOST, LOOK_EVERY, LogTails
 from lab.run.replica_progress import ReplicaProgress
 from lab.systems.contract import View
 from lab.systems.rocketmq.cluster import RocketMQ

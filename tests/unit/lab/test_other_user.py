@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import corruption, other_user
-from lab.cluster.permissions import ForeignError, open_below
-from lab.cluster.unsynced_tails import damage, remember
+from lab.cluster.privileges.permissions import ForeignError, open_below
+from lab.cluster.processes import other_user
+from lab.cluster.storage import corruption
+from lab.cluster.storage.unsynced_tails import damage, remember
 from lab.errors import PlanError, SetupError
 from lab.plans.planfile import build_plan
 from lab.systems.files.programs import refused_faults
@@ -89,7 +90,7 @@ def test_no_bit_is_flipped_behind_a_link(name, store):
 
 
 def test_no_unsynced_tail_is_written_behind_a_link(store, tmp_path, monkeypatch):
-    monkeypatch.setattr("lab.cluster.unsynced_tails._libc.syncfs", lambda _: 0)
+    monkeypatch.setattr("lab.cluster.storage.unsynced_tails._libc.syncfs", lambda _: 0)
     written = remember(store, store, tmp_path / "copy")
     assert list(written.copies.iterdir()) == []
     assert damage(written, store, Tail.TORN).unsynced_bytes == 0

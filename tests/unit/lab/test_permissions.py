@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.cluster import permissions
 from lab.cluster.clocks.host_clocks import Clocks
+from lab.cluster.privileges import permissions
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.apache import release as releases
 from lab.systems.rocketmq.apache.java_compilation import compiled

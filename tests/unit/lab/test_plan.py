@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from lab.background.startup import with_spare_hosts
-from lab.commands.options import RunOptions, apply_options
 from lab.commands.run_and_judge import default_plan
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import check_plan, refuse_mistakes
+from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan, read_plan, write_plan

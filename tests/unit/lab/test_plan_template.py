@@ -11,8 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import plan_of
+from lab.plan_checks.options import RunOptions
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.plan_keys import Key, plan_keys
 from lab.plans.plan_template import new_plan

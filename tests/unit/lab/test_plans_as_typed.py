@@ -8,10 +8,10 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import plan_of
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables
+from lab.plan_checks.options import RunOptions
 from lab.plans.duration import Duration
 from lab.plans.mistakes import Source
 from lab.plans.system_names import ENTRIES, untested_text

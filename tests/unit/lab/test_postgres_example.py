@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import tables_of
 from lab.plan_checks.checked_plan import check_tables
+from lab.plan_checks.options import RunOptions
 from lab.systems.files.system_file import system_file_of
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples/postgres"

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.cluster import power_cuts
 from lab.cluster.failing.disk_faults import NO_SYNC, DiskFaults
-from lab.cluster.power_cuts import SYNCED, UNSYNCED, PowerCuts
+from lab.cluster.storage import power_cuts
+from lab.cluster.storage.power_cuts import SYNCED, UNSYNCED, PowerCuts
 from nemesis.world import LeverError, Tail
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.cluster import remedies
+from lab.cluster.privileges import remedies
 
 
 @pytest.fixture

@@ -9,10 +9,10 @@ from typing import Any, cast
 
 import pytest
 
-from lab.cluster.hosts import Hosts
-from lab.commands.options import RunOptions, apply_options, default_tables
+from lab.cluster.networking.hosts import Hosts
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
+from lab.plan_checks.options import RunOptions, apply_options, default_tables
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of

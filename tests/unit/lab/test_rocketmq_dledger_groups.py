@@ -9,7 +9,7 @@ from typing import Any, cast
 import msgspec
 import pytest
 
-from lab.cluster.hosts import Hosts
+from lab.cluster.networking.hosts import Hosts
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import Plan

@@ -6,11 +6,11 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import tables_of
 from lab.errors import PlanError
 from lab.generator.threads import Kind, threads_of
 from lab.plan_checks.checked_plan import check_tables
+from lab.plan_checks.options import RunOptions
 from lab.plans.mistakes import Source
 from lab.plans.planfile import plan_tables, write_plan
 from lab.run.preview import preview

@@ -8,7 +8,7 @@ import pytest
 from checkers.facts.restarts import failed_starts, rolls
 from checkers.history.builder import load_history
 from checkers.judgement import judge
-from lab.cluster.log_causes import cause_line
+from lab.cluster.processes.log_causes import cause_line
 from lab.commands.run_and_judge import tables_to_run
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_plan

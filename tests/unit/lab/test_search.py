@@ -14,11 +14,11 @@ from lab.batch import result_file, seed_search
 from lab.batch.attempts import plan_digest
 from lab.batch.simulated_runs import Trial
 from lab.commands import search_run
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import plan_of
 from lab.commands.search_run import SearchOptions, render_text, run_search
 from lab.errors import ExitCode
 from lab.generator.faults import fault_schedule
+from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import build_plan, tables_text
 from lab.stored.outcome import Check, Outcome
 from lab.systems.rocketmq.variations import variant

@@ -7,10 +7,10 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import plan_of
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
+from lab.plan_checks.options import RunOptions
 from lab.plans.shipped_plans import SHIPPED, find_plan, shipped_plans
 
 ROOT = Path(__file__).resolve().parents[3]

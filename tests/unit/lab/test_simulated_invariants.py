@@ -7,8 +7,8 @@ import pytest
 
 from checkers.judgement import judge
 from lab.batch.simulated_runs import judge_simulated
-from lab.commands.options import RunOptions
 from lab.commands.search_run import SearchOptions, run_search
+from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import build_plan
 from lab.simulation.invariants.trial_crashes import CrashChooser
 from lab.systems.rocketmq.variations import FILLING_TOPICS, variant

@@ -12,12 +12,12 @@ import zstandard
 
 import brokerlab
 from lab.batch.simulated_runs import judge_simulated
-from lab.commands.options import RunOptions
 from lab.commands.result_screen import result_text
 from lab.commands.run_and_judge import plan_of
 from lab.commands.scenarios import read_scenarios, select_cells
 from lab.commands.search_run import SearchOptions, run_search
 from lab.errors import PlanError
+from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import build_plan
 from lab.plans.shipped_plans import SHIPPED
 from nemesis.catalogue import KINDS

@@ -20,7 +20,7 @@ from hypothesis import strategies as st
 
 from checkers.explanation.undecided import _cut_short
 from checkers.judgement import INTERRUPTED as PLAINLY
-from lab.cluster.manifest import Owner
+from lab.cluster.cleanup.manifest import Owner
 from lab.commands.cli import main
 from lab.errors import ExitCode, PlanError
 from lab.plans.plan_from_tables import plan_from_tables

@@ -18,9 +18,9 @@ from lab.batch.result_file import ResultFile
 from lab.batch.suite import FILE, Execution, Suite, TableRuns, carry_out_suite, runs_of
 from lab.batch.suite_cells import Cell, CellRun, State, next_run, state
 from lab.batch.suite_table import build_table, render_cell, render_document, write_page
-from lab.commands.options import RunOptions
 from lab.commands.scenarios import match, read_scenarios, select_cells
 from lab.errors import ExitCode, PlanError
+from lab.plan_checks.options import RunOptions
 from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.shipped_plans import SHIPPED

@@ -13,10 +13,10 @@ from typing import Any, cast
 
 import pytest
 
-from lab.cluster.hosts import Hosts
-from lab.cluster.manifest import start_ticks
-from lab.cluster.parent_thread import ParentThread
-from lab.cluster.supervisor import Supervisor
+from lab.cluster.cleanup.manifest import start_ticks
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.processes.supervisor import Supervisor
 from lab.infrastructure import NodeExit, NodeSpec
 from nemesis.fault import FaultRun, Verified
 from nemesis.process import Destroy, Kill

@@ -11,15 +11,15 @@ from types import SimpleNamespace
 import pytest
 from click.testing import CliRunner
 
-from lab.cluster.corruption import Corruption
 from lab.cluster.failing.disks import LOOK
-from lab.cluster.power_cuts import SYNCED
+from lab.cluster.storage.corruption import Corruption
+from lab.cluster.storage.power_cuts import SYNCED
 from lab.commands.cli import main
-from lab.commands.options import RunOptions
 from lab.commands.run_and_judge import plan_of, tables_of
 from lab.errors import PlanError, SetupError
 from lab.infrastructure import NodeSpec
 from lab.plan_checks.checked_plan import check_tables
+from lab.plan_checks.options import RunOptions
 from lab.plans.duration import Duration
 from lab.plans.plan import SHIPPED_SYSTEMS, Drain
 from lab.plans.planfile import write_plan

@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.permissions import OTHERS_WRITE, make_folders
+from lab.cluster.privileges.permissions import OTHERS_WRITE, make_folders
 from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, cache_folder, javac
 
 COMPILE_TIMEOUT_S: Final = 300.0

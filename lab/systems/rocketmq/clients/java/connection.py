@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from lab.cluster.parent_thread import die_with_parent
+from lab.cluster.kernel.parent_thread import die_with_parent
 from lab.errors import SetupError
 from lab.systems.rocketmq.clients.java.answers import Answer
 

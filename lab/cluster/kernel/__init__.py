@@ -1,0 +1,1 @@
+"""Namespaces, cgroups and mounts of Linux, on which the other parts of the cluster are built."""

@@ -1,0 +1,171 @@
+"""The lab's network for the nemesis: partitions of several faults at once, reachability, and a check of filter rules.
+
+Implements ``nemesis.world.Network`` with the hosts, one of two ways to cut links, and the probes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shutil
+import subprocess
+from collections.abc import Sequence
+from enum import StrEnum
+from pathlib import Path
+from typing import Protocol
+
+from lab.cluster.kernel.netns import inside
+from lab.cluster.networking.held_connections import LabHeldConnections
+from lab.cluster.networking.hosts import Hosts
+from lab.cluster.networking.iptables import IptablesLever
+from lab.cluster.networking.links import LabLinks, without_lines
+from lab.cluster.networking.nft import Nft, NftError, NftLever, rules
+from lab.cluster.networking.port_filter import LabPortFilter
+from lab.cluster.networking.reachability import ReachabilityProber
+from nemesis.world import LeverError, Matrix, Pair
+
+
+class LeverName(StrEnum):
+    """How partitions are made."""
+
+    NFT = "nft"
+    IPTABLES = "iptables"
+
+
+class Lever(Protocol):
+    """Cuts links: it drops the packets between given ordered pairs of addresses."""
+
+    name: str
+
+    def apply(self, pairs: Sequence[tuple[str, str]]) -> str:
+        """Cut exactly these pairs; return a description of what was done. Blocking. Raises LeverError."""
+        ...
+
+    def close(self) -> None:
+        """Free what the lever has opened in this process."""
+        ...
+
+
+class LabNetwork:
+    """The network of one lab. Call ``open()`` before the first fault and ``close()`` at the end."""
+
+    def __init__(self, hosts: Hosts, *, lever: LeverName = LeverName.NFT) -> None:
+        self._hosts = hosts
+        self._lever: Lever = NftLever(hosts.switch_fd) if lever is LeverName.NFT else IptablesLever(hosts)
+        self.lines = LabLinks(hosts)
+        self.ports = LabPortFilter(hosts)
+        self.holds = LabHeldConnections(hosts)
+        self._prober = ReachabilityProber(hosts)
+        self._listings: list[tuple[str, int, Nft | None]] = []
+        self._at_start: list[str] = []
+        self._cuts: dict[str, frozenset[Pair]] = {}
+        self._lever_lock = asyncio.Lock()
+        self._probe_lock = asyncio.Lock()
+
+    async def open(self) -> None:
+        """Open the probe sockets and note the present filter rules. Call this while no link is cut, and again after
+        hosts were added."""
+        async with self._probe_lock:
+            await asyncio.to_thread(self._prober.open)
+            listed = [name for name, _, _ in self._listings]
+            namespaces = [
+                ("switch", self._hosts.switch_fd),
+                *((name, self._hosts.fd(name)) for name in self._hosts.names()),
+            ]
+            self._listings += [(name, fd, _try_nft(fd)) for name, fd in namespaces if name not in listed]
+            self._at_start = await asyncio.to_thread(self._rules)
+
+    def close(self) -> None:
+        """Close sockets and handles; the rules disappear with their namespaces."""
+        self._prober.close()
+        self._lever.close()
+        self.lines.close()
+        self.holds.close()
+        for _, _, nft in self._listings:
+            if nft is not None:
+                nft.close()
+        self._listings = []
+
+    def hosts(self) -> Sequence[str]:
+        """Names of all hosts, in the order of their making."""
+        return self._hosts.names()
+
+    async def cut(self, fault_id: str, pairs: frozenset[Pair]) -> str:
+        """Cut these ordered pairs, in addition to the cuts of other faults. Raises LeverError."""
+        async with self._lever_lock:
+            return await self._change({**self._cuts, fault_id: pairs})
+
+    async def restore(self, fault_id: str) -> str:
+        """End this fault's cuts. Raises LeverError."""
+        async with self._lever_lock:
+            return await self._change({other: pairs for other, pairs in self._cuts.items() if other != fault_id})
+
+    async def matrix(self, expected_cut: frozenset[Pair]) -> Matrix:
+        """Measure all ordered pairs once. This takes < 150 ms for 14 hosts if the result is as expected, 0.3 s if
+        not."""
+        async with self._probe_lock:
+            return await asyncio.to_thread(self._prober.measure, expected_cut)
+
+    async def reachable(self, src: str, dst: str) -> bool:
+        """Return whether a datagram of a new flow gets from one host to the other."""
+        return (src, dst) in (await self._measure_pair(src, dst)).datagrams
+
+    async def flow(self, src: str, dst: str) -> bool:
+        """Return whether a packet of the established connection gets from one host to the other."""
+        return (src, dst) in (await self._measure_pair(src, dst)).flows
+
+    async def baseline(self) -> Sequence[str]:
+        """Return the filter rules that were added or removed since ``open``, each with its host and a sign; empty if
+        nothing changed."""
+        now = await asyncio.to_thread(self._rules)
+        added = [f"+ {rule}" for rule in now if rule not in self._at_start]
+        removed = [f"- {rule}" for rule in self._at_start if rule not in now]
+        return added + removed
+
+    async def _measure_pair(self, src: str, dst: str) -> Matrix:
+        async with self._probe_lock:
+            return await asyncio.to_thread(self._prober.measure, frozenset(), [(src, dst)])
+
+    async def _change(self, cuts: dict[str, frozenset[Pair]]) -> str:
+        names = self._hosts.names()
+        union = [(a, b) for a in names for b in names if any((a, b) in pairs for pairs in cuts.values())]
+        unknown_host = next(
+            (host for pairs in cuts.values() for pair in sorted(pairs) for host in pair if host not in names), ""
+        )
+        if unknown_host:
+            raise LeverError(f"no host is called {unknown_host}")
+        addresses = [(self._hosts.address(a), self._hosts.address(b)) for a, b in union]
+        done = await asyncio.to_thread(self._lever.apply, addresses)
+        self._cuts = cuts
+        return done
+
+    def _rules(self) -> list[str]:
+        filter_rules = []
+        for name, fd, nft in self._listings:
+            if nft is not None:
+                with inside(fd), contextlib.suppress(NftError):
+                    listing = self.ports.without_active(without_lines(nft.run("list ruleset")))
+                    filter_rules += [f"{name}: {rule}" for rule in rules(self.holds.without_active(listing))]
+            filter_rules += [f"{name}: {rule}" for rule in _legacy_rules(fd)]
+        return filter_rules
+
+
+def _try_nft(fd: int) -> Nft | None:
+    try:
+        return Nft(fd)
+    except NftError:
+        return None
+
+
+def _legacy_rules(fd: int) -> list[str]:
+    """Return the rules of the old iptables in a namespace. Its tool is started only if the kernel reports such
+    tables."""
+    with inside(fd):
+        try:
+            tables = Path("/proc/thread-self/net/ip_tables_names").read_text().split()
+        except OSError:
+            return []
+        if not tables or shutil.which("iptables-legacy-save") is None:
+            return []
+        listing = subprocess.run(["iptables-legacy-save"], capture_output=True, text=True, timeout=10, check=False)
+    return [line for line in listing.stdout.splitlines() if line.startswith("-A")]

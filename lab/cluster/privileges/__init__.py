@@ -1,0 +1,1 @@
+"""What this user may do on this machine, and how to get what is missing."""

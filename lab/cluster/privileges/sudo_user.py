@@ -1,0 +1,44 @@
+"""The user who has started the lab through sudo, and the commands to print for that user."""
+
+import os
+import pwd
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from lab.cluster.kernel.netns import is_machine_root
+
+OPTION: Final = "--sudo"
+COMMANDS: Final = (
+    "run replay search shrink assess audit scenario suite ci try try-system up status hurt heal promote exec admin "
+    "down doctor clean"
+)
+"""The commands that have this option: they start a cluster, or control one that root has started."""
+
+
+def sudo_user() -> pwd.struct_passwd | None:
+    """Return the user for whom this process is root; None if it is not root, or not through sudo."""
+    try:
+        uid = int(os.environ.get("SUDO_UID", "0"))
+        return pwd.getpwuid(uid) if uid and is_machine_root() else None
+    except (ValueError, KeyError, OverflowError):
+        return None
+
+
+def with_sudo(command: Sequence[str]) -> list[str]:
+    """Return a command of the lab with the option that runs it as root."""
+    own = command[: command.index("--")] if "--" in command else command
+    if OPTION in own or len(command) < 2 or command[1] not in COMMANDS.split():
+        return list(command)
+    return [*command[:2], OPTION, *command[2:]]
+
+
+def lab_command(*arguments: str) -> list[str]:
+    """Return a command of the lab that has the rights of this process when the user types it."""
+    return with_sudo(["lab", *arguments]) if sudo_user() else ["lab", *arguments]
+
+
+def typed_command() -> list[str]:
+    """Return the command that has started this process, as `lab_command` has it; nothing unless that is `lab`."""
+    return lab_command(*sys.argv[1:]) if Path(sys.argv[0]).name == "lab" else []

@@ -1,0 +1,60 @@
+"""The process of one incarnation of a node, as the supervisor holds it."""
+
+import asyncio
+import contextlib
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+import psutil
+
+from lab.cluster.cleanup.manifest import start_ticks
+from lab.cluster.kernel.cgroups import Cgroup
+from nodes.pidfd import open_pidfd
+
+
+class NodeProcess:
+    """A started process. Of a container, `popen` is the runtime, and `pid` is the container's first process."""
+
+    def __init__(self, popen: subprocess.Popen[bytes], pid: int, incarnation: int, cgroup: Cgroup | None) -> None:
+        self.popen = popen
+        self.pid = pid
+        self.incarnation = incarnation
+        self.start_ticks = start_ticks(pid) or 0
+        self.pidfd = open_pidfd(popen.pid)
+        self.cgroup = cgroup
+        self.ended_by: signal.Signals | None = None  # the signal that the lab sent to end it
+        self.fault: str | None = None
+        self.paused = False
+        self.exited = asyncio.Event()
+
+    @property
+    def running(self) -> bool:
+        """Whether its end has not been noticed yet."""
+        return not self.exited.is_set()
+
+    def send(self, number: signal.Signals) -> None:
+        """Send a signal to its process group, and SIGKILL also to all others in its cgroup. In a container, all
+        processes get it, since an init such as tini starts the server in a group of its own."""
+        if number is signal.SIGKILL and self.cgroup is not None:
+            with contextlib.suppress(OSError):
+                self.cgroup.kill()
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.pid, number)
+        with contextlib.suppress(psutil.Error):
+            for child in psutil.Process(self.pid).children(recursive=True) if self.pid != self.popen.pid else ():
+                with contextlib.suppress(psutil.Error):
+                    child.send_signal(number)
+
+    def is_stopped(self) -> bool:
+        """Return whether its cgroup is frozen, or /proc shows every thread of it in a stopped state."""
+        with contextlib.suppress(OSError):
+            if self.cgroup is not None and self.cgroup.frozen():
+                return True
+        try:
+            tasks = list(Path(f"/proc/{self.pid}/task").iterdir())
+            states = [(task / "stat").read_text().rpartition(")")[2].split()[0] for task in tasks]
+        except OSError:
+            return False
+        return bool(states) and all(state in "Tt" for state in states)
