@@ -64,57 +64,24 @@ class Survey(Protocol):
         SetupError; without ``may_start`` NotSurveyedError if the nodes are not known from an earlier survey."""
 
 
-class Product(Protocol):
-    """One system that plans can name. An instance has no state, and imports what a method needs when it is called.
-
-    Products inherit from this class, so a new member with a default needs no change in those that lack the feature.
-    """
-
-    can_be_simulated: bool = False
-    elects_quickly: bool = False
-    """Whether two seconds of load after the last fault are enough for a shrunk plan to prove a recovery."""
-    topic_punctuation: str = "%|_-"
-    """What the name of a topic may have beside letters and digits."""
-    overtime_ns: int = 0
-    """How long the load may go on after the time limit, if no plan can know how long a node takes to start."""
-
-    def download(self) -> Download | None:
-        """Return how `lab fetch` gets the servers; None if the lab downloads none."""
-        return None
-
-    def driver(self) -> Driver | None:
-        """Return what recognizes and tests the product in a compose file; None if nothing does."""
-        return None
-
-    def reader(self) -> Reader | None:
-        """Return what recognizes and reads the configuration files of the product's users; None if nothing does."""
-        return None
+class Servers(Protocol):
+    """Which servers a plan runs, and where they come from."""
 
     def title(self, plan: Plan) -> str:
         """Return what results call the system, without its version."""
         return Path(plan.cluster.system).name
 
-    def known_losses(self) -> Sequence[KnownLoss]:
-        """Return the losses that the lab has reproduced, in all versions."""
-        return ()
-
-    def assessment_notes(self, plan: Plan) -> Sequence[str]:
-        """Return sentences that no run shows, and that a reader needs who chooses a cluster by its assessment."""
-        return ()
-
-    def is_deprecated(self, plan: Plan) -> bool:
-        """Return whether the vendor has given up the mode of a checked plan, so that nobody is told to move to it."""
-        return False
-
-    def server_system(self, plan: Plan) -> str:
-        """Return the name of the system whose `known_losses` apply to the servers of a checked plan."""
-        return plan.cluster.system
-
     def version(self, plan: Plan) -> str:
         """Return the version of the servers of a checked plan; empty if only a running cluster can tell it."""
         return plan.versions.get(plan.cluster.system, plan.cluster.version)
 
-    # The making of a plan from options.
+    def download(self) -> Download | None:
+        """Return how `lab fetch` gets the servers; None if the lab downloads none."""
+        return None
+
+
+class PlanMaking(Protocol):
+    """How a plan is made from what users bring: options, configuration files and compose files."""
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         """Return the tables of the plan for a run without a plan file. Chosen faults replace the default ones."""
@@ -123,7 +90,21 @@ class Product(Protocol):
         """Return the table of a plan in which a setting belongs that was given without one, as by --set."""
         return "broker"
 
-    # The checking of a plan, in the order in which `lab.plan_checks.checked_plan` asks.
+    def reader(self) -> Reader | None:
+        """Return what recognizes and reads the configuration files of the product's users; None if nothing does."""
+        return None
+
+    def driver(self) -> Driver | None:
+        """Return what recognizes and tests the product in a compose file; None if nothing does."""
+        return None
+
+
+class PlanChecking(Protocol):
+    """The steps that check and complete a plan, in the order in which `lab.plan_checks.checked_plan` takes them."""
+
+    can_be_simulated: bool = False
+    topic_punctuation: str = "%|_-"
+    """What the name of a topic may have beside letters and digits."""
 
     def with_needs(self, plan: Plan) -> Plan:
         """Return the plan with the nodes, topics and settings that its load needs. This executes nothing."""
@@ -166,11 +147,37 @@ class Product(Protocol):
         """Return the plan without the default clients that the system cannot have."""
         return plan
 
-    def idle_features(self, plan: Plan) -> Sequence[IdleFeature]:
-        """Return what an assessment of a checked plan may switch off, unless the user's settings name it."""
-        return ()
 
-    # Rolls that change the version or settings.
+class Running(Protocol):
+    """What a run needs to start the system, to record it and to judge it."""
+
+    elects_quickly: bool = False
+    """Whether two seconds of load after the last fault are enough for a shrunk plan to prove a recovery."""
+    overtime_ns: int = 0
+    """How long the load may go on after the time limit, if no plan can know how long a node takes to start."""
+
+    def foreign_programs(self, plan: Plan) -> list[str]:
+        """Return the code that the plan makes the lab run as this system, unless it is shipped or downloaded: one
+        phrase for each, such as "the containers of compose.yml". This executes nothing."""
+        return []
+
+    def system_file(self, plan: Plan) -> SystemFile | None:
+        """Return the methods of the system in the form of a system file; None if it implements the contract itself."""
+        return None
+
+    def kept_file(self, plan: Plan) -> bytes | None:
+        """Return the content of the file that the plan names as its system, if the run's folder shall have a copy."""
+        return None
+
+    def claims(self, plan: Plan) -> Claims:
+        """Return what the system promises with the settings of a checked plan."""
+
+    def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
+        """Return the system of a checked plan, whose nodes are not started yet."""
+
+
+class Rolling(PlanMaking, Servers, Protocol):
+    """Rolling restarts that change the version or settings."""
 
     def version_to_return_to(self, plan: Plan) -> str:
         """Return the version with which a roll brings the nodes back to what they begin with. Raises PlanError."""
@@ -191,7 +198,9 @@ class Product(Protocol):
 
         return changed_plan(plan, change, self.table_of_setting)
 
-    # A cluster for a user's own programs (`lab.background`).
+
+class BackgroundClusters(Protocol):
+    """What differs in a cluster for a user's own programs (`lab.background`)."""
 
     def background_mode(self, setting_keys: Collection[str]) -> str | None:
         """Return the mode of a test's cluster that names none; None if the system has no modes."""
@@ -213,23 +222,34 @@ class Product(Protocol):
         """Return whether the fault clock can work on the nodes of a checked plan."""
         return True
 
-    # The run.
 
-    def foreign_programs(self, plan: Plan) -> list[str]:
-        """Return the code that the plan makes the lab run as this system, unless it is shipped or downloaded: one
-        phrase for each, such as "the containers of compose.yml". This executes nothing."""
-        return []
+class Assessing(Protocol):
+    """What an assessment needs beside its runs (`lab.assessment`)."""
 
-    def system_file(self, plan: Plan) -> SystemFile | None:
-        """Return the methods of the system in the form of a system file; None if it implements the contract itself."""
-        return None
+    def known_losses(self) -> Sequence[KnownLoss]:
+        """Return the losses that the lab has reproduced, in all versions."""
+        return ()
 
-    def kept_file(self, plan: Plan) -> bytes | None:
-        """Return the content of the file that the plan names as its system, if the run's folder shall have a copy."""
-        return None
+    def server_system(self, plan: Plan) -> str:
+        """Return the name of the system whose `known_losses` apply to the servers of a checked plan."""
+        return plan.cluster.system
 
-    def claims(self, plan: Plan) -> Claims:
-        """Return what the system promises with the settings of a checked plan."""
+    def assessment_notes(self, plan: Plan) -> Sequence[str]:
+        """Return sentences that no run shows, and that a reader needs who chooses a cluster by its assessment."""
+        return ()
 
-    def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
-        """Return the system of a checked plan, whose nodes are not started yet."""
+    def is_deprecated(self, plan: Plan) -> bool:
+        """Return whether the vendor has given up the mode of a checked plan, so that nobody is told to move to it."""
+        return False
+
+    def idle_features(self, plan: Plan) -> Sequence[IdleFeature]:
+        """Return what an assessment of a checked plan may switch off, unless the user's settings name it."""
+        return ()
+
+
+class Product(Assessing, BackgroundClusters, Rolling, Running, PlanChecking, PlanMaking, Servers, Protocol):
+    """One system that plans can name. An instance has no state, and imports what a method needs when it is called.
+
+    Products inherit from this class and override members of any part. A new member goes into the part whose job it
+    serves; with a default, it needs no change in the products that lack the feature.
+    """
