@@ -4,7 +4,7 @@ import pytest
 
 from lab.audit.findings import findings
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
-from tests.shared import shared
+from tests.input_files import INPUTS
 
 
 @pytest.mark.parametrize(
@@ -18,5 +18,5 @@ from tests.shared import shared
     ],
 )
 def test_the_first_finding_is_the_real_problem(folder, first_problem):
-    first, *_ = findings(read_configurations(shared("inputs", "found", "audit", folder), ()))
+    first, *_ = findings(read_configurations(INPUTS / "audit" / folder, ()))
     assert first_problem in first.problem

@@ -15,12 +15,10 @@ from checkers.linearizability.models import NAMES
 from lab.commands.check_model_options import parse_budget
 from lab.commands.cli import main
 from lab.errors import ExitCode, PlanError
-from tests.shared import shared
-from tests.unit.checkers.formats.samples import GOLDEN, PUBLIC, history, table
+from tests.input_files import public_histories
+from tests.unit.checkers.formats.samples import GOLDEN, RECORDINGS, history, recording
 
-RECORDED = [
-    (row["path"], row["model"].split("(")[0], row["linearizable"] == "true") for row in [*table(GOLDEN), *table(PUBLIC)]
-]
+REGISTERS = [name for name in RECORDINGS if name.startswith(("register-", "porcupine-etcd/"))]
 
 
 def lab_check(*arguments: Any) -> Result:
@@ -40,9 +38,10 @@ def stored(text: str, name: str = "h.jsonl") -> Path:
     return path
 
 
-@pytest.mark.parametrize(("file", "model", "valid"), RECORDED, ids=[Path(row[0]).name for row in RECORDED])
-def test_recorded_histories_keep_their_verdicts(file: str, model: str, valid: bool) -> None:
+@pytest.mark.parametrize("name", RECORDINGS, ids=lambda name: Path(name).name)
+def test_recorded_histories_keep_their_verdicts(name: str) -> None:
     """All of them, as labelled."""
+    file, model, valid = recording(name)
     found = lab_check(file, "--model", model)
     assert found.exit_code == (ExitCode.VALID if valid else ExitCode.INVALID), found.output
     assert found.output.startswith("valid: " if valid else "invalid: ")
@@ -64,15 +63,16 @@ def test_recorded_histories_keep_their_verdicts(file: str, model: str, valid: bo
 def test_porcupines_logs(file: str, model: str, code: int) -> None:
     """With the format named, and told by the first bytes."""
     ours = GOLDEN / file
-    path = ours if ours.exists() else shared("histories", "porcupine-logs", file)
+    path = ours if ours.exists() else public_histories() / "porcupine-logs" / file
     assert lab_check(path, "--model", model).exit_code == code
     assert lab_check(path, "--model", model, "--format", "porcupine").exit_code == code
 
 
 @pytest.mark.parametrize("failed_cas", ["dropped", "observed"])
-@pytest.mark.parametrize(("file", "valid"), [(file, valid) for file, model, valid in RECORDED if "cas" in model][::6])
-def test_a_failed_compare_does_not_matter_in_these(file: str, valid: bool, failed_cas: str) -> None:
+@pytest.mark.parametrize("name", REGISTERS[::6])
+def test_a_failed_compare_does_not_matter_in_these(name: str, failed_cas: str) -> None:
     """Whether it is taken as an observation or left out."""
+    file, _, valid = recording(name)
     found = lab_check(file, "--model", "cas-register", "--failed-cas", failed_cas)
     assert found.exit_code == (0 if valid else 1)
 
@@ -452,9 +452,10 @@ def test_deep_values_are_compared_or_refused(depth: int) -> None:
 
 
 @pytest.mark.parametrize("engine", ["auto", "fallback"])
-@pytest.mark.parametrize(("file", "model", "valid"), RECORDED[::10])
-def test_with_and_without_the_compiled_core(file: str, model: str, valid: bool, engine: str) -> None:
+@pytest.mark.parametrize("name", RECORDINGS[::10])
+def test_with_and_without_the_compiled_core(name: str, engine: str) -> None:
     """The same verdict, and the report says which it was."""
+    file, model, valid = recording(name)
     found = lab_check(file, "--model", model, "--engine", engine, "--json")
     assert found.exit_code == (0 if valid else 1)
     assert json.loads(found.stdout)["engine"] == "fallback" or engine == "auto"

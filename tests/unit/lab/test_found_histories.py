@@ -8,11 +8,11 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from tests.shared import shared
+from tests.input_files import INPUTS
 from tests.unit.checkers.formats.test_right_verdicts import assert_verdict
 
-HISTORIES = shared("inputs", "found", "histories")
-LOGS = shared("inputs", "found", "logs")
+HISTORIES = INPUTS / "histories"
+LOGS = INPUTS / "logs"
 SNAPSHOTS = "--model list-append --level snapshot-isolation"
 
 # file, options, verdict, texts of the output

@@ -12,10 +12,10 @@ import pytest
 from click.testing import CliRunner, Result
 
 from lab.commands.cli import main
-from tests.shared import shared
+from tests.input_files import INPUTS
 
-FOLDER = shared("inputs", "histories")
-FILES = sorted(path for path in FOLDER.iterdir() if path.name.count(".") == 3)
+FOLDER = INPUTS / "named-histories"
+FILES = sorted(FOLDER.iterdir())
 EXIT = {"valid": 0, "valid-but-vacuous": 0, "invalid": 1, "lost-is-invalid": 1, "unknown": 3}
 
 

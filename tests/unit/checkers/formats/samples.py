@@ -8,22 +8,31 @@ from typing import Any
 
 from checkers.linearizability.formats.read import Imported, Options, read_source
 from checkers.linearizability.formats.source import Limits, Source
-from tests.shared import SHARED
+from tests.input_files import public_histories
 
 GOLDEN = Path(__file__).parents[3] / "golden" / "linearizability"
-PUBLIC = SHARED / "histories"
-"""Recorded by other projects; here on some machines only."""
+PUBLIC_RECORDINGS = [
+    *(f"porcupine-etcd/etcd_{number:03}.jsonl" for number in range(1, 102, 2) if number != 95),  # 95 is empty
+    *(f"porcupine-kv/{name}.jsonl" for name in ("c01-bad", "c10-ok", "c50-bad")),
+]
+"""Histories of other projects. They are listed here, so that each is a test case even where its file is missing."""
+RECORDINGS = [*sorted(path.name for path in GOLDEN.glob("*.jsonl")), *PUBLIC_RECORDINGS]
 
 LETTER = {">": "invoke", "<": "ok", "x": "fail", "?": "info"}
 
 
 def table(folder: Path) -> list[dict[str, str]]:
-    """The histories of a folder and what is known of them; none where the folder is missing."""
-    path = folder / "expected.tsv"
-    if not path.exists():
-        return []
-    with path.open() as file:
+    """The histories of a folder and what is known of them."""
+    with (folder / "expected.tsv").open() as file:
         return [{**row, "path": str(folder / row["file"])} for row in csv.DictReader(file, delimiter="\t")]
+
+
+def recording(name: str) -> tuple[str, str, bool]:
+    """Return the path and the model of one of RECORDINGS, and whether it is linearizable; skip if it is missing."""
+    __tracebackhide__ = True
+    folder = public_histories() if name in PUBLIC_RECORDINGS else GOLDEN
+    (row,) = (row for row in table(folder) if row["file"] == name)
+    return row["path"], row["model"].split("(")[0], row["linearizable"] == "true"
 
 
 def line(index: int, process: Any, kind: str, f: str, value: Any = None, **extra: Any) -> str:

@@ -16,7 +16,7 @@ from checkers.linearizability.formats.read import FormatError, Options, read_ope
 from checkers.linearizability.formats.recorded_columns import encode
 from checkers.linearizability.formats.recording import RecordedOperations
 from checkers.linearizability.operations import NEVER, NULL, Code, Operation
-from tests.shared import shared
+from tests.input_files import public_histories
 from tests.unit.checkers.files import encoded, write_lines
 from tests.unit.checkers.formats.samples import GOLDEN, history, imported, line, table
 from tests.unit.checkers.story import Story
@@ -35,10 +35,10 @@ def facts(operation: Operation) -> tuple[Any, ...]:
     )  # fmt: skip
 
 
-@pytest.mark.parametrize("parts", [(), ("histories",)], ids=["ours", "public"])
-def test_the_histories_hold_what_their_table_says(parts: tuple[str, ...]) -> None:
+@pytest.mark.parametrize("is_public", [False, True], ids=["ours", "public"])
+def test_the_histories_hold_what_their_table_says(is_public: bool) -> None:
     """Operations, outcomes and processes of each."""
-    rows = table(shared(*parts) if parts else GOLDEN)
+    rows = table(public_histories() if is_public else GOLDEN)
     assert rows
     for row in rows:
         result = read_operations(row["path"], row["model"].split("(")[0])
@@ -53,7 +53,7 @@ def test_the_histories_hold_what_their_table_says(parts: tuple[str, ...]) -> Non
 @pytest.mark.parametrize("name", ["register-good", "register-stale", "etcd_001", "etcd_005"])
 def test_a_log_is_the_same_history_as_lines(name: str) -> None:
     """Process numbers differ where the conversion retired them; what happened when does not."""
-    public = shared("histories") if name.startswith("etcd") else None
+    public = public_histories() if name.startswith("etcd") else None
     log = read_operations((public / "porcupine-logs" if public else GOLDEN) / f"{name}.log", "cas-register")
     path = (public / "porcupine-etcd" if public else GOLDEN) / f"{name}.jsonl"
     lines = read_operations(path, "cas-register", Options(failed_cas="observed"))
@@ -71,7 +71,7 @@ def test_a_log_is_the_same_history_as_lines(name: str) -> None:
 @pytest.mark.parametrize("name", ["kv-stale", "c01-bad"])
 def test_key_value_lines_are_edn(name: str) -> None:
     """With the key beside the value."""
-    public = shared("histories") if name == "c01-bad" else None
+    public = public_histories() if name == "c01-bad" else None
     path = (public / "porcupine-logs" if public else GOLDEN) / f"{name}.txt"
     lines = read_operations((public / "porcupine-kv" if public else GOLDEN) / f"{name}.jsonl", "kv-append")
     for options in (Options(), Options(format="porcupine")):

@@ -10,16 +10,12 @@ import pytest
 from checkers.linearizability.checker import decide
 from checkers.linearizability.formats.read import read_operations
 from checkers.linearizability.operations import Operation
-from tests.shared import shared
-from tests.unit.checkers.formats.samples import GOLDEN, PUBLIC, table
+from tests.input_files import public_histories
+from tests.unit.checkers.formats.samples import GOLDEN, RECORDINGS, recording, table
 from tests.unit.checkers.linearizability import oracle
 from tests.unit.checkers.linearizability.oracle import brute_force, replay
 from tests.unit.checkers.linearizability.test_brute_force import shown, sources
 
-LABELLED = [
-    pytest.param(row["path"], row["model"].split("(")[0], row["linearizable"] == "true", id=row["file"])
-    for row in [*table(GOLDEN), *table(PUBLIC)]
-]
 SPECS: dict[str, tuple[oracle.Spec, Any]] = {
     "cas-register": (oracle.register, None),
     "kv-append": (oracle.keyed(""), ()),
@@ -27,13 +23,13 @@ SPECS: dict[str, tuple[oracle.Spec, Any]] = {
 
 
 def test_there_are_recordings() -> None:
-    """Those of other projects lie beside the checkout."""
-    shared("histories")
-    assert len(LABELLED) >= 50
+    """Each row of the tables is a test case."""
+    assert [row["file"] for row in [*table(GOLDEN), *table(public_histories())]] == RECORDINGS
 
 
-@pytest.mark.parametrize(("path", "model", "legal"), LABELLED)
-def test_a_recording_keeps_its_label(path: str, model: str, legal: bool) -> None:
+@pytest.mark.parametrize("name", RECORDINGS)
+def test_a_recording_keeps_its_label(name: str) -> None:
+    path, model, legal = recording(name)
     operations = list(read_operations(path, model).operations)
     decision = decide(model, operations)
     assert decision.verdict == ("valid" if legal else "invalid")
@@ -46,7 +42,7 @@ def test_a_recording_keeps_its_label(path: str, model: str, legal: bool) -> None
     assert decision.prefix is not None
     assert decision.witness is not None
     assert len(decision.witness.rows) <= len(decision.prefix.rows)
-    if "c50" not in path:
+    if "c50" not in name:
         small = decide(model, operations, engine="fallback")
         assert small.verdict == "invalid"
 
