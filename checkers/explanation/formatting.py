@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 NS = 1_000_000_000
 
@@ -17,10 +17,24 @@ def between(begin: int, end: int) -> str:
     return f"at {at(begin)}" if at(begin) == at(end) else f"{begin / NS:.1f}–{at(end)}"
 
 
+def listed(phrases: Iterable[str], conjunction: str = "and") -> str:
+    """Join all phrases with commas, and the last one with the conjunction."""
+    *first, last = [*phrases] or [""]
+    return f"{', '.join(first)} {conjunction} {last}" if first else last
+
+
 def joined(names: Sequence[str], limit: int = 6) -> str:
-    """Join names with commas and "and". Beyond `limit` names it only says how many more there are."""
-    shown = [*names[:limit], *([f"{len(names) - limit} more"] if len(names) > limit else [])]
-    return " and ".join([", ".join(shown[:-1]), shown[-1]]) if len(shown) > 1 else "".join(shown)
+    """Return `listed` of the first `limit` names, and say how many more there are."""
+    more = [f"{len(names) - limit} more"] if len(names) > limit else []
+    return listed([*names[:limit], *more])
+
+
+def sentence(text: str) -> str:
+    """Return a text with a full stop, and with a capital letter unless it begins with a name such as a setting's."""
+    text = text.strip()
+    if text.partition(" ")[0].isalpha() and text.partition(" ")[0].islower():
+        text = text[0].upper() + text[1:]
+    return text if not text or text.endswith((".", "!", "?")) else f"{text}."
 
 
 def capitalized(text: str) -> str:
@@ -35,6 +49,6 @@ def plural(noun: str) -> str:
     return f"{noun}es" if noun.endswith(("s", "x", "z", "ch", "sh")) else f"{noun}s"
 
 
-def many(count: int, one: str) -> str:
-    """Return a count with its noun, in the plural if needed: "1 run", "2 runs"."""
-    return f"{count:,} {one if count == 1 else plural(one)}"
+def many(count: int, one: str, several: str = "") -> str:
+    """Return a count with its noun, in the plural if needed: "1 run", "2 runs". `several` is an irregular plural."""
+    return f"{count:,} {one if count == 1 else several or plural(one)}"

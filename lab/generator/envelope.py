@@ -10,7 +10,7 @@ from enum import Enum
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import many
+from checkers.explanation.formatting import listed, many
 from nemesis.effects import Effect, Effects, Need
 from nemesis.vocabulary import BY_WORD, DRAWN, effects_of, kind_of
 
@@ -52,7 +52,7 @@ class Envelope:
             rules.setdefault(f"may hit {self.reach[kind].value}{level}", []).append(DRAWN[kind].plural)
         for kind in (kind for kind in DRAWN if kind in self.left_out):
             rules.setdefault(f"are not tried: {self.left_out[kind]}", []).append(DRAWN[kind].plural)
-        return (*self.premises, *(f"{_listed(nouns).capitalize()} {rule}." for rule, nouns in rules.items()))
+        return (*self.premises, *(f"{listed(nouns).capitalize()} {rule}." for rule, nouns in rules.items()))
 
 
 def family_of(fault: str) -> str:
@@ -150,7 +150,3 @@ def _premises(claims: Claims) -> tuple[str, ...]:
     elif claims.successor != "leaderless":
         premises.append("No other node takes over from a leader that fails.")
     return tuple(premises)
-
-
-def _listed(nouns: list[str]) -> str:
-    return " and ".join(filter(None, (", ".join(nouns[:-1]), nouns[-1])))

@@ -275,11 +275,6 @@ def may_be_json(file: TextFile) -> bool:
     return file.name.lower().endswith(".json") or file.text.lstrip().startswith(("{", "["))
 
 
-def counted(count: int, noun: str) -> str:
-    """Return a number with its noun, such as "3 nodes"."""
-    return f"{count} {noun}{'' if count == 1 else 's'}"
-
-
 def printable(text: str) -> str:
     """Return a text in which no character of somebody's file can control a terminal."""
     return "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in text)

@@ -6,6 +6,7 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
+from checkers.explanation.formatting import sentence
 from checkers.report.escaping import template_text
 from checkers.safe_files import replace_file
 from lab.assessment.rendering import known_losses, phrases, summary, tradeoffs
@@ -51,6 +52,7 @@ def render_html(assessment: Assessment, folder: Path = Path()) -> bytes:
         costs=tradeoffs,
         known_losses=known_losses.known_losses,
         prose=_prose,
+        sentence=sentence,
         version=VERSION,
     )
 

@@ -4,8 +4,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from checkers.explanation.formatting import listed, many, sentence
 from lab.assessment.rendering.known_losses import losses_without_remedy, protective_settings
-from lab.assessment.rendering.phrases import NAMED, counted, listed, named_events, sentence, shown_row, when
+from lab.assessment.rendering.phrases import NAMED, named_events, shown_row, when
 from lab.assessment.rendering.summary import has_survived, is_safe, is_unsafe, own_notes
 from lab.assessment.result import INVALID, VALID, Assessment, Candidate, Row
 from lab.assessment.trials.rows import PRODUCERS, REACHES_BACK
@@ -131,7 +132,7 @@ def _failure(row: Row) -> Iterator[str]:
 
 def _harm(row: Row) -> str:
     """Return a clause about what an invalid row meant for clients."""
-    messages = counted(row.lost or 0, "acknowledged message")
+    messages = many(row.lost or 0, "acknowledged message")
     if row.lost and row.lost == row.never_handled:
         return f"its consumers missed {messages}. That counts as a loss, although no broker is known to have lost any"
     if row.needs_advice:
@@ -145,7 +146,7 @@ def _harm(row: Row) -> str:
 
 def _known_losses(candidate: Candidate) -> Iterator[str]:
     if known := losses_without_remedy(candidate):
-        losses = counted(len(known), "loss", "losses")
+        losses = many(len(known), "loss")
         yield f"Other tests of the lab found {losses} without a known remedy that it may have (listed below)."
 
 

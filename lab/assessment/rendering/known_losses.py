@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.assessment.rendering.phrases import counted, listed, sentence
+from checkers.explanation.formatting import listed, many, sentence
 from lab.assessment.result import Assessment, Candidate
 from lab.plans.topology import property_text
 from lab.systems.known_losses import KnownLoss
@@ -112,7 +112,7 @@ def _meaning(shown: int, others: Sequence[KnownLoss]) -> str:
     )
     text = text if shown else "The lab's list has no loss of this version, which does not mean that it has none."
     if named := listed(f"“{loss.what.rstrip('.')}” ({', '.join(loss.versions)})" for loss in others):
-        text += f" Yours may also have {counted(len(others), 'loss', 'losses')} seen in other versions: {named}."
+        text += f" Yours may also have {many(len(others), 'loss')} seen in other versions: {named}."
     return text
 
 

@@ -1,10 +1,11 @@
 """The words for the rows and the advice of an assessment, which the screen, Markdown and the page share."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
+from checkers.explanation.formatting import listed, many, sentence
 from checkers.summary import Interval
 from lab.assessment.result import INVALID, NOT_TRIED, VALID, Assessment, Candidate, Change, Row
 from lab.assessment.trials.rows import REACHES_BACK
@@ -73,7 +74,7 @@ def shown_row(row: Row) -> ShownRow:
     if row.exceeds_downtime:
         remarks.append("Producers or consumers stood still for longer than --downtime allows.")
     if row.redelivered:
-        remarks.append(f"{counted(row.redelivered, 'delivery', 'deliveries')} to consumers repeated an earlier one.")
+        remarks.append(f"{many(row.redelivered, 'delivery')} to consumers repeated an earlier one.")
     result += " (accepted)" if row.is_accepted else ""
     return ShownRow(row, tone, result, figures, tuple(dict.fromkeys(sentence(text) for text in remarks if text)))
 
@@ -217,22 +218,3 @@ def named_events(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "
 def when(row: Row) -> str:
     """Return the event of a row as a clause: "when the leader is killed"."""
     return f"when {row.title[:1].lower()}{row.title[1:]}"
-
-
-def sentence(text: str) -> str:
-    """Return a text with a full stop, and with a capital letter unless it begins with a name such as a setting's."""
-    text = text.strip()
-    if text.partition(" ")[0].isalpha() and text.partition(" ")[0].islower():
-        text = text[0].upper() + text[1:]
-    return text if not text or text.endswith((".", "!", "?")) else f"{text}."
-
-
-def listed(items: Iterable[str]) -> str:
-    """Join phrases with commas and a last "and"."""
-    *first, last = [*items] or [""]
-    return f"{', '.join(first)} and {last}" if first else last
-
-
-def counted(number: int, one: str, several: str = "") -> str:
-    """Return a number with its noun."""
-    return f"{number:,} {one if number == 1 else several or f'{one}s'}"

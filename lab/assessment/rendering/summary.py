@@ -3,9 +3,10 @@
 import re
 from collections.abc import Callable, Sequence
 
+from checkers.explanation.formatting import listed, many, sentence
 from checkers.summary import Interval
 from lab.assessment.rendering.known_losses import losses_avoided_by_advice, unavoidable_losses, upgrade_texts
-from lab.assessment.rendering.phrases import NAMED, counted, listed, named_events, sentence, when
+from lab.assessment.rendering.phrases import NAMED, named_events, when
 from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Assessment, Candidate, Row
 from lab.stored.formatting import cell
 
@@ -25,7 +26,7 @@ def headline(assessment: Assessment) -> str:
     cured = listed(f"“{each.name}”" for each in candidates if is_safe(each.advised_rows))
     if cured and len(candidates) > 1 and all(is_unsafe(each.rows) for each in candidates):
         omitted = len(assessment.omitted_events)
-        limit = f"; {counted(omitted, 'event was', 'events were')} not tried" if omitted else ""
+        limit = f"; {many(omitted, 'event was', 'events were')} not tried" if omitted else ""
         return f"In these runs, only {cured} with changed settings was safe throughout{limit}. {verdict}"
     return verdict
 
@@ -43,9 +44,9 @@ def _verdict_of_events(assessment: Assessment) -> str:
     if assessment.verdict == UNKNOWN:
         return "unknown: not every event has a result"
     if excused := sum(row.verdict != VALID or row.exceeds_downtime for row in assessment.rows if row.is_accepted):
-        return f"valid, apart from {counted(excused, 'accepted event')}"
+        return f"valid, apart from {many(excused, 'accepted event')}"
     if untried := sum(row.verdict == NOT_TRIED for row in assessment.rows):
-        return f"valid: no message was lost, and this cluster cannot have {counted(untried, 'event')}"
+        return f"valid: no message was lost, and this cluster cannot have {many(untried, 'event')}"
     if assessment.downtime_s is not None:
         return f"valid: no message was lost, and no standstill exceeded {assessment.downtime_s:g} s"
     return "valid: no message was lost"
@@ -113,7 +114,7 @@ def incompleteness(assessment: Assessment) -> str:
     """Return sentences if the assessment was interrupted or has only some of the events."""
     sentences = ["The assessment was interrupted; the same command continues it."] if assessment.is_interrupted else []
     if omitted := assessment.omitted_events:
-        others = f"{counted(len(omitted), 'other')} {'was' if len(omitted) == 1 else 'were'}"
+        others = f"{many(len(omitted), 'other')} {'was' if len(omitted) == 1 else 'were'}"
         sentences.append(f"The events were picked with --only; {others} not tried, and may lose messages:")
         sentences.append(f"{', '.join(omitted)}.")
     return " ".join(sentences)
@@ -144,7 +145,7 @@ def _losses(rows: Sequence[Row]) -> str:
     valid = [row for row in rows if row.verdict == VALID and not row.lost]
     decided = len(losing) + len(failing) + len(valid)
     applicable = sum(row.is_applicable for row in rows)
-    events = counted(decided, "event") + (" with a result" if decided < applicable else " tried")
+    events = many(decided, "event") + (" with a result" if decided < applicable else " tried")
     dead, others = ([row for row in failing if row.never_recovered is is_dead] for is_dead in (True, False))
     clauses = {"the cluster did not recover": dead, f"{'another' if losing or dead else 'a'} check failed": others}
     failed = ", and ".join(f"{what} {named_events(where, _damage)}" for what, where in clauses.items() if where)
@@ -170,7 +171,7 @@ def _losses(rows: Sequence[Row]) -> str:
 
 def _damage(row: Row) -> str:
     if row.lost:
-        return f" ({counted(row.lost, 'message')}{' that consumers missed' if row.lost == row.never_handled else ''})"
+        return f" ({many(row.lost, 'message')}{' that consumers missed' if row.lost == row.never_handled else ''})"
     return f" ({row.findings[0]})" if row.findings and not row.never_recovered else ""
 
 
@@ -179,7 +180,7 @@ def _standstills(rows: Sequence[Row]) -> str:
     consumers = _longest("consumers", rows, lambda row: row.consumers_down_s)
     texts = [*producers, *consumers] or ["how long the service stands still was not measured"]
     if exceeding := sum(row.exceeds_downtime for row in rows):
-        texts.append(f"{counted(exceeding, 'event')} exceeded the allowed downtime")
+        texts.append(f"{many(exceeding, 'event')} exceeded the allowed downtime")
     if delayed := [row for row in rows if row.processor_wait_s]:
         waits = named_events(delayed, lambda row: f" (up to {row.processor_wait_s:.0f} s)")
         texts.append(f"the test machine's lack of processors added to the standstill {waits}")

@@ -3,7 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
-from lab.assessment.rendering.phrases import NAMED, counted, listed
+from checkers.explanation.formatting import listed, many
+from lab.assessment.rendering.phrases import NAMED
 from lab.assessment.result import INVALID, VALID, Candidate, Row
 from lab.assessment.trials.latency_cost import LIMITS
 from lab.assessment.trials.rows import PRODUCERS
@@ -51,7 +52,7 @@ def _line(name: str, rows: Sequence[Row], latency: Sequence[Spread]) -> tuple[st
             results.setdefault(_result(row), []).append(row)
     clauses = [f"{result} in {_events(results[result])}" for result in sorted(results)]
     if operated := [row for row in rows if row.operator and not (row.needs_promotion and row.stalls)]:
-        clauses.append(f"needs an operator in {counted(len(operated), 'event')}")
+        clauses.append(f"needs an operator in {many(len(operated), 'event')}")
     return name, "; ".join(clauses), _standstills(rows), *map(str, latency or [Spread(())] * len(SEND_FIGURES))
 
 
@@ -69,7 +70,7 @@ def _standstills(rows: Sequence[Row]) -> str:
 
 
 def _events(rows: Sequence[Row]) -> str:
-    return listed(row.event for row in rows) if len(rows) <= NAMED else counted(len(rows), "event")
+    return listed(row.event for row in rows) if len(rows) <= NAMED else many(len(rows), "event")
 
 
 def _result(row: Row) -> str:

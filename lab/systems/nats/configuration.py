@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from checkers.explanation.formatting import many
 from lab.systems.file_reading import (
     ADDRESSES,
     LOGGING,
@@ -20,7 +21,6 @@ from lab.systems.file_reading import (
     Reading,
     Rules,
     candidates,
-    counted,
     included_file,
     may_be_json,
     without,
@@ -227,7 +227,7 @@ def _set_nodes(reading: Reading, servers: Sequence[Part]) -> None:
         count, why = len(routes) if names_itself else len(routes) | 1, "as the routes suggest"
     else:
         count, why = USUAL_NODES, "since the files do not tell their number"
-    reading.set_nodes(count, f"The cluster has {counted(count, 'server')}, {why}.")
+    reading.set_nodes(count, f"The cluster has {many(count, 'server')}, {why}.")
 
 
 # --- streams and consumers
@@ -283,7 +283,7 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
         reading.assumed.append(f"{subject} one replica, as is NATS' default{more}.")
     with contextlib.suppress(ValueError):
         if (replicas := int(reading.value("topic.num_replicas"))) > nodes:
-            words = f"the stream has {replicas} replicas, and the files describe {counted(nodes, 'server')}"
+            words = f"the stream has {replicas} replicas, and the files describe {many(nodes, 'server')}"
             reading.refuse(reading.where("topic.num_replicas"), words)
     if not reading.value("max_file_store"):
         reserved = reading.value("topic.max_bytes")

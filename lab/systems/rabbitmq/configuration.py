@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
+from checkers.explanation.formatting import many
 from lab.errors import SetupError
 from lab.systems.file_reading import (
     ADDRESSES,
@@ -19,7 +20,6 @@ from lab.systems.file_reading import (
     Reading,
     Rules,
     candidates,
-    counted,
 )
 from lab.systems.rabbitmq.queues import apply_queue, definitions_of, is_definitions
 from lab.systems.servers import server_folder
@@ -188,7 +188,7 @@ def _set_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
         count, why = USUAL_NODES, "since the files are those of a cluster and do not tell its size"
     else:
         count, why = 1, "since no file names other nodes"
-    reading.set_nodes(count, f"The cluster has {counted(count, 'node')}, {why}.")
+    reading.set_nodes(count, f"The cluster has {many(count, 'node')}, {why}.")
 
 
 def _known_by(version: str) -> Callable[[str], bool]:

@@ -4,7 +4,8 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, counted, may_be_json
+from checkers.explanation.formatting import many
+from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
 from lab.systems.json_files import JsonObject, json_of, objects_in
 from lab.systems.text_files import TextFile
 
@@ -188,7 +189,7 @@ def _with_quorum_defaults(reading: Reading) -> None:
     nodes, size = reading.tables["cluster"]["replicas"], reading.value(f"topic.{GROUP_SIZE}")
     if _number(size) > nodes and f"topic.{GROUP_SIZE}" not in reading.overruled:
         reading.tables["topic"][GROUP_SIZE] = str(nodes)
-        reading.assumed.append(f"The queue asks for {size} replicas, and gets those of {counted(nodes, 'node')}.")
+        reading.assumed.append(f"The queue asks for {size} replicas, and gets those of {many(nodes, 'node')}.")
     if not size and nodes > USUAL_GROUP_SIZE and not reading.value("quorum_queue.initial_cluster_size"):
         reading.put("topic", GROUP_SIZE, str(USUAL_GROUP_SIZE))
     if not _has_mirrors(reading) and not reading.value("topic.x-delivery-limit"):

@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
+from checkers.explanation.formatting import many
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.plan import Cluster as PlannedCluster
@@ -21,7 +22,6 @@ from lab.systems.file_reading import (
     Reading,
     Rules,
     candidates,
-    counted,
     without,
 )
 from lab.systems.rocketmq.apache.property_keys import keys_of
@@ -125,7 +125,7 @@ def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:
             reading.refuse(places_text(broker.file for broker in cluster.groups[name]), f"the group {note}")
     shapes = {(_mode(members), members[0].members or len(members)): name for name, members in cluster.groups.items()}
     if len(shapes) > 1 and len(reading.mistakes) == known:
-        told = ", ".join(f"{name}: {mode}, {counted(size, 'node')}" for (mode, size), name in shapes.items())
+        told = ", ".join(f"{name}: {mode}, {many(size, 'node')}" for (mode, size), name in shapes.items())
         reading.refuse(str(reading.source), f"the groups differ ({told}); --topic GROUP assesses one of them")
     if len(shapes) > 1 or not clusters:
         return None
@@ -148,8 +148,8 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
     replication = "without a slave" if (built.mode, size) == (MASTER_SLAVE, 1) else MODE_NAMES[built.mode]
     reading.set_nodes(
         size,
-        f"The cluster has {counted(groups, 'group')} of {counted(size, 'broker')} ({replication}) and "
-        f"{counted(name_servers, 'name server')}, each on a host of its own.",
+        f"The cluster has {many(groups, 'group')} of {many(size, 'broker')} ({replication}) and "
+        f"{many(name_servers, 'name server')}, each on a host of its own.",
     )
     if len(built.groups) > groups:
         reading.assumed.append(f"Of the {len(built.groups)} groups, which replicate alike, {groups} are built.")

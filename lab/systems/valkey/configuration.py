@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from checkers.explanation.formatting import many
 from lab.errors import SetupError
 from lab.systems.file_reading import (
     ADDRESSES,
@@ -22,7 +23,6 @@ from lab.systems.file_reading import (
     Reading,
     Rules,
     candidates,
-    counted,
     included_file,
     without,
 )
@@ -215,7 +215,7 @@ def _set_nodes(
     is_told = told > 2 or known("known-replica") > 0
     count = told if is_told or len(servers) == 2 else USUAL_NODES
     why = "as the files show" if count == told else "since the files do not tell their number"
-    reading.set_nodes(count, f"There are a master and {counted(count - 1, 'replica')}, {why}.")
+    reading.set_nodes(count, f"There are a master and {many(count - 1, 'replica')}, {why}.")
     quorum = reading.overruled.get("quorum") or sentinels[0].value("quorum")
     majority_of = 2 * int(quorum) - 1 if re.fullmatch(r"\d{1,2}", quorum) else 0
     others = known("known-sentinel")
@@ -224,7 +224,7 @@ def _set_nodes(
         watchers = 1 if majority_of == 1 else max(USUAL_NODES, majority_of)
     why = "as the files show" if len(sentinels) > 1 or others else "as the quorum suggests"
     place = "one beside each server, which fails with it" if watchers == count else "each on a host of its own"
-    reading.assumed.append(f"{counted(watchers, 'Sentinel')} watch{'es' * (watchers == 1)} them, {why}: {place}.")
+    reading.assumed.append(f"{many(watchers, 'Sentinel')} watch{'es' * (watchers == 1)} them, {why}: {place}.")
     if watchers != count:
         reading.tables["cluster"]["roles"] = {"sentinel": watchers}
 

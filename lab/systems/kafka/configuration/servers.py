@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from checkers.explanation.formatting import many
 from lab.systems.file_reading import (
     ADDRESSES,
     NAMES,
@@ -15,7 +16,6 @@ from lab.systems.file_reading import (
     Part,
     Reading,
     Rules,
-    counted,
     without,
 )
 from lab.systems.kafka.configuration.kinds import known_by, properties_of
@@ -190,17 +190,17 @@ def _set_nodes(reading: Reading, servers: Sequence[Part], brokers_of_topic: int)
     if both or not servers:
         count = max(voters, len(both)) if voters or len(both) > 1 else max(brokers_of_topic, USUAL_BROKERS)
         why = "as the files show" if voters or len(both) > 1 else "since the files do not tell their number"
-        reading.set_nodes(count, f"The cluster has {counted(count, 'node')}, each with both roles, {why}.")
+        reading.set_nodes(count, f"The cluster has {many(count, 'node')}, each with both roles, {why}.")
         if voters and len(both) > voters and any(server.value("controller.quorum.voters") for server in both):
             names = places_text(server.file.name for server in both)
-            reading.refuse(names, f"{len(both)} nodes are controllers, and their quorum has {counted(voters, 'voter')}")
+            reading.refuse(names, f"{len(both)} nodes are controllers, and their quorum has {many(voters, 'voter')}")
         return
     factors = (server.value(name) for server in brokers for name in RULES.defaults if name.endswith("ion.factor"))
     needed = max([brokers_of_topic, *(int(factor) for factor in factors if re.fullmatch(r"\d{1,4}", factor))])
     count = len(brokers) if len(brokers) > 1 else max(needed, USUAL_BROKERS)
     why = "one for each file" if len(brokers) > 1 else "since the files do not tell their number"
     voters = max(voters, len(controllers)) or USUAL_BROKERS
-    reading.set_nodes(count, f"The cluster has {counted(voters, 'controller')} and {counted(count, 'broker')}, {why}.")
+    reading.set_nodes(count, f"The cluster has {many(voters, 'controller')} and {many(count, 'broker')}, {why}.")
     reading.tables["cluster"]["roles"] = {"controller": voters}
     if not controllers:
         reading.assumed.append("No file of a controller was found, so they have the settings of the brokers.")
@@ -210,7 +210,7 @@ def _check_offsets_topic(reading: Reading) -> None:
     name, brokers = "offsets.topic.replication.factor", reading.tables["cluster"]["replicas"]
     factor = reading.value(name)
     if factor.isdecimal() and int(factor) > brokers:
-        words = f"{name}={factor}: with {counted(brokers, 'broker')} no consumer group can work; add the file of each"
+        words = f"{name}={factor}: with {many(brokers, 'broker')} no consumer group can work; add the file of each"
         reading.refuse(reading.where(name), words)
     elif not factor and brokers < USUAL_BROKERS:
         reading.assumed.append(f"{name} is {brokers}; with Kafka's default of 3 no consumer group would work.")

@@ -4,7 +4,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from lab.systems.file_reading import Entry, Part, Reading, Rules, counted, without
+from checkers.explanation.formatting import many
+from lab.systems.file_reading import Entry, Part, Reading, Rules, without
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_value, properties_of
 from lab.systems.text_files import TextFile
 
@@ -81,11 +82,11 @@ def _check(reading: Reading) -> None:
     brokers = reading.tables["cluster"]["replicas"]
     replicas, partitions = (_number(reading, name) for name in (FACTOR, PARTITIONS))
     if replicas > brokers:
-        words = f"the topic has {replicas} replicas, and the files describe {counted(brokers, 'broker')}"
+        words = f"the topic has {replicas} replicas, and the files describe {many(brokers, 'broker')}"
         reading.refuse(reading.where(FACTOR), f"{words}; add the file of each")
     in_sync = _in_force(reading, "min.insync.replicas", "min.insync.replicas")
     if _number(reading, in_sync) > replicas:
-        words = f"min.insync.replicas={reading.value(in_sync)}, and the topic has {counted(replicas, 'replica')}"
+        words = f"min.insync.replicas={reading.value(in_sync)}, and the topic has {many(replicas, 'replica')}"
         reading.refuse(reading.where(in_sync), f"{words}; add its description, or --set {FACTOR}=N")
     if "compact" in reading.value(policy := _in_force(reading, "cleanup.policy", "log.cleanup.policy")):
         reading.refuse(reading.where(policy), "the lab cannot assess a compacted topic, which drops messages by design")
