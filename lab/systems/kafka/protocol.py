@@ -151,13 +151,8 @@ class CommittedMessages:
 
     def add(self, batches: bytes) -> int:
         """Read the next record batches; return the offset after the last batch so far that is whole."""
-        at = 0
-        while at + BATCH_HEAD.size <= len(batches):
-            first, length, attributes, last_distance, producer, count = BATCH_HEAD.unpack_from(batches, at)
-            payload, at = batches[at + BATCH_HEAD.size : at + 12 + length], at + 12 + max(0, length)
-            if at > len(batches):
-                break
-            for distance, key, body in _records(payload, attributes & 7, count):
+        for first, end, attributes, producer, records in _whole_batches(batches):
+            for distance, key, body in records:
                 if first + distance < self._next:
                     continue
                 if attributes & MARKER:
@@ -167,8 +162,40 @@ class CommittedMessages:
                     self._open.setdefault(producer, []).append((first + distance, body))
                 else:
                     self._committed.append((first + distance, body))
-            self._next = max(self._next, first + last_distance + 1)
+            self._next = max(self._next, end)
         return self._next
+
+
+def messages_in(batches: bytes) -> tuple[list[tuple[int, bytes]], int]:
+    """Return offset and body of the messages in record batches, committed or not, and the offset after the last whole
+    batch. Users' copies of the system file of 0.2.0 call this."""
+    messages: list[tuple[int, bytes]] = []
+    end = 0
+    for batch in _whole_batches(batches):
+        end = batch.end
+        if not batch.attributes & MARKER:
+            messages += [(batch.first + distance, body) for distance, _, body in batch.records]
+    return messages, end
+
+
+class _Batch(NamedTuple):
+    first: int
+    end: int  # the offset after its last record
+    attributes: int
+    producer: int
+    records: Iterator[tuple[int, bytes, bytes]]
+
+
+def _whole_batches(batches: bytes) -> Iterator[_Batch]:
+    """Yield the record batches of a fetch, which may end in the middle of one."""
+    at = 0
+    while at + BATCH_HEAD.size <= len(batches):
+        first, length, attributes, last_distance, producer, count = BATCH_HEAD.unpack_from(batches, at)
+        payload, at = batches[at + BATCH_HEAD.size : at + 12 + length], at + 12 + max(0, length)
+        if at <= len(batches):
+            yield _Batch(
+                first, first + last_distance + 1, attributes, producer, _records(payload, attributes & 7, count)
+            )
 
 
 def _records(payload: bytes, codec: int, count: int) -> Iterator[tuple[int, bytes, bytes]]:
