@@ -12,6 +12,7 @@ from lab.systems.files.api import (
     NotStored,
     Program,
     Promise,
+    Remedy,
     Role,
     Settings,
     Status,
@@ -22,5 +23,5 @@ from lab.systems.programs import Habit, ProgramGuide
 
 __all__ = [
     "Client", "Consumer", "Delivery", "Habit", "Limit", "MessageSystem", "NeverComplete", "NoSuchTopic", "Node",
-    "NotStored", "Program", "ProgramGuide", "Promise", "Role", "Settings", "Status", "Stored", "Words",
+    "NotStored", "Program", "ProgramGuide", "Promise", "Remedy", "Role", "Settings", "Status", "Stored", "Words",
 ]  # fmt: skip

@@ -7,9 +7,11 @@ never ask which product or which mode was tested. A claim explains a loss, and n
 
 from __future__ import annotations
 
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 import msgspec
+
+from checkers.remedy import Remedy as Remedy
 
 Successor = Literal["majority", "in-sync", "any", "by-hand", "never", "leaderless"]
 """Who leads after a leader has failed: a replica that has all that a majority has, one that is in sync, or any replica;
@@ -19,6 +21,8 @@ Transactions = Literal["checked-back", "atomic", "not-atomic"]
 learnt or asked for the producer's decision. The others have several messages, and are decided by their commit. If its
 outcome is unknown, an atomic one is there wholly or not at all."""
 ELECTED: Final = ("majority", "in-sync", "any")
+_FLAT_REMEDIES: Final = ("to_acknowledge_late", "to_keep_progress", "to_stop_eviction", "to_be_atomic")
+"""The remedies that format 1 of histories stores in their flat form."""
 
 
 class Abilities(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -62,18 +66,6 @@ class Abilities(msgspec.Struct, frozen=True, omit_defaults=True):
     """The nodes may keep data where no fault of a disk reaches it, so the run has to show where the messages lay."""
     steady_without_faults: bool = False
     """The nodes are the lab's own, whose memory, descriptors and response times must not grow in a calm run."""
-
-
-class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The settings with which an acknowledgement would wait for something; they are empty if none is known.
-
-    `because` ends a sentence, and says why it does not wait now. Without it, the sentence names the run's values of
-    these settings. `copies` says how many replicas have a message by then, if these are fewer than its group's.
-    """
-
-    settings: dict[str, str] = msgspec.field(default_factory=dict)
-    because: str = ""
-    copies: int | None = None
 
 
 class Limit(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -138,7 +130,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     limits: list[Limit] = msgspec.field(default_factory=list)
     """The limits that are set for the load's topic."""
 
-    # --- What to change after a loss. A remedy is None if the acknowledgement waits already.
+    # --- What to change after a loss. A remedy is empty if none is known, and None if the acknowledgement waits.
     to_copy: Remedy | None = None
     """For a copy on the next leader."""
     to_copy_after_promotion: Remedy | None = None
@@ -147,14 +139,14 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """For the disk."""
     to_write: Remedy | None = None
     """For a loss by a kill."""
-    to_acknowledge_late: dict[str, str] = msgspec.field(default_factory=dict)
-    """The settings with which a message is acknowledged only after its handling."""
-    to_keep_progress: dict[str, str] = msgspec.field(default_factory=dict)
-    """The settings with which a consumer group goes past no message that it has not received."""
-    to_stop_eviction: dict[str, str] = msgspec.field(default_factory=dict)
-    """The settings with which a node that lacks memory refuses messages instead of dropping stored ones."""
-    to_be_atomic: dict[str, str] = msgspec.field(default_factory=dict)
-    """The settings with which a request that arrives late ends no later transaction. A key with `--` is an option."""
+    to_acknowledge_late: Remedy = msgspec.field(default_factory=Remedy)
+    """With it, a message is acknowledged only after its handling."""
+    to_keep_progress: Remedy = msgspec.field(default_factory=Remedy)
+    """With it, a consumer group goes past no message that it has not received."""
+    to_stop_eviction: Remedy = msgspec.field(default_factory=Remedy)
+    """With it, a node that lacks memory refuses messages instead of dropping stored ones."""
+    to_be_atomic: Remedy = msgspec.field(default_factory=Remedy)
+    """With it, a request that arrives late ends no later transaction."""
     edits: dict[str, str] = msgspec.field(default_factory=dict)
     """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
     vendor_advice: dict[str, str] = msgspec.field(default_factory=dict)
@@ -181,3 +173,13 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         if self.successor == "in-sync":
             return self.fails_over and (self.all_in_sync or self.copies >= self.replicas)
         return self.fails_over and self.successor == "majority" and self.copies > 1
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the claims as a history stores them."""
+        return {**msgspec.to_builtins(self), **{name: getattr(self, name).to_table() for name in _FLAT_REMEDIES}}
+
+
+def with_typed_remedies(stored: dict[str, Any]) -> dict[str, Any]:
+    """Return the claims of a history in the form that msgspec converts to `Claims`. Raises msgspec.ValidationError."""
+    tables = {name: msgspec.convert(stored.get(name, {}), dict[str, str]) for name in _FLAT_REMEDIES}
+    return stored | {name: Remedy.from_table(table) for name, table in tables.items()}

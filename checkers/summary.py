@@ -8,6 +8,8 @@ from dataclasses import asdict, dataclass, field
 from enum import IntEnum
 from typing import Any, Final
 
+from checkers.remedy import Remedy
+
 Interval = tuple[float, float | None]
 
 
@@ -57,6 +59,11 @@ class Cause:
     age_s: tuple[float, float] | None = None
     during_fault: int = 0
     settings: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def remedy(self) -> Remedy:
+        """What would have avoided the loss; `settings` is its flat form."""
+        return Remedy.from_table(self.settings)
 
     def to_json(self) -> dict[str, Any]:
         """Return the cause as plain JSON values."""

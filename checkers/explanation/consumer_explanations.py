@@ -31,6 +31,7 @@ from checkers.facts.group_deliveries import reads_of
 from checkers.facts.message_order import passed_by_consumers, receipts
 from checkers.history.columns import NEVER, Int
 from checkers.history.meta import Meta
+from checkers.remedy import Remedy
 from checkers.verdict import Record
 
 EXPLAINED_FINDINGS: Final = ("skipped", "unfinished")
@@ -186,7 +187,7 @@ def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
     return f"The consumer group went past {messages} that no consumer received{because if may_reset else ''}."
 
 
-def _responsible(meta: Meta, advice: Mapping[str, str]) -> tuple[str, dict[str, str]]:
+def _responsible(meta: Meta, advice: Remedy) -> tuple[str, dict[str, str]]:
     """Return `missing_settings`. If the run left them to the defaults of a library, the text names what it lacks."""
     because, change = missing_settings(meta, advice)
     lacking = joined([f"{key}={value}" for key, value in change.items()])

@@ -4,12 +4,13 @@ undecided."""
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
 import numpy as np
+from msgspec.structs import replace
 
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.crash_state_text import crash_state_text
@@ -37,6 +38,7 @@ from checkers.facts.processor_waits import processor_wait_text
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import DRAIN, History
 from checkers.history.meta import APPLICATION, Meta
+from checkers.remedy import Remedy, combined
 from checkers.report.passwords import MASK
 from checkers.summary import Cause, Way
 from checkers.verdict import Record, Severity, Validity
@@ -131,7 +133,8 @@ def explain(
     if undecided_checks:
         why.append(f"{joined(list(undecided_checks), len(undecided_checks))} could not be decided.")
     why += [redeliveries_text(facts, records), _weaker_answers_text(facts), _nobody_read_text(facts, valid)]
-    changes = [explanation.change for _, explanation in explained] + ([unhandled.change] if unhandled.count else [])
+    changes = [explanation.change for _, explanation in explained]
+    changes += [Remedy(dict(unhandled.change))] if unhandled.count else []
     changes += [change] if is_broken and (change := advice_for_transactions(facts)) else []
     advice, edits = _advice(facts.history.meta, changes, folder)
     causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
@@ -201,17 +204,17 @@ def _has_stalled_group(records: Sequence[Record]) -> bool:
     )  # fmt: skip
 
 
-def _advice(
-    meta: Meta, changes: Sequence[Mapping[str, str]], folder: Path | None
-) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def _advice(meta: Meta, changes: Sequence[Remedy], folder: Path | None) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the command that would have avoided all losses, and the edits of the user's files that it needs; nothing
     if some loss has no known setting."""
     if not changes or not all(changes):
         return (), ()
     edits = meta.claims.edits
-    change = {key: value for one in changes for key, value in one.items()}
-    command = command_with(meta, {key: value for key, value in change.items() if key not in edits}, folder)
-    return () if command is None else (command,), tuple(dict.fromkeys(edits[key] for key in change if key in edits))
+    change = combined(changes)
+    by_option = {key: value for key, value in change.settings.items() if key not in edits}
+    needed_edits = dict.fromkeys(edits[key] for key in change.settings if key in edits)
+    command = command_with(meta, replace(change, settings=by_option), folder)
+    return () if command is None else (command,), tuple(needed_edits)
 
 
 def _loss_texts(meta: Meta, losses: Sequence[tuple[Loss, LossExplanation]]) -> list[str]:
@@ -304,8 +307,8 @@ def _weaker_answers_text(facts: Facts) -> str:
     return f"{count:,} more {stored_verb} stored with {answer}, which promises nothing; {fate_text}."
 
 
-def command_with(meta: Meta, change: Mapping[str, str], folder: Path | None) -> str | None:
-    """Return the command that repeats a run with its seed and with changed properties.
+def command_with(meta: Meta, change: Remedy, folder: Path | None) -> str | None:
+    """Return the command that repeats a run with its seed and with a remedy.
 
     If the history does not have the original command, or has it without its passwords, the result runs the plan in
     `folder`; without a plan it is None.
@@ -321,13 +324,12 @@ def command_with(meta: Meta, change: Mapping[str, str], folder: Path | None) -> 
         command, seed = ["lab", "run", *["--sudo"] * ("--sudo" in typed_words), str(folder.resolve() / "plan.toml")], []
     else:
         return None
-    options = [(key, value) if key.startswith("--") else ("--set", f"{key}={value}") for key, value in change.items()]
-    return shlex.join([*command, *(word for option in options for word in option), *seed])
+    return shlex.join([*command, *change.arguments(), *seed])
 
 
-def _application_command(words: Sequence[str], change: Mapping[str, str]) -> str | None:
+def _application_command(words: Sequence[str], change: Remedy) -> str | None:
     """Return the command that repeats a test or `lab try` with changed properties; None for any other program."""
-    settings = [f"{key}={value}" for key, value in change.items()]
+    settings = [f"{key}={value}" for key, value in change.settings.items()]
     if words and words[0] == "pytest":
         return shlex.join([*words, *(word for setting in settings for word in ("--brokerlab-set", setting))])
     if list(words[:2]) != ["lab", "try"]:
@@ -344,12 +346,12 @@ def _split_command(command: str) -> list[str]:
         return []
 
 
-def _without_settings(words: Sequence[str], change: Mapping[str, str]) -> Iterator[str]:
+def _without_settings(words: Sequence[str], change: Remedy) -> Iterator[str]:
     """Yield the words of a command without the options in `change`, and without `--set` for its properties."""
     remaining = iter(words)
     for word in remaining:
         option, equals, setting = word.partition("=")
-        if option.startswith("--") and option in change:
+        if option in change.options():
             if not equals:
                 next(remaining, "")
             continue
@@ -357,5 +359,5 @@ def _without_settings(words: Sequence[str], change: Mapping[str, str]) -> Iterat
             yield word
             continue
         setting = setting if equals else next(remaining, "")
-        if setting.partition("=")[0].strip() not in change:
+        if setting.partition("=")[0].strip() not in change.settings:
             yield from ("--set", setting)

@@ -62,6 +62,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.serving_conditions import surely_down
 from checkers.facts.transactions import transactions_of
 from checkers.history.meta import APPLICATION, GroupMeta
+from checkers.remedy import Remedy, combined
 from checkers.summary import TOPIC_GONE
 
 UNKNOWN: Final = "unknown"
@@ -149,7 +150,7 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
         return None  # later messages had reached the next leader before it was separated
     if loss.is_anonymous:
         if weaknesses.to_sync and faults_in_reach(facts, loss, [Effect.LOSES_UNSYNCED], [next_leader.node]):
-            change = {}  # more copies alone may not have kept them
+            change = Remedy()  # more copies alone may not have kept them
         if absence is None or (absence.how == "behind" and until < loss.first_ack):
             story = f"{sent_text(loss)}, and {takeover_text(next_leader)} without {pronoun(loss)}."
             faults = (fault,) if fault is not None and fault.inject_begin <= next_leader.since else ()
@@ -254,7 +255,7 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     else:
         cuts = _cuts_of_all_copies(facts, loss, group, weaknesses.to_copy)
         if cuts and change and weaknesses.to_copy is not None:  # or the next leader may lack them, although synced
-            change = {**weaknesses.to_copy.change, **change}
+            change = combined([weaknesses.to_copy.change, change])
         fault = fatal_fault(facts, loss, LOSES_DATA)
         if not cuts and fault is not None and not destroys_disk(fault) and led_again(facts, loss, fault):
             cuts, afterword = [fault], (f"{loss.holder} led again without {pronoun(loss)}, before any other replica.",)
@@ -331,13 +332,13 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     proven = (window for window in facts.windows if window.injected.holds and window.inject_begin <= loss.gone_by)
     replicas = [node for one in meta.groups.values() for node in one.nodes]
     later = [window for window in proven if window.inject_end >= loss.first_ack and window.touches(replicas)]
-    change: dict[str, str] = {}
+    change = Remedy()
     sentences = []
     faults = []
     weaknesses, answer = responsible_settings(meta, group), capitalized(meta.words.an_acknowledgement)
     takeover = next((window for window in later if window.has(Effect.LOSES_STORE, Effect.PROMOTES)), None)
     if (setting := weaknesses.to_copy) is not None and takeover is not None:
-        change |= setting.change
+        change = combined([change, setting.change])
         faults.append(takeover)
         at_most = "at most " if meta.programs_wait_for else ""
         sentences.append(
@@ -346,7 +347,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
         )
     power = next((window for window in later if window.has(Effect.LOSES_UNSYNCED)), None)
     if (setting := weaknesses.to_sync) is not None and power is not None:
-        change |= setting.change
+        change = combined([change, setting.change])
         faults.append(power)
         sentences.append(
             f"{answer} did not wait for the disk{setting.because}, which allows a loss by "

@@ -119,4 +119,4 @@ def _joined(facts: Facts, parts: Sequence[tuple[Loss, LossExplanation]]) -> list
 
 
 def _gist(explanation: LossExplanation) -> tuple[object, ...]:
-    return explanation.cause, *(fault.id for fault in explanation.faults), *explanation.change.items()
+    return explanation.cause, *(fault.id for fault in explanation.faults), *explanation.change.arguments()

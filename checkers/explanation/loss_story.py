@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from checkers.explanation.loss_evidence import Loss
 from checkers.facts.fault_windows import Window
+from checkers.remedy import Remedy
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,7 +16,7 @@ class LossExplanation:
 
     cause: str
     story: tuple[str, ...]
-    change: Mapping[str, str] = field(default_factory=dict)
+    change: Remedy = field(default_factory=Remedy)
     faults: tuple[Window, ...] = ()
     reason: str = ""
     afterword: tuple[str, ...] = ()

@@ -31,7 +31,7 @@ def causes_of_lost(facts: Facts) -> list[MessageCause]:
             values[sends.value[row]],
             explanation.cause,
             blame.faults if blame.is_proven else (),
-            explanation.change,
+            explanation.change.to_table(),
         )
         for loss, explanation in explained_losses(facts)
         for row, blame in zip(loss.rows.tolist(), blames(facts, loss.rows), strict=True)

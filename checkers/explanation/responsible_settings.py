@@ -6,13 +6,12 @@ It follows from the remedies in the system's claims.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from checkers.claims import Remedy
 from checkers.explanation.formatting import joined
 from checkers.history.meta import GroupMeta, Meta
+from checkers.remedy import Remedy
 
 UNLIMITED: Final = str(2**63 - 1)  # how Java's servers write "never"
 
@@ -27,7 +26,7 @@ class Weakness:
 
     copies: int
     because: str
-    change: Mapping[str, str] = field(default_factory=dict)
+    change: Remedy = field(default_factory=Remedy)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,15 +61,17 @@ def _successor_may_lack(group: GroupMeta, to_copy: Weakness) -> bool:
 def _weakness(meta: Meta, group: GroupMeta, remedy: Remedy | None) -> Weakness | None:
     if remedy is None:
         return None
-    because, change = (remedy.because, remedy.settings) if remedy.because else missing_settings(meta, remedy.settings)
-    return Weakness(remedy.copies or group.copies, because, change)
+    because, change = (remedy.because, remedy.settings) if remedy.because else missing_settings(meta, remedy)
+    return Weakness(
+        remedy.copies or group.copies, because, Remedy(change, version=remedy.version, client=remedy.client)
+    )
 
 
-def missing_settings(meta: Meta, advice: Mapping[str, str]) -> tuple[str, dict[str, str]]:
+def missing_settings(meta: Meta, advice: Remedy) -> tuple[str, dict[str, str]]:
     """Return the end of a sentence that names the values which the run had instead of the advised ones, and the advised
     settings that it did not have."""
     settings = meta.settings or {}
-    change = {key: value for key, value in advice.items() if settings.get(key) != value}
+    change = {key: value for key, value in advice.settings.items() if settings.get(key) != value}
     present = {key: settings[key] for key in change if key in settings}
     values = [
         f"{key} is unlimited" if text == UNLIMITED else f"{key}={shlex.quote(text)}" for key, text in present.items()

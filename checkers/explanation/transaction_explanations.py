@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from checkers.explanation.formatting import many
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
+from checkers.remedy import Remedy
 from checkers.verdict import Record, Validity
 
 
@@ -26,12 +27,12 @@ def has_only_delays(facts: Facts) -> bool:
     )
 
 
-def advice_for_transactions(facts: Facts) -> Mapping[str, str]:
+def advice_for_transactions(facts: Facts) -> Remedy:
     """Return what the system advises against late requests; nothing if none can have arrived late, or if another
     fault or a planted flaw may have broken the transactions."""
     meta = facts.history.meta
     may_be_late = _given_up_count(facts) or _has_cut_with_linux_tcp(facts)
-    return meta.claims.to_be_atomic if may_be_late and has_only_delays(facts) and not meta.flaws else {}
+    return meta.claims.to_be_atomic if may_be_late and has_only_delays(facts) and not meta.flaws else Remedy()
 
 
 def late_requests_text(facts: Facts, records: Sequence[Record]) -> str:

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.claims import Abilities, Claims
+from checkers.claims import Abilities, Claims, with_typed_remedies
 from checkers.history.older_claims import Declared, Described, as_declared, translated
 from checkers.words import Words
 
@@ -333,7 +333,10 @@ def parse_meta(value: Any) -> Meta:
     if isinstance(value, dict):
         value = {**value, "unheld": [name for name, demand in UNHELD.items() if value.get(name) == demand]}
     try:
-        meta = msgspec.convert(translated(value) if is_older else value, Meta)
+        value = translated(value) if is_older else value
+        if isinstance(value, dict) and isinstance(value["claims"], dict):
+            value = value | {"claims": with_typed_remedies(value["claims"])}
+        meta = msgspec.convert(value, Meta)
     except msgspec.ValidationError as error:
         raise MetaError(f"the meta event is not of format 1: {error}") from error
     if meta.format != 1:

@@ -98,7 +98,7 @@ def translated(value: dict[str, Any]) -> dict[str, Any]:
         modes = ", ".join(_ABILITIES_BY_MODE)
         guess = f"there is no mode {meta.mode}, so nobody knows which checks it needs; there are {modes}"
         value["why_claims_are_guessed"] = guess
-    return value | {"claims": msgspec.to_builtins(claims)}
+    return value | {"claims": claims.to_json()}
 
 
 def as_declared(claims: Claims) -> Declared | None:
@@ -106,7 +106,8 @@ def as_declared(claims: Claims) -> Declared | None:
     if not claims.by:
         return None
     fields = {name: getattr(claims, name) for name in Declared.__struct_fields__ if hasattr(claims, name)}
-    fields |= {name: (getattr(claims, name) or Remedy()).settings for name in ("to_sync", "to_copy")}
+    for name in ("to_sync", "to_copy", "to_acknowledge_late", "to_keep_progress"):
+        fields[name] = (getattr(claims, name) or Remedy()).to_table()
     fields |= {name: getattr(claims.abilities, name) for name in ("reads_committed", "has_positions")}
     return Declared(**fields)
 
@@ -132,8 +133,8 @@ def _of_system_file(meta: _OlderMeta, declared: Declared, group: _OlderGroup) ->
         to_copy_after_promotion=Remedy(declared.to_copy),
         to_sync=Remedy(declared.to_sync),
         to_write=Remedy(declared.to_sync),
-        to_acknowledge_late=declared.to_acknowledge_late,
-        to_keep_progress=declared.to_keep_progress,
+        to_acknowledge_late=Remedy(declared.to_acknowledge_late),
+        to_keep_progress=Remedy(declared.to_keep_progress),
         edits=declared.edits,
         caveats=declared.caveats,
     )

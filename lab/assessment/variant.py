@@ -147,7 +147,7 @@ def users_variant(
             "is lost, your loss is as large as your backlog. They work on what they have fetched while the cluster is "
             "down, so faster consumers may stand still some seconds longer."
         )
-    if from_start := variant.lacking(variant.claims.to_keep_progress):
+    if from_start := variant.lacking(variant.claims.to_keep_progress.settings):
         tables = _with_settings(tables, from_start)
         settings = ", ".join(f"{key}={value}" for key, value in from_start.items())
         assumed.append(

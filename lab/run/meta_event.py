@@ -35,7 +35,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         "run": run,
         "workload": plan.load.workload,
         "system": declaration.name,
-        "claims": msgspec.to_builtins(claims),
+        "claims": claims.to_json(),
         "words": dataclasses.asdict(declaration.words),
         "seed": seed,
         **({} if plan.cluster.tcp == FAST_HEAL else {"tcp": plan.cluster.tcp}),

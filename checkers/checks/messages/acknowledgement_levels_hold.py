@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from checkers.claims import Claims, Remedy
+from checkers.claims import Claims
 from checkers.explanation.loss_faults import blames, causing_faults
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, TAKES_STORE, Effect
@@ -60,7 +60,8 @@ def level_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claim
         return "nothing"
     outlives = "kills, pauses, partitions" if level.flushed or in_page_cache else "pauses and partitions"
     outlives += " and power loss" if level.flushed else ""
-    unsynced = (claims.to_sync or Remedy()).because if in_page_cache else ", and a kill may do the same harm"
+    because = "" if claims.to_sync is None else claims.to_sync.because
+    unsynced = because if in_page_cache else ", and a kill may do the same harm"
     if level.kind == LOCAL:
         if meta.unclean:
             return "nothing: unclean elections are allowed"

@@ -11,6 +11,7 @@ from typing import Final
 
 from checkers.claims import Claims
 from checkers.explanation.formatting import joined
+from checkers.remedy import Remedy, combined
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
 from lab.assessment.trials.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of
@@ -50,7 +51,7 @@ class AdviceSearch:
         self._users = users
         self._outcome = outcome
         self._trials: list[Trial] = []
-        self._blamed = users.lacking(_settings_of_causes(outcome))
+        self._blamed = users.lacking(_remedy_of_causes(outcome).settings)
         self._remedies = {**self._blamed, **self._all_remedies()}
         self._promising = self._fewest_promising()
 
@@ -129,7 +130,7 @@ class AdviceSearch:
             yield {key: goal[key] for key in first[:1]}
         yield goal
         for trial in self._trials:
-            yield {**goal, **trial.changes, **self._users.lacking(_settings_of_causes(trial.outcome))}
+            yield {**goal, **trial.changes, **self._users.lacking(_remedy_of_causes(trial.outcome).settings)}
         if not self._blamed and not self.event.is_promised(self._users.claims):
             yield self._remedies
 
@@ -144,7 +145,7 @@ class AdviceSearch:
         remedies: dict[str, str] = {}
         variant: Variant | None = self._users
         for _ in range(REMEDY_ROUNDS):
-            if variant is None or not (further := variant.lacking(_remedies_of(variant.claims))):
+            if variant is None or not (further := variant.lacking(_remedy_of_claims(variant.claims).settings)):
                 break
             remedies |= further
             variant = self._variant(remedies)
@@ -167,15 +168,13 @@ class AdviceSearch:
         return kept
 
 
-def _settings_of_causes(outcome: Outcome) -> dict[str, str]:
-    """Return the settings that the run blames, those of the largest loss first."""
-    causes = sorted(outcome.causes, key=lambda cause: -cause.messages)
-    return {key: value for cause in causes for key, value in cause.settings.items()}
+def _remedy_of_causes(outcome: Outcome) -> Remedy:
+    """Return what the run advises, with the settings against the largest loss first."""
+    return combined(cause.remedy for cause in sorted(outcome.causes, key=lambda cause: -cause.messages))
 
 
-def _remedies_of(claims: Claims) -> dict[str, str]:
-    of_brokers = (remedy.settings for remedy in (claims.to_copy, claims.to_write, claims.to_sync) if remedy)
-    return {key: value for settings in (*of_brokers, claims.to_acknowledge_late) for key, value in settings.items()}
+def _remedy_of_claims(claims: Claims) -> Remedy:
+    return combined(filter(None, (claims.to_copy, claims.to_write, claims.to_sync, claims.to_acknowledge_late)))
 
 
 def _listed(changes: Changes) -> str:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import msgspec
 
+from checkers.explanation.formatting import sentence
 from checkers.safe_files import replace_file
 from lab.assessment.rendering import phrases
 from lab.assessment.result import Assessment, Row
@@ -61,7 +62,7 @@ def _cells(rows: Iterable[Row]) -> dict[str, Cell]:
 def _cell(row: Row) -> Cell:
     shown = phrases.shown_row(row)
     *_, producers_down, consumers_down = shown.figures
-    reason, operator = phrases.sentence(row.reason), phrases.sentence(row.operator)
+    reason, operator = sentence(row.reason), sentence(row.operator)
     return Cell(row.title, shown.headline, row.lost or 0, producers_down, consumers_down, reason, operator)
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final, Protocol
 
+from checkers.remedy import Remedy as Remedy
 from lab.container_spec import Container
 from lab.systems.words import Words as Words
 
@@ -175,8 +176,9 @@ class Promise:
     """Advised after a loss if a node has reported `Status.evictions`."""
     atomic: bool = True
     """False if a transaction whose outcome is unknown may be stored in part. That is then noted, and no violation."""
-    to_be_atomic: Mapping[str, str] = field(default_factory=dict)
-    """Advised if a transaction was broken although only the network had faults."""
+    to_be_atomic: Mapping[str, str] | Remedy = field(default_factory=dict)
+    """Advised if a transaction was broken although only the network had faults. If settings are not enough, give
+    ``Remedy(settings, version="4.1.0", client="java")``, of which each part is optional."""
     election_s: float | None = None
     """How long a failover may take with these settings, if that is not the system's attribute ``election_s``."""
     operated_faults: Mapping[str, str] = field(default_factory=dict)

@@ -36,7 +36,7 @@ def claims_of(
     replicas = replicas or announced
     has_leaders = file.has_leaders if has_leaders is None else has_leaders
     successor = _successor(file, promise, replicas) if has_leaders else "leaderless"
-    to_copy, to_sync = Remedy(_texts(promise.to_copy)), Remedy(_texts(promise.to_sync))
+    to_copy, to_sync = _remedy(promise.to_copy), _remedy(promise.to_sync)
     consumes = plan.load.consumes
     return Claims(
         by=file.name,
@@ -58,7 +58,7 @@ def claims_of(
         restarted_need_leader=promise.restarted_need_leader,
         resends=file.resends if promise.resends is None else promise.resends,
         transactions="atomic" if promise.atomic else "not-atomic",
-        to_be_atomic=_texts(promise.to_be_atomic) if plan.load.workload in TRANSACTIONAL else {},
+        to_be_atomic=_remedy(promise.to_be_atomic) if plan.load.workload in TRANSACTIONAL else Remedy(),
         replication_port=promise.replication_port,
         lag_s=promise.lag_s,
         vendor_advice=_texts(promise.vendor_advice),
@@ -72,9 +72,9 @@ def claims_of(
         to_copy_after_promotion=to_copy,
         to_sync=to_sync,
         to_write=to_sync,
-        to_acknowledge_late=_texts(promise.to_acknowledge_late) if consumes else {},
-        to_keep_progress=_texts(promise.to_keep_progress) if consumes else {},
-        to_stop_eviction=_texts(promise.to_stop_eviction),
+        to_acknowledge_late=_remedy(promise.to_acknowledge_late) if consumes else Remedy(),
+        to_keep_progress=_remedy(promise.to_keep_progress) if consumes else Remedy(),
+        to_stop_eviction=_remedy(promise.to_stop_eviction),
         untried_faults={**_texts(promise.untried_faults), **refused},
         operated_faults=_texts(promise.operated_faults),
         caveats=_caveats(file, plan, announced, replicas),
@@ -105,3 +105,8 @@ def _caveats(file: SystemFile, plan: Plan, announced: int, replicas: int) -> lis
 
 def _texts(table: Mapping[str, object]) -> dict[str, str]:
     return {key: str(value) for key, value in table.items()}
+
+
+def _remedy(advice: Remedy | Mapping[str, object]) -> Remedy:
+    """Return the advice of a promise with texts as its values, as a history needs them."""
+    return Remedy.from_table(advice.to_table() if isinstance(advice, Remedy) else advice)

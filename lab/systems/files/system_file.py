@@ -14,6 +14,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, TypeVar
 
+from checkers.remedy import Remedy
 from checkers.report.escaping import visible_line
 from checkers.report.passwords import masked_text, secrets_in
 from lab.errors import LabError, PlanError, SetupError
@@ -82,7 +83,6 @@ LATER_NAMES: Final = (
 SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}
 LATER_SWITCHES: Final = ("partitioned", "leaders", "other_settings")
 """A file for an earlier release may have a table, a list or a method under these names."""
-TABLES: Final = ("untried_faults", "to_be_atomic")  # members of a promise
 DURATION_MAX_S: Final = 86_400
 NODES_MAX: Final = 64
 ROLE_NAME: Final = re.compile(r"(?=.{1,20}$)(?!(?:site|client|monitor|isolate)-)[a-z][a-z0-9]*(?:[-_][a-z][a-z0-9]*)*")
@@ -274,8 +274,13 @@ class SystemFile:
             type(promise.replicas) is not int or not promise.copies <= promise.replicas <= nodes
         ):
             raise PlanError(f"{place} says replicas={short(promise.replicas)}; {promise.copies} to {nodes} is expected")
-        if name := next((name for name in TABLES if not isinstance(getattr(promise, name), Mapping)), ""):
-            raise PlanError(f"{place} says {name}={short(getattr(promise, name))}; a table is expected")
+        to_be_atomic = promise.to_be_atomic
+        tables = {
+            "untried_faults": promise.untried_faults,
+            "to_be_atomic": to_be_atomic.settings if isinstance(to_be_atomic, Remedy) else to_be_atomic,
+        }
+        if name := next((name for name, table in tables.items() if not isinstance(table, Mapping)), ""):
+            raise PlanError(f"{place} says {name}={short(tables[name])}; a table is expected")
         for name in (
             "synced",
             "reads_committed",

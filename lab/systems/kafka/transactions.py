@@ -6,7 +6,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from lab.systems.files.api import Settings
+from lab.systems.files.api import Remedy, Settings
 from lab.systems.versions import version_numbers
 
 ANSWER_S = 60.0
@@ -83,11 +83,10 @@ def is_transactional(settings: Settings) -> bool:
     return settings.workload in ("transactions", "pipeline")
 
 
-def to_be_atomic(settings: Settings) -> dict[str, str]:
+def to_be_atomic(settings: Settings) -> Remedy:
     """Return what keeps a late EndTxn from ending a later transaction: a new epoch for each (KIP-890).
 
     That needs servers and a Java client from 4.0 on. librdkafka lacks it, and no setting of a server helps.
     """
     has_new_epochs = version_numbers(settings.version or "4.1") >= (4, 0)
-    release = {} if has_new_epochs else {"--version": "4.1.0"}
-    return release | ({} if settings.library == "java" else {"--client": "java"})
+    return Remedy(version="" if has_new_epochs else "4.1.0", client="" if settings.library == "java" else "java")

@@ -1,6 +1,5 @@
 """The checks judge a run by the claims in its history, whichever system wrote them."""
 
-import msgspec
 import pytest
 
 from checkers.claims import Abilities, Claims, Remedy
@@ -18,7 +17,7 @@ FIRST, SECOND, THIRD = BROKERS[:3]
 
 def claims(**fields):
     usual = {"by": "mine.py", "abilities": ABILITIES, "replicas": 3, "written": True, "successor": "in-sync"}
-    return msgspec.to_builtins(Claims(**usual | fields))
+    return Claims(**usual | fields).to_json()
 
 
 def findings(story, check):
@@ -93,3 +92,13 @@ def test_a_system_without_terms_is_not_asked_for_them():
     assert judge(failover(claims=claims()).history()).record("C8") is None
     with_terms = led(PartitionedStory(claims=claims()), FIRST, 1, (1, 2)).end()
     assert judge(with_terms.history()).record("C8").valid is Validity.VALID
+
+
+def test_remedies_keep_their_released_form_in_a_history():
+    late, atomic = Remedy({"version": "2"}), Remedy({"fencing": "on"}, version="4.1.0", client="java")
+    stored = claims(to_acknowledge_late=late, to_be_atomic=atomic, to_sync=Remedy({"sync": "true"}))
+    assert stored["to_be_atomic"] == {"fencing": "on", "--version": "4.1.0", "--client": "java"}
+    assert (stored["to_keep_progress"], stored["to_sync"]) == ({}, {"settings": {"sync": "true"}})
+    meta = parse_meta({"claims": stored})
+    assert (meta.claims.to_acknowledge_late, meta.claims.to_be_atomic) == (late, atomic)
+    assert meta.declared.to_acknowledge_late == stored["to_acknowledge_late"] == {"version": "2"}

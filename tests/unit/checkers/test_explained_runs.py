@@ -15,6 +15,7 @@ from checkers.facts.facts import gather
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.history.meta import Meta, Started
 from checkers.judgement import judge
+from checkers.remedy import Remedy
 from lab.commands.cli import main
 from tests.unit.checkers.raft import RaftStory
 from tests.unit.checkers.story import MS, NODES, QUEUE, Story
@@ -95,10 +96,10 @@ SYNC = {"brokerRole": "SYNC_MASTER"}
 def test_advice_repeats_what_was_typed(typed: str, seed: int | None, advised: str | None, tmp_path: Path) -> None:
     """With the settings changed; where nothing useful was typed it runs the stored plan, if there is one."""
     meta = Meta(seed=seed, started=Started(command=typed))
-    assert command_with(meta, SYNC, None) == advised
-    assert command_with(meta, SYNC, tmp_path) == advised
+    assert command_with(meta, Remedy(SYNC), None) == advised
+    assert command_with(meta, Remedy(SYNC), tmp_path) == advised
     folder = tmp_path / "a run"
     folder.mkdir()
     (folder / "plan.toml").touch()
     stored = shlex.join(["lab", "run", str(folder / "plan.toml"), "--set", "brokerRole=SYNC_MASTER"])
-    assert command_with(meta, SYNC, folder) == (advised or stored)
+    assert command_with(meta, Remedy(SYNC), folder) == (advised or stored)

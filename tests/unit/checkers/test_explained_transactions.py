@@ -5,6 +5,7 @@ import pytest
 from checkers.explanation.explain_verdict import command_with
 from checkers.history.meta import Meta, Started
 from checkers.judgement import judge
+from checkers.remedy import Remedy
 from tests.unit.checkers.story import NODES
 from tests.unit.checkers.test_whole_transactions import Transactions
 
@@ -51,5 +52,5 @@ def test_a_torn_transaction_is_the_cause_of_its_lost_message():
 @pytest.mark.parametrize("typed", ["--client python --version=3.9.1", "--version 3.9.1", ""])
 def test_an_advised_option_replaces_the_typed_one(typed):
     meta = Meta(started=Started(command=f"lab run {typed} mine.toml"))
-    advised = command_with(meta, {"--version": "4.1.0", "--client": "java"}, None)
+    advised = command_with(meta, Remedy(version="4.1.0", client="java"), None)
     assert advised == "lab run mine.toml --version 4.1.0 --client java"

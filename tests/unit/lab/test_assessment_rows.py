@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.claims import Claims
+from checkers.remedy import Remedy
 from checkers.summary import Cause
 from lab.assessment.events import EVENTS, OPERATOR, Target
 from lab.assessment.rendering.phrases import shown_row
@@ -164,7 +165,7 @@ def test_a_failed_check_without_a_loss_says_what_is_damaged():
 
 @pytest.mark.parametrize(("early", "verdict"), [({"auto_ack": "false"}, "unknown"), ({}, "valid")])
 def test_luck_does_not_count_where_delivery_empties_the_queue(early, verdict):
-    claims = Claims(consuming_removes=True, to_acknowledge_late=early)
+    claims = Claims(consuming_removes=True, to_acknowledge_late=Remedy(early))
     outcome = replace(SURVIVED, examined={"faults": {"leader": FAULT}})
     assert row_of(EVENT["destroy-leader"], claims, outcome, "", None).verdict == verdict
 

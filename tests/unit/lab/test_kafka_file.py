@@ -8,6 +8,7 @@ from unittest import mock
 import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
+from checkers.remedy import Remedy
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
@@ -239,7 +240,11 @@ def test_a_replica_shows_only_committed_transactions():
 
 @pytest.mark.parametrize(
     ("version", "client", "advice"),
-    [("4.1.0", "python", {"--client": "java"}), ("4.1.0", "java", {}), ("3.9.1", "java", {"--version": "4.1.0"})],
+    [
+        ("4.1.0", "python", Remedy(client="java")),
+        ("4.1.0", "java", Remedy()),
+        ("3.9.1", "java", Remedy(version="4.1.0")),
+    ],
 )
 def test_the_advice_against_late_commits_is_servers_and_a_java_client_from_4_on(version, client, advice):
     settings = Settings()
