@@ -15,31 +15,11 @@ LOW_PRIORITY := nice -n 19
 ALL_PARTS := --no-print-directory --jobs=3 --output-sync=target test-clusters lint test-others
 # writing mypy's cache takes a third of its time, so only `make lint` makes one
 ALL_PARTS += $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
-# What README promises and `make test` has no time for, with one real run each.
-# a valid run of another system, and one of Kafka
-HEADLINES := tests/live/test_other_systems.py::test_nats_keeps_them_if_it_syncs
-HEADLINES += 'tests/live/test_kafka.py::test_safe_settings_are_valid[kafka-kill]'
-# an assessment of NATS
-HEADLINES += tests/live/test_assess.py::test_nats_survives_a_killed_leader_and_loses_messages_without_power
-# load over gRPC
-HEADLINES += 'tests/live/test_grpc_runs.py::test_promises_hold_while_the_leader_and_a_proxy_are_killed[transactions]'
-# Apache RocketMQ 5.3.3
-HEADLINES += tests/interop/test_lab_run.py::test_5_3_names_the_promise_of_a_stock_sync_master
-# the partition matrix
-HEADLINES += 'tests/live/test_partition_matrix.py::test_only_an_asynchronous_master_loses_in_a_failover[real]'
-# a search finds a loss by itself
-HEADLINES += 'tests/live/test_other_systems.py::test_a_search_finds_that_a_broker_does_not_sync_as_its_file_promises[False]'
-# synced data survives a power cut
-HEADLINES += 'tests/live/test_power_loss.py::test_what_was_synced_outlives_the_power[synced]'
-# a user's Go program under lab try, red and green
-HEADLINES += tests/live/test_frameworks.py
-# a compose file, with a power cut
-HEADLINES += tests/live/test_compose_runs.py::test_a_power_cut_shows_unsynced_messages_and_the_users_things_are_safe
 
 .PHONY: model test-headlines coverage docs pins help tools bytecode install demo test test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
 
 tools:
 	@sh bin/setup tools
@@ -71,7 +51,7 @@ test-others: bytecode
 	$(LOW_PRIORITY) env $(PYTEST) -n 4 $(OTHERS)
 
 test-headlines: tools ## one real run each of NATS, Kafka, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut
-	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 $(HEADLINES)
+	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m headline $(CLUSTERS)
 
 coverage: tools ## the lines and branches that the tests without clusters reach, in build/coverage/index.html; TESTS=… picks others
 	$(BIN)/coverage erase
@@ -93,26 +73,9 @@ test-partition: tools ## tests of partitions, then a run for each shape and conf
 test-interop: install ## Apache RocketMQ's own clients on our cluster, and our client on Apache's brokers (needs Java, Maven)
 	BROKERLAB_THOROUGH=1 $(PYTEST) -m interop
 
-rocketmq: ## bring a release of Apache RocketMQ into the cache: make rocketmq VERSION=5.3.3 (needs Java, Maven)
-	@test -n "$(VERSION)" || { echo "name a version: make rocketmq VERSION=5.3.3" >&2; exit 2; }
+kafka nats rabbitmq rocketmq valkey: ## bring that server and its client library into the cache; VERSION=… picks one, `lab fetch --help` says what it needs
 	@sh bin/setup run
-	$(BIN)/lab fetch rocketmq "$(VERSION)" $(if $(PART),--part $(PART))
-
-nats: ## bring a NATS server and its client library into the cache: make nats VERSION=2.12.1 (needs Go)
-	@sh bin/setup run
-	$(BIN)/lab fetch nats "$(VERSION)"
-
-valkey: ## bring Valkey and its client library into the cache: make valkey VERSION=9.1.0 (needs micromamba or conda)
-	@sh bin/setup run
-	$(BIN)/lab fetch valkey "$(VERSION)"
-
-kafka: ## bring Apache Kafka and its client library into the cache: make kafka VERSION=4.1.0 (needs Java 17, Maven)
-	@sh bin/setup run
-	$(BIN)/lab fetch kafka "$(VERSION)"
-
-rabbitmq: ## bring RabbitMQ and its client library into the cache: make rabbitmq VERSION=3.10.8 (from apt, or with micromamba or conda)
-	@sh bin/setup run
-	$(BIN)/lab fetch rabbitmq "$(VERSION)"
+	$(BIN)/lab fetch $@ $(VERSION) $(if $(PART),--part $(PART))
 
 model: tools ## compare the lab's answers with the record of a model broker; SEEDS=10000 FIRST=300, or SEED=7 to show one
 	$(BIN)/python -m tests.model $(addprefix --seeds=,$(SEEDS)) $(addprefix --first=,$(FIRST)) $(addprefix --seed=,$(SEED))

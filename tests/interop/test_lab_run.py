@@ -46,6 +46,7 @@ def test_4_9_with_a_slave_is_judged_and_its_replicas_agree(tmp_path: Path) -> No
 
 
 @pytest.mark.thorough
+@pytest.mark.headline
 def test_5_3_names_the_promise_of_a_stock_sync_master(tmp_path: Path) -> None:
     """It waits for nobody, and the verdict says so."""
     release_or_skip("5.3.3", "server")

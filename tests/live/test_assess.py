@@ -44,6 +44,7 @@ def test_a_system_file_loses_unsynced_messages_and_the_advice_names_its_line(tmp
 
 
 @pytest.mark.thorough
+@pytest.mark.headline
 def test_nats_survives_a_killed_leader_and_loses_messages_without_power(tmp_path):
     server_or_skip("nats", "2.12.1")
     options = ("--system", "nats", "--version", "2.12.1", "--only", "kill-leader,power-all", "--no-advice")

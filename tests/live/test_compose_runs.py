@@ -70,6 +70,7 @@ def run(shop, *edit):
     return lab(shop.parent / "runs", "run", str(shop / "plan.toml"), "--system", str(file))
 
 
+@pytest.mark.headline
 def test_a_power_cut_shows_unsynced_messages_and_the_users_things_are_safe(shop):
     judged = run(shop)
     assert judged.code == 1, str(judged)

@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.live, pytest.mark.thorough]
 EXAMPLE = ROOT / "examples" / "frameworks" / "nats-go"
 
 
+@pytest.mark.headline
 def test_a_go_program_loses_orders_with_core_nats_and_none_with_jetstream(tmp_path):
     """It creates its stream itself, with one replica, so nobody stores what it publishes while that server is down."""
     server_or_skip("nats")

@@ -18,7 +18,9 @@ EXAMPLE = ROOT / "examples" / "payment-service"
 SOON_ASKED = {"transactionTimeOut": 2000, "transactionCheckInterval": 1000}
 
 
-@pytest.mark.parametrize("workload", ["transactions", "timers", "ordered", "queue"])
+@pytest.mark.parametrize(
+    "workload", [pytest.param("transactions", marks=pytest.mark.headline), "timers", "ordered", "queue"]
+)
 def test_promises_hold_while_the_leader_and_a_proxy_are_killed(workload, tmp_path):
     judged = lab(tmp_path, "run", "transactions", "--workload", workload)
     assert judged.code == 0, str(judged)

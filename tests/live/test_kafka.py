@@ -38,7 +38,7 @@ producer.flush(60)
 """
 
 
-@pytest.mark.parametrize("plan", ["kafka-kill", "kafka-roles"])
+@pytest.mark.parametrize("plan", [pytest.param("kafka-kill", marks=pytest.mark.headline), "kafka-roles"])
 def test_safe_settings_are_valid(plan, tmp_path):
     server_or_skip("kafka", "4.1.0")
     judged = lab(tmp_path, "run", plan)

@@ -59,7 +59,7 @@ def test_the_first_system_file_is_valid_after_a_power_cut_and_is_read_under_load
 
 @thorough
 @cuts_power
-@pytest.mark.parametrize("syncs", ["sync", "False"])
+@pytest.mark.parametrize("syncs", ["sync", pytest.param("False", marks=pytest.mark.headline)])
 def test_a_search_finds_that_a_broker_does_not_sync_as_its_file_promises(tmp_path, syncs):
     starter(tmp_path, "if sync or", f"if {syncs} or")
     options = "--replicas 1 --nemesis power:all --time-limit 10s --seeds 1 --repeats 1 --no-shrink --json"
@@ -100,6 +100,7 @@ def test_nats_as_shipped_loses_messages_with_its_power(tmp_path):
 
 @thorough
 @cuts_power
+@pytest.mark.headline
 def test_nats_keeps_them_if_it_syncs(tmp_path):
     server_or_skip("nats", "2.12.1")
     judged = lab(tmp_path, "run", "nats-power", "--set", "sync_interval=always")

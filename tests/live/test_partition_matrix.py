@@ -7,7 +7,6 @@ import pytest
 from lab.batch.suite import Execution
 from lab.batch.suite_cells import State
 from lab.commands.run_and_judge import carry_out
-from tests.live.judged import simulated_and_real
 from tests.partition_matrix import Case, read_matrix
 from tests.partition_matrix_run import MATRIX, Matrix, render_matrix, run_matrix
 
@@ -22,10 +21,16 @@ def matrix_as_expected(cases: list[Case], out: Path, *, simulated: bool) -> Matr
 
 
 @pytest.mark.partition
-@simulated_and_real
-def test_only_an_asynchronous_master_loses_in_a_failover(lab_options: tuple[str, ...], tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "simulated",
+    [
+        pytest.param(True, id="simulated"),
+        pytest.param(False, id="real", marks=[pytest.mark.live, pytest.mark.thorough, pytest.mark.headline]),
+    ],
+)
+def test_only_an_asynchronous_master_loses_in_a_failover(simulated: bool, tmp_path: Path) -> None:
     cases = [case for case in CASES if case.name in FAILOVERS]
-    matrix = matrix_as_expected(cases, tmp_path, simulated=bool(lab_options))
+    matrix = matrix_as_expected(cases, tmp_path, simulated=simulated)
     assert [cell.colour for cell in matrix.table.cells] == ["invalid", "valid", "valid"]
     assert [cut.labels[cut.successor] for cut in matrix.cuts.values()] == ["slave", "slave", "follower"]
 

@@ -14,7 +14,7 @@ SELDOM = ("--set", "flushDiskType=ASYNC_FLUSH", "--set", "flushIntervalCommitLog
 @pytest.mark.parametrize(
     ("options", "code"),
     [
-        thorough((), 0, id="synced"),
+        pytest.param((), 0, id="synced", marks=[pytest.mark.thorough, pytest.mark.headline]),
         pytest.param(SELDOM, 1, id="not-synced"),
         thorough(("--lever-flaw", "no-power-cut"), 3, id="a-lever-that-lies"),
     ],
