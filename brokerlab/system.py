@@ -1,5 +1,6 @@
 """The names that a system file needs to describe a user's own message system (docs/your-system.md)."""
 
+from lab.settings.declared import ByVersion, Declarations, Deviation, Scope, Setting
 from lab.systems.files.api import (
     Client,
     Consumer,
@@ -22,6 +23,28 @@ from lab.systems.files.api import (
 from lab.systems.programs import Habit, ProgramGuide
 
 __all__ = [
-    "Client", "Consumer", "Delivery", "Habit", "Limit", "MessageSystem", "NeverComplete", "NoSuchTopic", "Node",
-    "NotStored", "Program", "ProgramGuide", "Promise", "Remedy", "Role", "Settings", "Status", "Stored", "Words",
-]  # fmt: skip
+    "ByVersion",
+    "Client",
+    "Consumer",
+    "Declarations",
+    "Delivery",
+    "Deviation",
+    "Habit",
+    "Limit",
+    "MessageSystem",
+    "NeverComplete",
+    "NoSuchTopic",
+    "Node",
+    "NotStored",
+    "Program",
+    "ProgramGuide",
+    "Promise",
+    "Remedy",
+    "Role",
+    "Scope",
+    "Setting",
+    "Settings",
+    "Status",
+    "Stored",
+    "Words",
+]

@@ -17,6 +17,7 @@ The packages of the lab, each of which imports only from those below it:
 * `workloads`: what clients do
 * `generator`: the seeded schedules of operations and faults; `monitoring`: watches a running cluster
 * `plans`: the plan format, topologies and durations
+* `settings`: which value a setting of a broker has, and where it comes from; the formats of configuration files
 * `recording`: events, journals and the run's folder
 * `cluster`: hosts, network links, disks and node processes of this machine
 * `version`: the version number and the commit

@@ -6,13 +6,13 @@ from pathlib import Path
 from lab.assessment.result import Advice, Assessment, Candidate, Change, Row
 from lab.assessment.trials.latency_cost import LatencyCost
 from lab.stored.spread import Difference, Spread
-from lab.systems.configuration import Configuration, Origin
+from lab.systems.configuration import Configuration, Location
 
-ACKS = Change("acks", "all", "1", (Origin(Path("conf/application.yml"), 14, "spring.kafka.producer.acks"),))
+ACKS = Change("acks", "all", "1", (Location(Path("conf/application.yml"), 14, "spring.kafka.producer.acks"),))
 FLUSH = Change(
     "log.flush.interval.messages",
     "1",
-    places=(Origin(Path("conf/server.properties"), None, "log.flush.interval.messages"),),
+    places=(Location(Path("conf/server.properties"), None, "log.flush.interval.messages"),),
     vendor="Kafka's manual recommends replication over separate power supplies instead.",
 )
 SAFE = Row(

@@ -11,17 +11,22 @@ from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options, default_tables, parse_properties
 from lab.plans.mistakes import OPTIONS, Source
-from lab.plans.plan import Cluster
+from lab.plans.plan import Cluster, Plan
 from lab.plans.planfile import stands_for_default_plan, tables_text
 from lab.plans.shipped_plans import find_plan
+from lab.plans.spellings import as_meant
 from lab.plans.system_names import names_text
 from lab.plans.toml_reader import read_source
-from lab.systems.configuration import Configuration, Origin
+from lab.settings.assignments import Layer, Origin, Origins, key_of, slots_in
+from lab.settings.declared import Declarations
+from lab.settings.resolved import Resolved
+from lab.settings.sentences import deciding_lines, deviation_sentences, shadowed_sentences
+from lab.systems.configuration import Configuration, Location
+from lab.systems.plan_settings import origins_in
 from lab.systems.registry import product_named
 
 _OF_ONE_RUN: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
 """The keys of a plan that an assessment sets for each event."""
-_SETTING_TABLES: Final = ("broker", "master", "slave", "namesrv", "proxy", "topic", "client")
 
 
 def configuration_of(
@@ -59,6 +64,8 @@ def configuration_of(
 def configuration_text(configuration: Configuration) -> str:
     """Return what --dry-run prints: what was assumed, replaced and left out, and the tables that every event gets."""
     lists = {
+        "Settings that decide": deciding_lines(configuration.settings),
+        "Settings without effect": shadowed_sentences(configuration.settings),
         "Assumed": configuration.assumed,
         "Replaced by the lab's values": configuration.replaced,
         "Left out": configuration.left_out,
@@ -73,10 +80,15 @@ def configuration_text(configuration: Configuration) -> str:
 def _checked(configuration: Configuration) -> Configuration:
     """Raise PlanError for what only the server or its system file can refuse. A missing server is only noted."""
     try:
-        check_tables(configuration.tables, Source(configuration.name, what="files"), may_start=False)
+        check_tables(configuration.tables, _source_of(configuration), may_start=False)
     except SetupError as error:
         return replace(configuration, missing=str(error))
     return configuration
+
+
+def _source_of(configuration: Configuration) -> Source:
+    tables = as_meant(configuration.tables)
+    return Source(configuration.name, tables, what="files", origins=configuration.value_origins)
 
 
 def _of_options(options: RunOptions, name: str, topic: str | None) -> Configuration:
@@ -85,14 +97,15 @@ def _of_options(options: RunOptions, name: str, topic: str | None) -> Configurat
 
 def _of_plan(path: Path, options: RunOptions, topic: str | None) -> Configuration:
     source = read_source(path)
-    origins: dict[str, list[Origin]] = {}
-    for place, line in source.lines.items():
-        if len(place) == 2 and place[0] in _SETTING_TABLES:
-            name = f"{place[0]}.{place[1]}" if place[0] in ("topic", "client") else str(place[1])
-            origins.setdefault(name, []).append(Origin(path, line, str(place[1])))
+    origins: dict[str, list[Location]] = {}
+    value_origins = {slot: Origin(Layer.PLAN, path.name, source.lines.get(slot, 0)) for slot in slots_in(source.tables)}
+    for slot, origin in value_origins.items():
+        origins.setdefault(key_of(slot), []).append(Location(path, origin.line or None, slot[1]))
     has_faults = source.tables.get("fault") or source.tables.get("nemesis")
     left_out = ["The plan's faults: an assessment tries its own events."] if has_faults else []
-    configuration = Configuration(path.stem, source.tables, left_out=left_out, origins=origins)
+    configuration = Configuration(
+        path.stem, source.tables, left_out=left_out, origins=origins, value_origins=value_origins
+    )
     return _completed(configuration, options, source, topic)
 
 
@@ -102,16 +115,32 @@ def _completed(configuration: Configuration, options: RunOptions, source: Source
     assumed = [*_with_version(tables), *configuration.assumed]
     if topic and isinstance(tables.setdefault("load", {}), dict):
         tables["load"]["topic"] = topic
-    cluster = plan_of_tables(tables, source).cluster
+    plan = plan_of_tables(tables, source)
+    cluster = plan.cluster
     given: Mapping[str, Any] = tables.setdefault("cluster", {})
     if product_named(cluster.system).survey is not None:
         assumed.append("The services run as the file says. A first start tells the system, its version and its nodes.")
     elif not {"replicas", "sizes"} & set(given):
         assumed.append(f"{sum(cluster.nodes)} nodes hold the messages, as is the lab's default.")
     tables["cluster"]["system"] = cluster.system  # a path is absolute now
-    overruled = parse_properties(options.settings)
-    origins = {name: places for name, places in configuration.origins.items() if name not in overruled}
-    return replace(configuration, tables=tables, assumed=assumed, origins=origins)
+    value_origins = origins_in(_source_of(configuration), tables)
+    settings = _resolved(plan, value_origins)
+    overruled = {settings.declared.name_of(key) for key in parse_properties(options.settings)}
+    origins = {key: at for key, at in configuration.origins.items() if settings.declared.name_of(key) not in overruled}
+    return replace(
+        configuration,
+        tables=tables,
+        assumed=[*assumed, *deviation_sentences(settings)],
+        origins=origins,
+        value_origins=value_origins,
+        settings=settings,
+    )
+
+
+def _resolved(plan: Plan, origins: Origins) -> Resolved:
+    """Return the values in force, or none for a compose file, whose settings only a start tells."""
+    product = product_named(plan.cluster.system)
+    return Resolved(Declarations()) if product.survey is not None else product.resolved_settings(plan, origins)
 
 
 def _with_version(tables: dict[str, Any]) -> list[str]:

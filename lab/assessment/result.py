@@ -10,7 +10,7 @@ from typing import Any, Final, Literal
 
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
 from lab.stored.spread import Spread
-from lab.systems.configuration import Configuration, Origin
+from lab.systems.configuration import Configuration, Location
 
 VALID: Final = "valid"
 INVALID: Final = "invalid"
@@ -27,7 +27,7 @@ class Change:
     setting: str
     value: str
     current: str | None = None  # None if the user's settings leave it at its default
-    places: tuple[Origin, ...] = ()
+    places: tuple[Location, ...] = ()
     edit: str = ""  # what to write into the user's files, if no option changes the setting
     vendor: str = ""  # what the vendor recommends instead, if anything
 

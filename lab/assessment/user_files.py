@@ -42,6 +42,7 @@ def configuration_of_files(source: Path, options: RunOptions, topic: str | None)
         default_version="" if download is None else download.default_version,
         topic=topic or "",
         overruled=parse_properties(options.settings),
+        declared=product.declared_settings(),
     )
     reading.tables["cluster"]["system"] = system
     reader.read(reading)
@@ -60,6 +61,7 @@ def configuration_of_files(source: Path, options: RunOptions, topic: str | None)
         [*map(printable, [*reading.left_out, *_unread_sentences(unread)])],
         reading.origins,
         conditions=reading.conditions,
+        value_origins=reading.value_origins,
     )
 
 

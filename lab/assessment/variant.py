@@ -8,12 +8,13 @@ from typing import Any, Final
 from checkers.claims import Claims
 from lab.assessment.events import Event, Step, Target
 from lab.errors import PlanError
-from lab.plan_checks.checked_plan import NOWHERE, CheckedPlan, check_tables
+from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.plan_checks.slow_consumers import BACKLOG_S, slow_handling
+from lab.plans.mistakes import Source, value_at
 from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
 from lab.plans.planfile import without_consumers
-from lab.plans.topology import property_text
+from lab.settings.assignments import Layer, Origin, Origins, slots_in
 from lab.systems.configuration import Configuration
 from lab.systems.registry import product_of
 
@@ -28,7 +29,6 @@ CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
 BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart", "returns": EMPTY}
 """An operator gives the promoted node the settings of the old leader. That one comes back with an empty store, since
 the end of its log may differ from the new leader's, and Apache's slaves never repair that."""
-_SETTING_TABLES: Final = ("master", "broker", "slave", "namesrv", "proxy")
 
 
 def common_load(configurations: Sequence[Configuration]) -> dict[str, Any]:
@@ -42,12 +42,18 @@ def common_load(configurations: Sequence[Configuration]) -> dict[str, Any]:
 class Variant:
     """The cluster of `tables`, which are those of a plan without faults. Raises PlanError and SetupError."""
 
-    def __init__(self, tables: Mapping[str, Any], changes: Changes | None = None, no_consumers: str = "") -> None:
+    def __init__(
+        self,
+        tables: Mapping[str, Any],
+        changes: Changes | None = None,
+        no_consumers: str = "",
+        origins: Origins | None = None,
+    ) -> None:
         self.changes = dict(changes or {})
-        self._unchanged = tables
         self._tables = _with_settings(tables, self.changes)
         self._no_consumers = no_consumers
-        self.checked: CheckedPlan = check_tables({"seed": SEED, **self._tables}, NOWHERE)
+        self._source = Source("", tables, origins=origins or {})
+        self.checked: CheckedPlan = check_tables({"seed": SEED, **self._tables}, self._source)
         self.claims: Claims = product_of(self.plan).claims(self.plan)
 
     @property
@@ -57,7 +63,7 @@ class Variant:
 
     def changed(self, changes: Changes) -> "Variant":
         """Return the user's cluster with just these changes. Raises PlanError if the system refuses them."""
-        return Variant(self._unchanged, changes, self._no_consumers)
+        return Variant(self._source.tables, changes, self._no_consumers, self._source.origins)
 
     @cached_property
     def target(self) -> Target:
@@ -102,23 +108,18 @@ class Variant:
 
     def given_value(self, setting: str) -> str | None:
         """Return the value that the user's files or options give a setting; None if they leave its default."""
-        table, _, key = setting.partition(".")
-        places = [*((name, setting) for name in _SETTING_TABLES), (table, key), ("client", setting)]
-        values = (self._tables.get(table, {}).get(key) for table, key in places if table in _ALL_TABLES)
-        return next((property_text(value) for value in values if value is not None), None)
+        value = self.checked.settings.in_force(setting)
+        return value.text if value is not None and value.is_given else None
 
     def lacking(self, settings: Changes) -> dict[str, str]:
-        """Return those of these settings that the cluster does not have yet, not even by default."""
-        file = product_of(self.plan).system_file(self.plan)
-        present: Mapping[str, str] = {} if file is None else file.settings(self.plan)
-        return {key: value for key, value in settings.items() if present.get(key, self.given_value(key)) != value}
+        """Return those of these settings that the cluster does not have yet, not even by default, each under the key
+        that changes the value in force."""
+        present = self.checked.settings
+        return {present.key_to_change(key): value for key, value in settings.items() if not present.has(key, value)}
 
     def _checked_plan(self, name: str, text: str, steps: Sequence[Step], load: Mapping[str, Any], **keys: Any) -> Plan:
         tables = {**self._tables, "name": name, "text": text, "seed": SEED, "time_limit": str(MIN_TIME_LIMIT), **keys}
-        return check_tables(tables | {"load": {**tables["load"], **load}, "fault": list(steps)}, NOWHERE).plan
-
-
-_ALL_TABLES: Final = (*_SETTING_TABLES, "topic", "client")
+        return check_tables(tables | {"load": {**tables["load"], **load}, "fault": list(steps)}, self._source).plan
 
 
 def users_variant(
@@ -129,14 +130,14 @@ def users_variant(
     A cluster that `is_upgraded` keeps its idle features, since the other version has to read their files, too. A
     compose file is started once to learn its nodes. Raises PlanError and SetupError.
     """
-    tables = dict(configuration.tables)
+    tables, origins = dict(configuration.tables), configuration.value_origins
     tables["load"] = {**OWN_LOAD, **tables.get("load", {}), **load}
-    variant, no_consumers = Variant(tables), ""
+    variant, no_consumers = Variant(tables, origins=origins), ""
     assumed, conditions = [*configuration.assumed], [*configuration.conditions]
     if variant.target.needs_operator:
         tables["cluster"] = {**BY_HAND, **tables["cluster"]}
     try:
-        variant = Variant(tables | {"load": {**CONSUMERS, **tables["load"]}})
+        variant = Variant(tables | {"load": {**CONSUMERS, **tables["load"]}}, origins=origins)
         tables["load"] = {**CONSUMERS, **tables["load"]}
         no_consumers = "" if variant.plan.load.consumes else "The load has no consumer group."
     except PlanError as error:
@@ -167,7 +168,9 @@ def users_variant(
                 f"lengthen every standstill; `--set {feature.setting}={feature.on}` keeps it."
             )
     completed = replace(configuration, assumed=tuple(assumed), conditions=tuple(conditions))
-    return Variant(tables, no_consumers=no_consumers), completed
+    changed = (slot for slot in slots_in(tables) if value_at(tables, slot) != value_at(configuration.tables, slot))
+    origins = {**origins, **dict.fromkeys(changed, Origin(Layer.LAB))}
+    return Variant(tables, no_consumers=no_consumers, origins=origins), completed
 
 
 def _with_settings(tables: Mapping[str, Any], settings: Changes) -> dict[str, Any]:

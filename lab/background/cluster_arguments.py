@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.errors import PlanError
+from lab.plan_checks.options import set_value
 from lab.plans.mistakes import Source
 from lab.plans.shipped_plans import find_plan
 from lab.plans.system_names import OWN_NODES, stands_for_a_plan
@@ -70,8 +71,5 @@ def tables_of_arguments(
     if topics:
         tables["load"] = {**tables.get("load", {}), "topic": topics[0]}
     for key, value in settings.items():
-        for table in ("broker", "master", "slave", "namesrv", "proxy"):
-            if isinstance(tables.get(table), dict):
-                tables[table].pop(key, None)
-        tables.setdefault(_product(tables).table_of_setting(key), {})[key] = value
+        set_value(tables, key, value)
     return tables, source

@@ -19,6 +19,10 @@ from lab.plans.plan import LONGEST_WAIT, Plan
 from lab.plans.plan_from_tables import plan_from_tables, times_without_unit
 from lab.plans.planfile import with_located_system
 from lab.plans.topology import Topology, topology_of
+from lab.settings.assignments import Origins
+from lab.settings.resolved import Resolved
+from lab.settings.sentences import shadowed_sentences
+from lab.systems.plan_settings import origins_in, without_replaced
 from lab.systems.registry import product_of
 
 NOWHERE: Final = Source("")
@@ -31,15 +35,24 @@ _CHECKER: Final = object()
 class CheckedPlan:
     """A plan without mistakes. Its seed is drawn, its versions are noted, and its topology is known."""
 
-    __slots__ = ("about_services", "plan", "remarks", "seed", "topology")
+    __slots__ = ("about_services", "plan", "remarks", "seed", "settings", "topology")
 
-    def __init__(self, checker: object, plan: Plan, remarks: Sequence[str], about_services: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        checker: object,
+        plan: Plan,
+        remarks: Sequence[str],
+        about_services: Sequence[str] = (),
+        origins: Origins | None = None,
+    ) -> None:
         if checker is not _CHECKER or plan.seed is None:
             raise LabBugError("a CheckedPlan is made by check_plan and check_tables, which check it")
         self.plan: Final = plan
         self.topology: Final[Topology] = topology_of(plan)
         self.seed: Final[int] = plan.seed
-        self.remarks: Final = tuple(remarks)
+        self.settings: Final[Resolved] = product_of(plan).resolved_settings(plan, origins)
+        """The values with which servers, topic and clients begin, each with its origin."""
+        self.remarks: Final = (*remarks, *shadowed_sentences(self.settings))
         """What may be asked for and is seldom meant, for whoever watches the run."""
         self.about_services: Final = tuple(about_services)
         """Of a compose file: its images with their rights, what was recognized, and what was left out."""
@@ -89,6 +102,8 @@ def _checked(
         plan, about_services = product.survey(with_located_system(plan, source), source, tables, may_start=may_start)
     without_effect = refuse_mistakes(plan, unread, source, tables)
     plan = with_located_system(plan, source)
+    origins = origins_in(source, tables)
+    plan = without_replaced(plan, product.resolved_settings(plan, origins))
     review = product.installed_review(plan)  # before `resolve`, so that a missing download hides no mistake
     if mistakes := review.mistakes or [*roll_mistakes(plan)]:
         raise refusal(mistakes, source, tables)
@@ -98,7 +113,9 @@ def _checked(
             raise refusal(outside, source, tables)
         plan = with_adaptive_defaults(plan)
     remarks = [f"setting {key} is genuine and has no effect here" for key in (*without_effect, *review.without_effect)]
-    return CheckedPlan(_CHECKER, plan, [*bare_times, *_doubts(plan), *idle_bounds(plan), *remarks], about_services)
+    return CheckedPlan(
+        _CHECKER, plan, [*bare_times, *_doubts(plan), *idle_bounds(plan), *remarks], about_services, origins
+    )
 
 
 def refuse_mistakes(

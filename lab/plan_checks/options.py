@@ -9,6 +9,7 @@ from lab.errors import PlanError
 from lab.plans.plan import Cluster
 from lab.plans.spellings import as_meant
 from lab.plans.system_names import system_named
+from lab.settings.assignments import replaced_slots
 from lab.systems.product import Choices
 from lab.systems.registry import product_named
 
@@ -88,7 +89,8 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
     _extend(merged, "lever_flaws", options.lever_flaws)
     _extend(merged, "client_flaws", options.client_flaws)
     for setting in options.settings:
-        _set_property(merged, setting)
+        ((key, value),) = parse_properties([setting]).items()
+        set_value(merged, key, value)
     return as_meant(merged)
 
 
@@ -103,13 +105,12 @@ def parse_properties(plan_options: Sequence[str]) -> dict[str, str]:
     return properties
 
 
-def _set_property(merged: dict[str, Any], setting: str) -> None:
-    ((key, value),) = parse_properties([setting]).items()
-    for table in ("broker", "master", "slave", "namesrv", "proxy"):
-        if isinstance(merged.get(table), dict):
-            merged[table].pop(key, None)
-    product = product_named(str(_table(dict(merged), "cluster").get("system")))
-    _table(merged, product.table_of_setting(key))[key] = value
+def set_value(tables: dict[str, Any], key: str, value: object) -> None:
+    """Give a setting this value in the tables of a plan, in place of all its values there, whatever their spelling."""
+    product = product_named(str(_table(dict(tables), "cluster").get("system")))
+    for table, replaced_key in replaced_slots(tables, key, product.declared_settings()):
+        del tables[table][replaced_key]
+    _table(tables, product.table_of_setting(key))[key] = value
 
 
 def _table(merged: dict[str, Any], name: str) -> dict[str, Any]:

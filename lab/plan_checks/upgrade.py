@@ -59,9 +59,9 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
             del load["consumers"], load["handling"]
         elif file is not None:
             # Consumers that begin at the end of a queue would miss what is sent before they have joined.
-            chosen = {key.rpartition("client.")[2] for key in file.given_settings(plan)}
+            settings = file.resolved(plan)
             advice = file.promise(plan).to_keep_progress.items()
-            from_start = {key: value for key, value in advice if key.rpartition("client.")[2] not in chosen}
+            from_start = {key: value for key, value in advice if not settings.is_given(key)}
             pace = load | calm.get("load", {})
             if file.promise(plan).consuming_removes and pace["consumers"] and pace["rate"]:
                 # The other version has to read messages that the first one has stored.

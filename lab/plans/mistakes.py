@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from checkers.report.passwords import masked_text, secrets_in
 from lab.errors import PlanError
+from lab.settings.assignments import Origins
 
 Place = tuple[str | int, ...]
 """The position of a value in a plan's tables, for example ``("fault", 0, "at")``."""
@@ -40,6 +41,8 @@ class Source:
     """What messages call the file."""
     advice: str = ""
     """What to do instead if the plan has any mistake; the last line of a refusal."""
+    origins: Origins = field(default_factory=dict)
+    """Where the settings of `tables` come from, if that is not this plan's file."""
 
     def where(self, mistake: Mistake, tables: Mapping[str, Any]) -> tuple[str, int]:
         """Return the origin and the line of a mistake. ``tables`` are those of this source, with options from the

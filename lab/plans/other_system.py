@@ -9,8 +9,8 @@ from lab.errors import PlanError
 from lab.plans.mistakes import SYSTEM, Source, value_at
 from lab.plans.plan import ROCKETMQ
 from lab.plans.shipped_plans import SHIPPED, plans_by_system
-from lab.plans.spellings import SETTING_TABLES
 from lab.plans.system_names import ENTRIES, OWN_NODES, system_named
+from lab.settings.assignments import SETTING_TABLES
 
 ALIKE: Final = {OWN_NODES, ROCKETMQ}
 """They have the same settings and shapes."""

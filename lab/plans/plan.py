@@ -539,6 +539,10 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ] = {}
     topic: Annotated[dict[str, Setting], key_doc("a system file's settings of the topic", {"retention.ms": -1})] = {}
     client: Annotated[dict[str, Setting], key_doc("a system file's settings of the clients", {"linger.ms": 5})] = {}
+    role: Annotated[
+        dict[str, Setting],
+        key_doc("a system file's settings for the nodes of one role", {"controller.min.insync.replicas": 2}),
+    ] = {}
     master: Annotated[
         dict[str, Setting],
         key_doc("RocketMQ properties of nodes that start as master (mode master-slave)", {"brokerRole": "SYNC_MASTER"}),

@@ -8,6 +8,7 @@ from typing import Any, Final
 from lab.plans.plan import PLAN_NAME
 from lab.plans.plan_keys import Key, plan_keys
 from lab.plans.planfile import value_text
+from lab.settings.assignments import ROLE_TABLES
 
 HEAD: Final = """\
 # Runs with `lab run {path}`; `lab run --dry-run {path}` shows what it would do.
@@ -30,7 +31,7 @@ COMMENTED_KEYS: Final[Mapping[str, Mapping[str, Any]]] = {
     "judge": {"bounds": {"rto_s": 10}},
 }
 """Keys that a new plan has as comments. All of them can be used together."""
-OMITTED: Final = ("broker", "master", "slave", "namesrv", "proxy", "versions")
+OMITTED: Final = ("broker", "role", *ROLE_TABLES, "versions")
 """Tables that are not listed key by key: those of properties, which `MORE` explains, and what a run adds by itself."""
 MORE: Final = """\
 #[[fault]]                     # another one, as many as there is time for

@@ -5,13 +5,12 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from checkers.report.passwords import is_secret_name
 from lab.plans.mistakes import Mistake, Source
 from lab.plans.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS, system_named
-
-SETTING_TABLES: Final = ("broker", "topic", "client", "master", "slave", "namesrv", "proxy")
+from lab.settings.assignments import SETTING_TABLES
 
 
 def as_meant(tables: Mapping[str, Any]) -> dict[str, Any]:

@@ -9,7 +9,8 @@ import msgspec
 
 from checkers.explanation.formatting import many, plural
 from lab.plans.fault_tables import spec_of
-from lab.plans.plan import BROKER, CONTROLLER, HELPER, Plan, Setting
+from lab.plans.plan import BROKER, CONTROLLER, HELPER, Plan
+from lab.settings.assignments import property_text as property_text
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect, Need
 from nemesis.world import Part, Role
@@ -241,13 +242,6 @@ def _spares_needed(plan: Plan) -> int:
     """Return how many spare nodes the plan's faults may need, to replace destroyed nodes and to add new ones."""
     listed, drawn = _faults(plan, Need.SPARE_NODE)
     return listed + (max(SPARES_MAX, plan.nemesis.count) if drawn and not plan.nemesis.adaptive else 0)
-
-
-def property_text(value: Setting) -> str:
-    """Return a setting as text for a property file. Booleans are written in lower case, whatever case the plan uses,
-    since Java accepts any."""
-    text = str(value)
-    return text.lower() if text.lower() in ("true", "false") else text
 
 
 def majority(members: int) -> int:

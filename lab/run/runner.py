@@ -16,6 +16,7 @@ import signal
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -293,7 +294,7 @@ class Run:
             raise
         self._record_meta()
         odd_settings = cluster.system.abilities.odd_settings
-        for node in self.topology.brokers:
+        for node in chain(self.topology.brokers, *self.topology.others.values()):
             for difference in () if odd_settings is None else await odd_settings(node):
                 self.record.odd_setting(node, difference)
                 show.line(difference)

@@ -7,6 +7,9 @@ from msgspec.structs import replace
 from lab.plans.fault_tables import Nemesis, spec_of
 from lab.plans.mistakes import Place
 from lab.plans.plan import Plan
+from lab.settings.assignments import PREFIXED_TABLES, replaced_slots
+from lab.settings.declared import Declarations
+from lab.systems.plan_settings import setting_tables
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect
 from nemesis.restarting import Change
@@ -25,16 +28,23 @@ def changes_of(plan: Plan) -> Iterator[tuple[Place, Change]]:
                 continue
 
 
-def changed_plan(plan: Plan, change: Change, table_of_setting: Callable[[str], str] = lambda key: "broker") -> Plan:
-    """Return the plan with the version and the settings of a change. A setting stays in the tables that have it."""
-    tables = {name: dict(getattr(plan, name)) for name in ("broker", "master", "slave", "namesrv", "proxy")}
+def changed_plan(
+    plan: Plan, change: Change, declared: Declarations, table_of_setting: Callable[[str], str] = lambda key: "broker"
+) -> Plan:
+    """Return the plan with the version and the settings of a change, which replace the plan's in any spelling. A
+    setting that the plan has in a table such as [master] stays in the tables that have it."""
+    tables = setting_tables(plan)
     for key, value in change.settings.items():
-        for name in [name for name in tables if key in tables[name]] or [table_of_setting(key)]:
-            tables[name][key] = value
+        slots = replaced_slots(tables, key, declared)
+        for table, replaced_key in slots:
+            del tables[table][replaced_key]
+        holders = [table for table, _ in slots if table not in PREFIXED_TABLES]
+        for table in holders or [table_of_setting(key)]:
+            tables[table][key] = value
     return replace(plan, cluster=replace(plan.cluster, version=change.version or plan.cluster.version), **tables)
 
 
-def later_plans(plan: Plan, changed: Callable[[Plan, Change], Plan] = changed_plan) -> list[Plan]:
+def later_plans(plan: Plan, changed: Callable[[Plan, Change], Plan]) -> list[Plan]:
     """Return, for each roll with a change, the plan of a cluster that runs as the nodes do after it, without faults."""
     plans = [replace(plan, fault=(), nemesis=Nemesis())]
     for _, change in changes_of(plan):

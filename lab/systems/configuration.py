@@ -5,14 +5,21 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from lab.settings.assignments import Origins
+from lab.settings.declared import Declarations
+from lab.settings.resolved import Resolved
+
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class Location:
     """Where a setting of a plan stands in the user's files, or where it belongs if they do not have it."""
 
     file: Path
     line: int | None  # None if the file does not have the setting
     key: str  # as that file spells it
+
+
+Origin = Location  # its released name
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,9 +35,13 @@ class Configuration:
     """The keys whose values give way to the lab's, such as addresses, paths and passwords."""
     left_out: Sequence[str] = ()
     """The keys that are not applied, each with the reason."""
-    origins: Mapping[str, Sequence[Origin]] = field(default_factory=dict)
+    origins: Mapping[str, Sequence[Location]] = field(default_factory=dict)
     """By the name under which --set takes a setting, and under which advice names it: its places in the files."""
     missing: str = ""
     """What this machine lacks to run the cluster of a user's files, such as its server."""
     conditions: Sequence[str] = ()
     """What decides whether the verdict holds for the user, such as a doubtful assumption. It is in the first lines."""
+    value_origins: Origins = field(default_factory=dict)
+    """Where each value in the tables of settings comes from."""
+    settings: Resolved = field(default_factory=lambda: Resolved(Declarations()), compare=False)
+    """The values in force, as far as they are known without a server."""

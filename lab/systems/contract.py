@@ -382,7 +382,7 @@ class Abilities:
     sending: Sending | None = None
     emptying: Emptying | None = None
     odd_settings: Callable[[str], Awaitable[list[str]]] | None = None
-    """Returns a sentence for each setting that a running broker reports differently than it was given."""
+    """Returns a sentence for each setting that a running node reports differently than the lab has resolved it."""
     held_back: Callable[[View], Awaitable[list[str]]] | None = None
     """Returns why messages of the load that a leader has stored may still appear in their topic."""
     not_yet_visible: Callable[[View], Awaitable[list[str]]] | None = None

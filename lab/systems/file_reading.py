@@ -7,12 +7,16 @@ refused, so that none is dropped without a word. Only values that were applied a
 import difflib
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from lab.systems.configuration import Origin
+from lab.settings.assignments import Assignment, Layer, Origin, Slot, assignments_in, key_of, role_and_key, slot_of
+from lab.settings.declared import Declarations
+from lab.settings.resolved import Context, Resolved
+from lab.systems.configuration import Location
 from lab.systems.text_files import TextFile, places_text, text_file
+from lab.systems.versions import version_numbers
 
 ADDRESSES: Final = "Addresses and ports"
 NAMES: Final = "Names and ids"
@@ -78,6 +82,7 @@ class Rules:
     defaults: Mapping[str, str] = field(default_factory=dict)  # the vendor's
     is_known: Callable[[str], bool] = lambda name: True
     unknown: str = ""  # why a setting is left out that is not known
+    prefix: str = ""  # what the keys of these settings have in front of their names, such as "topic."
 
 
 class Reader(NamedTuple):
@@ -100,12 +105,15 @@ class Reading:
         default_version: str,
         topic: str,
         overruled: Mapping[str, str],
+        declared: Declarations,
     ) -> None:
+        self.declared = declared
         self.source, self.files = source, files
         self.version, self.has_version = version or default_version, bool(version)
         self.topic, self.overruled = topic, overruled  # what --topic and --set say, if anything
         self.tables: dict[str, dict[str, Any]] = {"cluster": {}}
-        self.origins: dict[str, list[Origin]] = {}
+        self.origins: dict[str, list[Location]] = {}
+        self.value_origins: dict[Slot, Origin] = {}
         self.assumed: list[str] = []
         self.conditions: list[str] = []
         self.mistakes: list[str] = []
@@ -140,16 +148,59 @@ class Reading:
 
     def put(self, table: str, name: str, value: str) -> None:
         """Give the plan a setting that no file has as such, unless it has a value already."""
-        self.tables.setdefault(table, {}).setdefault(name, value)
+        if name not in self.tables.setdefault(table, {}):
+            default = self.settings.default(role_and_key(key_of((table, name)))[1])
+            is_default = default is not None and default.text == value
+            self.tables[table][name] = value
+            self.value_origins[table, name] = Origin(Layer.DEFAULT if is_default else Layer.LAB)
+
+    def take(self, table: str, name: str, entry: Entry) -> None:
+        """Give the plan the value of an entry, in place of any that the table has under this name."""
+        self.tables.setdefault(table, {})[name] = entry.value
+        self.value_origins[table, name] = Origin(Layer.FILE, entry.file.name, entry.line)
+
+    def keep_vendors_defaults(self) -> None:
+        """Undo those of the lab's deviations that do not hold for a user's cluster. A reader calls this when it has
+        applied the files of the servers."""
+        settings = self.settings
+        assigned = {self.declared.name_of(one.key) for one in settings.assignments if not one.role}
+        for setting in self.declared:
+            default = settings.default(setting.name)
+            if setting.lab and not setting.lab.with_files and default and setting.name not in assigned:
+                self.put(*slot_of(setting.name), default.text)
+
+    @property
+    def settings(self) -> Resolved:
+        """The values in force with what has been read so far, and with --set."""
+        cluster = self.tables["cluster"]
+        first_role = "master" if "master" in self.tables else "broker"
+        context = Context(
+            version=version_numbers(self.version),
+            mode=cluster.get("mode", ""),
+            roles={first_role: cluster.get("replicas", 1), **cluster.get("roles", {})},
+            library=self.tables.get("load", {}).get("client", Context().library),
+        )
+        return Resolved(self.declared, [*assignments_in(self.tables, self.value_origins), *self._options], context)
+
+    @property
+    def _options(self) -> list[Assignment]:
+        return [replace(one, origin=Origin(Layer.OPTION)) for one in assignments_in({"broker": self.overruled})]
+
+    def is_overruled(self, key: str) -> bool:
+        """Return whether --set replaces what the files say about the setting with this key, in whatever spelling."""
+        role, key = role_and_key(key)
+        name = self.declared.name_of(key)
+        return any(one.role in ("", role) and self.declared.name_of(one.key) == name for one in self._options)
 
     def value(self, name: str, default: str = "") -> str:
-        """Return the value that is in force for a setting, by the name under which --set takes it."""
-        table, _, key = name.partition(".")
-        table, key = (table, key) if table in ("topic", "client") else ("broker", name)
-        return self.overruled.get(name, self.tables.get(table, {}).get(key, default))
+        """Return the value that is in force for a setting, by any key under which --set takes it."""
+        return self.settings.get(name, default)
 
     def where(self, name: str) -> str:
-        """Return the first place of a setting, by the name under which --set takes it."""
+        """Return the place of that value, or the folder if neither a file nor --set gives it."""
+        value = self.settings.in_force(name)
+        if value is not None and value.origin.layer in (Layer.FILE, Layer.OPTION):
+            return str(value.origin)
         names = {file.path: file.name for file in self.files}
         places = (origin for origin in self.origins.get(name, ()) if origin.line)
         return next((f"{names.get(one.file, one.file)}:{one.line}" for one in places), str(self.source))
@@ -161,9 +212,9 @@ class Reading:
         for part in parts:
             entry = part.entries.get(key)
             origin = (
-                Origin(entry.file.path, entry.line or None, entry.key)
+                Location(entry.file.path, entry.line or None, entry.key)
                 if entry
-                else Origin(part.file.path, None, spelled or key)
+                else Location(part.file.path, None, spelled or key)
             )
             if origin not in self.origins.setdefault(name, []):
                 self.origins[name].append(origin)
@@ -186,39 +237,56 @@ class Reading:
         elif kind or _SECRET.search(name):
             self.replace(key, kind or SECURITY)
         elif not is_known:
-            similar = difflib.get_close_matches(name, rules.defaults, 1, 0.85)
+            similar = difflib.get_close_matches(name, [*rules.defaults, *self._declared_names(rules)], 1, 0.85)
             self.leave_out(key, entry.where, rules.unknown + "".join(f"; {one} is similar" for one in similar))
-        elif problem := _problem(entry.value, rules.defaults.get(name, "")):
-            if not re.fullmatch(rules.matters, name):
+        elif problem := _problem(entry.value, self._default(name, rules) or ""):
+            if not self._matters(name, rules):
                 self.leave_out(key, entry.where, problem)
-            elif not {name, f"topic.{name}", f"client.{name}"} & self.overruled.keys():
+            elif not any(self.is_overruled(prefix + name) for prefix in ("", "topic.", "client.")):
                 self.refuse(entry.where, f"{key}: {problem}; correct it, or overrule it with --set")
         else:
             return True
         return False
 
-    def apply(self, table: str, parts: Sequence[Part], rules: Rules) -> None:
+    def _declared_names(self, rules: Rules) -> list[str]:
+        return [one.name.removeprefix(rules.prefix) for one in self.declared if one.name.startswith(rules.prefix)]
+
+    def _default(self, name: str, rules: Rules) -> str | None:
+        """Return the vendor's default of a setting in a file."""
+        if rules.prefix + name not in self.declared:
+            return rules.defaults.get(name)
+        setting, settings = self.declared[rules.prefix + name], self.settings
+        default = settings.default(setting.name) or settings.default(setting.overrides or setting.name)
+        return None if default is None else default.text
+
+    def _matters(self, name: str, rules: Rules) -> bool:
+        return self.declared[rules.prefix + name].deciding or bool(re.fullmatch(rules.matters, name))
+
+    def apply(self, table: str, parts: Sequence[Part], rules: Rules, role: str = "") -> None:
         """Put the `applicable` settings of nodes or clients that the lab builds alike into a table of the plan. A
-        setting that matters and in which they differ is a mistake, unless --set overrules it."""
-        prefix = f"{table}." if table in ("topic", "client") else ""
+        setting that matters and in which they differ is a mistake, unless --set overrules it. With a ``role``, only its
+        nodes get them."""
+        table, of_role = ("role", f"{role}.") if role else (table, "")
+        prefix = key_of((table, of_role))
         for name in dict.fromkeys(name for part in parts for name in part.entries):
-            if prefix + name in self.overruled:
+            if self.is_overruled(prefix + name):
                 continue
-            values = [part.value(name, rules.defaults.get(name, "its default")) for part in parts]
+            default = self._default(name, rules)
+            values = [part.value(name, "its default" if default is None else default) for part in parts]
             first = next(part.entries[name] for part in parts if name in part.entries)
-            if len({value.lower() for value in values}) > 1:
+            if not all(self.declared[rules.prefix + name].is_same(value, first.value) for value in values):
                 places = {value: part.where(name) for value, part in zip(values[::-1], parts[::-1], strict=True)}
                 told = ", ".join(f"{value or 'empty'} in {where}" for value, where in reversed(places.items()))
                 told += "".join(
                     f"; in {keys[first.key]}, {why}" for why, keys in self._left_out.items() if first.key in keys
                 )
-                if re.fullmatch(rules.matters, name):
+                if self._matters(name, rules):
                     choice = f"the lab gives all the same value, which --set {prefix}{name}=VALUE chooses"
                     self.refuse(first.where, f"the files differ in {first.key} ({told}); {choice}")
                 else:
                     self.assumed.append(f"The files differ in {first.key} ({told}); all get {first.value or 'none'}.")
-            self.tables.setdefault(table, {})[name] = first.value
-            self.belongs(prefix + name, parts, name)
+            self.take(table, of_role + name, first)
+            self.belongs(name if role else prefix + name, parts, name)
 
     def chosen(self, names: Sequence[str], noun: str) -> str | None:
         """Return the topic that --topic names, or else the first, and say so. None if there is no such topic."""

@@ -14,6 +14,9 @@ if TYPE_CHECKING:
     from lab.plans.plan import Plan
     from lab.plans.topology import Topology
     from lab.recording.rundir import RunDir
+    from lab.settings.assignments import Origins
+    from lab.settings.declared import Declarations
+    from lab.settings.resolved import Resolved
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
     from lab.systems.downloading import Download
@@ -85,6 +88,15 @@ class PlanMaking(Protocol):
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         """Return the tables of the plan for a run without a plan file. Chosen faults replace the default ones."""
+
+    def declared_settings(self) -> Declarations:
+        """Return the settings that the lab reasons about, as far as they are known without executing a user's file."""
+        from lab.settings.declared import Declarations
+
+        return Declarations()
+
+    def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
+        """Return the values in force for a plan. This may execute a system file, and raise PlanError and SetupError."""
 
     def table_of_setting(self, key: str) -> str:
         """Return the table of a plan in which a setting belongs that was given without one, as by --set."""
@@ -196,7 +208,7 @@ class Rolling(PlanMaking, Servers, Protocol):
         """Return the plan of nodes that have got a change. Nothing is checked."""
         from lab.systems.changes import changed_plan
 
-        return changed_plan(plan, change, self.table_of_setting)
+        return changed_plan(plan, change, self.resolved_settings(plan).declared, self.table_of_setting)
 
 
 class BackgroundClusters(Protocol):

@@ -9,6 +9,7 @@ from checkers.explanation.formatting import joined
 from lab.errors import NotSurveyedError, PlanError
 from lab.plans.plan import HELPER, Plan
 from lab.plans.topology import property_text
+from lab.settings.assignments import Assignment, Layer, Origin
 from lab.systems.compose.findings import SILENT, Findings, cached_findings
 from lab.systems.compose.needed_services import TO_EXCLUDE, is_needed
 from lab.systems.compose.other_images import container_in, image_name
@@ -94,19 +95,33 @@ class ComposeFile(SystemFile):
         """Return the name of the node's image."""
         return image_name(self.project, self.findings, node, version)
 
-    def given_settings(self, plan: Plan) -> dict[str, Any]:
-        """Return the settings of x-brokerlab, overruled by those of the plan."""
-        return {**self.project.options.get("settings", {}), **super().given_settings(plan)}
+    def own_assignments(self) -> list[Assignment]:
+        """Return the driver's defaults, what the survey has read from the servers, and the settings of x-brokerlab."""
+        name, surveyed = self.project.path.name, self.findings.survey.settings
+        running = [
+            replace(one, origin=Origin(Layer.FILE, f"the servers of {name}")) if one.key in surveyed else one
+            for one in super().own_assignments()
+        ]
+        options = self.project.options.get("settings", {})
+        return running + [Assignment(key, property_text(options[key]), Origin(Layer.PLAN, name)) for key in options]
 
-    def settings(self, plan: Plan) -> Settings:
+    def server_version(self, plan: Plan) -> str:
+        """Return the product and the version that the servers have reported."""
+        return self.findings.survey.product
+
+    def _chosen(self, plan: Plan) -> dict[str, str]:
+        """Return the settings of x-brokerlab and of the plan."""
+        return {one.key: one.text for one in self.resolved(plan).assignments if one.origin.layer >= Layer.PLAN}
+
+    def settings(self, plan: Plan, role: str = "") -> Settings:
         """See `SystemFile`. Raises PlanError for a setting of the servers that differs from what they run with."""
         running = {key: property_text(value) for key, value in getattr(self.system, "settings", {}).items()}
-        given = {key: property_text(value) for key, value in self.given_settings(plan).items()}
+        given = self._chosen(plan)
         for key, edit in self.edits(
             [{key: value for key, value in given.items() if running.get(key) != value}]
         ).items():
             raise PlanError(f"{key} is a setting of the servers, which run as {self.project.path.name} says. {edit}")
-        return super().settings(plan)
+        return super().settings(plan, role)
 
     def promise(self, plan: Plan) -> Promise:
         """See `SystemFile`. No setting brings messages from a tmpfs to a disk."""
@@ -122,7 +137,7 @@ class ComposeFile(SystemFile):
 
     def topic_remarks(self, plan: Plan) -> list[str]:
         """Return the sentence that says which topic the survey has chosen; none if the user has overruled that."""
-        survey, given = self.findings.survey, self.given_settings(plan)
+        survey, given = self.findings.survey, self._chosen(plan)
         is_overruled = any(key in given for key in ("topic.replicas", *survey.settings) if key.startswith("topic."))
         return [survey.topic_remark] if survey.topic_remark and not is_overruled else []
 

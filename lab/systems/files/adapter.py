@@ -13,7 +13,6 @@ import msgspec
 
 from checkers.claims import Claims
 from checkers.explanation.formatting import plural
-from checkers.report.passwords import masked_tables
 from lab.cluster.networking.port_probe import probe_port
 from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
@@ -109,7 +108,7 @@ class SystemOfFile:
             sending=FileSending(self.connection, self._group_name),
             # A power cut could undo a deletion that is not synced, and bring back the messages of an earlier test.
             emptying=FileEmptying(self._call) if file.has("delete_topics") and disk_of(plan) == "folder" else None,
-            odd_settings=self._odd_settings if file.has("read_settings") else None,
+            odd_settings=changes.odd_settings if file.has("read_settings") else None,
         )
         # Without a handler, what a client library logs is printed between the lines of the run.
         self._library_log = logging.FileHandler(folder.path / LIBRARY_LOG, delay=True)
@@ -336,27 +335,6 @@ class SystemOfFile:
         if topic not in self._partition_counts:
             raise CallFailedError(f"no broker tells how many partitions {topic} has", is_mistake=False)
         return self._partition_counts[topic]
-
-    async def _odd_settings(self, node: str) -> list[str]:
-        """Compare the settings that the plan has given with what the node reports. Raises SetupError for one that the
-        server does not know, since the run would test another configuration than the user believes."""
-        settings = self.file.settings(self._plan)
-        if not settings.given:
-            return []
-        try:
-            reported = await self._call(node, "read_settings", ADMIN_S, self._plan.load.topic)
-            if not isinstance(reported, Mapping):
-                raise self.file.wrong_result(getattr(self.file.system, "read_settings"), reported, "a dict")  # noqa: B009
-        except CallFailedError as failure:
-            return [f"{node} did not report its settings: {failure}"]
-        compared = sorted(settings.given & reported.keys())
-        if unknown := [key for key in compared if reported[key] is None]:
-            raise SetupError(f"{node} has no setting {', '.join(map(repr, unknown))}")
-        return [
-            f"{node} runs with {key}={masked_tables(reported[key], key)}, not {masked_tables(settings[key], key)}"
-            for key in compared
-            if str(reported[key]).casefold() != settings[key].casefold()
-        ]
 
     # --- inside
 

@@ -13,6 +13,10 @@ from typing import Any, Final, Protocol
 
 from checkers.remedy import Remedy as Remedy
 from lab.container_spec import Container
+from lab.settings.assignments import Assignment, Layer, Origin
+from lab.settings.declared import Declarations
+from lab.settings.resolved import Context, Resolved
+from lab.systems.versions import version_numbers
 from lab.systems.words import Words as Words
 
 POSITION_LIMIT: Final = 2**40
@@ -38,6 +42,25 @@ class Settings(dict[str, str]):
     library: str = "python"  # the plan's load.client; only a shipped system can have another one
     workload: str = "queue"  # the plan's load.workload
     members_change: bool = False  # the plan has spare nodes, or may remove a node
+    _resolved: Resolved | None = None
+
+    @classmethod
+    def of(cls, values: Mapping[str, str], resolved: Resolved) -> "Settings":
+        """Return these values, which `resolved` will explain by their origins."""
+        settings = cls(values)
+        settings._resolved = resolved
+        return settings
+
+    def resolved(self, declared: Declarations) -> Resolved:
+        """Return the values in force by these declarations, which know spellings, defaults and precedence."""
+        if (known := self._resolved) is not None:
+            return known if known.declared is declared else Resolved(declared, known.assignments, known.context)
+        layers = {key: Layer.PLAN if key in self.given else Layer.LAB for key in self}
+        assignments = [Assignment(key, text, Origin(layers[key])) for key, text in self.items()]
+        context = Context(
+            version=version_numbers(self.version), roles=self.roles, library=self.library, workload=self.workload
+        )
+        return Resolved(declared, assignments, context)
 
     def below(self, prefix: str) -> dict[str, str]:
         """Return the settings whose names begin with this word and a dot, without that beginning."""
@@ -53,6 +76,7 @@ class Role:
     after: Sequence[str] = ()  # the roles whose nodes must answer their ping before these first start
     stores: bool = True  # False: these nodes keep nothing on their disks
     restarts: bool = False  # a supervisor starts them again whenever they exit; during a fault that is only noted
+    reports_settings: bool = False  # ``read_settings`` is called for these nodes, as it is for those of the first role
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +92,7 @@ class Node:
     """For all data: only this folder loses its power, fails or is destroyed. It may be a mount point, so use a
     subfolder."""
     peers: Mapping[str, str]  # the address of each node of its role by name, its own too; one order for all nodes
-    settings: Settings  # those of the plan, or those that a roll has given to this node
+    settings: Settings  # those of the plan for its role, or those that a roll has given to this node
     version: str = ""  # the plan's cluster.version, or the one that a roll has given to this node
     role: str = "broker"  # the name of its `Role`
     roles: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # the addresses of all nodes, by role and name

@@ -83,8 +83,9 @@ class FilePrograms:
         guide = file.call_now("guide", lambda: self._system.guide(self._brokers())) if file.has("guide") else None
         if not isinstance(guide, ProgramGuide):
             return ProgramGuide(waits_for=f"each acknowledgement, as the client of {file.name} does")
-        given = guide.changed_settings if self._plan.cluster.names_compose_file else file.given_settings(self._plan)
-        return replace(guide, changed_settings={k: v for k, v in guide.changed_settings.items() if k not in given})
+        settings = file.resolved(self._plan)
+        changed = {key: value for key, value in guide.changed_settings.items() if not settings.is_given(key)}
+        return replace(guide, changed_settings=changed if settings.context.configures_servers else {})
 
     def habits(self, sent: bytes, received: bytes) -> Sequence[Habit]:
         """See `Abilities`. Raises PlanError."""

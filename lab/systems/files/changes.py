@@ -1,11 +1,15 @@
-"""Other versions and settings for the nodes of a system file."""
+"""Gives the nodes of a system file their versions and settings, and lets them confirm these."""
 
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
+from lab.errors import SetupError
 from lab.plans.plan import Plan
 from lab.plans.topology import Topology
+from lab.settings import read_back
+from lab.settings.assignments import role_and_key
+from lab.settings.sentences import difference_sentence
 from lab.systems.files.node_calls import NodeCalls
 from lab.systems.files.system_file import CallFailedError, SystemFile
 from nemesis.restarting import Change, Reported
@@ -54,16 +58,38 @@ class FileChanges:
             else:
                 if not names_version(version, self.version_of(node)):
                     differences.append(f"{node} reports the version {version}, not {self.version_of(node)}")
-        if change.settings and is_broker:
-            values = await self._ask(node, "read_settings", self._calls.plan_of(node).load.topic)
+        if change.settings and self._reports_settings(node):
+            plan, role = self._calls.plan_of(node), self._topology.role_of(node)
+            settings, name_of = self._file.resolved(plan), self._file.declared.name_of
+            values = await self._ask(node, "read_settings", plan.load.topic)
             values = values if isinstance(values, Mapping) else {}
-            untold += [key for key in change.settings if key not in values]
-            differences += [
-                f"{node} has no setting {key}" if values[key] is None else f"{node} runs with {key}={values[key]}"
-                for key, value in change.settings.items()
-                if key in values and str(values[key]).casefold() != value.casefold()
-            ]
+            changed = {name_of(role_and_key(key, settings.context.roles)[1]): key for key in change.settings}
+            values = {name_of(str(key)): value for key, value in values.items() if name_of(str(key)) in changed}
+            untold += [key for name, key in changed.items() if name not in values and is_broker]
+            found = read_back.differences(settings, values, role)
+            differences += [difference_sentence(settings, node, difference) for difference in found]
         return Reported(version, tuple(differences), tuple(untold))
+
+    async def odd_settings(self, node: str) -> list[str]:
+        """See `Abilities`. Raises SetupError for a given setting that the server does not know, since the run would
+        test another configuration than the user believes."""
+        plan = self._calls.plan_of(node)
+        settings = self._file.resolved(plan)
+        has_expectations = any(settings.declared) or any(one.is_given for one in settings.assignments)
+        if not has_expectations or not self._reports_settings(node):
+            return []
+        try:
+            reported = await self._mapping(node, "read_settings", plan.load.topic)
+        except LeverError as failure:
+            return [f"{node} did not report its settings: {failure}"]
+        found = read_back.differences(settings, reported, self._topology.role_of(node))
+        if unknown := [one.key for one in found if one.reported is None and settings.is_given(one.key)]:
+            raise SetupError(f"{node} has no setting {', '.join(map(repr, unknown))}")
+        return [difference_sentence(settings, node, difference) for difference in found]
+
+    def _reports_settings(self, node: str) -> bool:
+        reporting = (role.name for role in self._file.roles if role.reports_settings)
+        return self._topology.role_of(node) in (self._topology.broker_role, *reporting)
 
     def why_unsupported(self, version: str, next_version: str) -> str:
         """See `Changes`."""
@@ -91,9 +117,12 @@ class FileChanges:
         return f"asked {node} to step down"
 
     async def _table(self, node: str, method: str) -> dict[str, str]:
-        if not isinstance(table := await self._ask(node, method), Mapping):
+        return {str(name): str(level) for name, level in (await self._mapping(node, method)).items()}
+
+    async def _mapping(self, node: str, method: str, *arguments: object) -> Mapping[str, object]:
+        if not isinstance(table := await self._ask(node, method, *arguments), Mapping):
             raise LeverError(str(self._file.wrong_result(getattr(self._file.system, method), table, "a dict")))
-        return {str(name): str(level) for name, level in table.items()}
+        return table
 
     async def _ask(self, node: str, method: str, *arguments: object) -> Any:
         try:

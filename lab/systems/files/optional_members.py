@@ -7,6 +7,7 @@ published in docs/reference/system-files.md. A method that talks to a node may b
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
+from lab.settings.declared import Declarations
 from lab.systems.files.api import Consumer, Node, Role, Settings, Stored, Transactor, Words
 from lab.systems.programs import Habit, ProgramGuide
 
@@ -20,6 +21,9 @@ class OptionalAttributes(Protocol):
     """What the system calls its parts, such as ``Words(queue="partition", position="offset")``."""
     settings: Mapping[str, str]
     """The settings by name, with their defaults. A plan with others is refused."""
+    declared_settings: Declarations
+    """Spellings, defaults by version and precedence of settings, for `Settings.resolved`. The servers must confirm
+    these settings even if the plan does not have them."""
     other_settings: bool
     """True if a plan may also have settings that are not among `settings`."""
     start_s: float
@@ -92,8 +96,9 @@ class OptionalMethods(Protocol):
         ...
 
     def read_settings(self, node: Node, topic: str) -> Mapping[str, str | None]:
-        """Return the settings with which the broker runs. A setting of the plan that has another value here makes the
-        run unknown, and one whose value is None is refused as misspelled. This also proves a roll to other settings."""
+        """Return the settings with which the node runs. One of the plan or of `declared_settings` that has another
+        value here makes the run unknown; an empty string means unset. One of the plan whose value is None is refused as
+        misspelled. This also proves a roll to other settings."""
         ...
 
     def version(self, node: Node) -> str:

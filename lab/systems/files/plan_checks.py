@@ -14,6 +14,9 @@ from lab.plans.plan import DIGEST_KEY, DLEDGER, OWN_MONITOR, PIPELINE, POP, SYST
 from lab.plans.planfile import plan_tables, value_text, with_located_system
 from lab.plans.synonyms import nearest
 from lab.plans.topology import Topology, topology_of
+from lab.settings.assignments import ROLE_TABLES, key_of, role_and_key, slots_in
+from lab.settings.declared import Scope
+from lab.systems.plan_settings import setting_tables
 from lab.systems.product import NEEDS_OWN_NODES
 from lab.workloads.flaws import ClientFlaw
 from lab.workloads.transactions import INPUTS_MAX, MESSAGES, input_count
@@ -27,7 +30,7 @@ if TYPE_CHECKING:
 ROCKETMQ_KEYS: Final[tuple[Place, ...]] = (
     *(("cluster", key) for key in ("groups", "sizes", "more_topics", "proxies", "topic_types", "ordered_groups")),
     *(("load", key) for key in ("client", "retries", "wait_store_msg_ok")),
-    *((table,) for table in ("master", "slave", "namesrv", "proxy", "flaws")),
+    *((table,) for table in (*ROLE_TABLES, "flaws")),
 )
 """Keys that must keep their defaults, because only RocketMQ's nodes or clients have what they set."""
 ROCKETMQ_FLAWS: Final = (
@@ -104,14 +107,9 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
     from lab.systems.files.system_file import system_file_of
 
     file, is_known = system_file_of(plan), True
-    without_settings = replace(plan, broker={}, topic={}, client={})
-    for table in ("broker", "topic", "client"):
-        for key, value in getattr(plan, table).items():
-            try:
-                file.settings(replace(without_settings, **{table: {key: value}}))
-            except PlanError as error:
-                is_known = False
-                yield Mistake(str(error), (table, key))
+    for mistake in _setting_mistakes(plan, file):
+        is_known = False
+        yield mistake
     others = [role.name for role in file.roles[1:]]
     for role in (role for role in plan.cluster.roles if role not in others):
         hint = nearest(role, others) if others else "; it declares none"
@@ -143,6 +141,25 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(f"{text}: {found[1]!r} needs a leader, and no node of {file.name} leads", place)
         elif not file.has("leads") and (found := _LEADER_OF_ROLE.search(text)) and found[1] in others:
             yield Mistake(f"{text}: {file.name} has no method leads(), which tells the leading {found[1]}", place)
+
+
+def _setting_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:
+    """Yield a mistake for each setting that the file does not have, or that no node would get."""
+    tables, counts = setting_tables(plan), file.role_counts(plan)
+    without_settings = replace(plan, **{table: {} for table in tables})
+    for slot in slots_in(tables):
+        table, key = slot
+        role, own_key = role_and_key(key_of(slot), counts)
+        if (role or table == "role") and not counts.get(role):
+            roles = ", ".join(name for name, count in counts.items() if count)
+            yield Mistake(f"{key_of(slot)}: write role.ROLE.KEY with a role that has nodes: {roles}", slot)
+        elif role and (scope := file.declared.scope_of(own_key)) is not Scope.SERVER:
+            yield Mistake(f"{own_key} is a setting of the {scope}, and so of no role", slot)
+        else:
+            try:
+                file.settings(replace(without_settings, **{table: {key: tables[table][key]}}))
+            except PlanError as error:
+                yield Mistake(str(error), slot)
 
 
 def _transaction_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:

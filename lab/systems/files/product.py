@@ -9,7 +9,10 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from lab.plans.duration import NS_PER_S
-from lab.plans.plan import DIGEST_KEY
+from lab.plans.plan import BROKER, DIGEST_KEY
+from lab.settings.assignments import assignments_in
+from lab.settings.resolved import Resolved
+from lab.systems.plan_settings import context_of, setting_tables
 from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Product, Review
 
 if TYPE_CHECKING:
@@ -21,6 +24,8 @@ if TYPE_CHECKING:
     from lab.plans.plan import Plan
     from lab.plans.topology import Topology
     from lab.recording.rundir import RunDir
+    from lab.settings.assignments import Origins
+    from lab.settings.declared import Declarations
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
     from lab.systems.downloading import Download
@@ -39,6 +44,9 @@ class FileProduct(Product):
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         faults = {} if choices.faults else {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}
         return {"time_limit": RELEASE_TIME_LIMIT, "nemesis": faults}
+
+    def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
+        return self.system_file(plan).resolved(plan, origins)
 
     def with_roles(self, plan: Plan, source: Source) -> Plan:
         from lab.systems.files.plan_checks import with_declared_roles
@@ -100,7 +108,8 @@ class FileProduct(Product):
 
 class ShippedProduct(FileProduct):
     """A system whose folder lab/systems/NAME has its file ``system.py``, a module ``download`` with an instance SERVER,
-    and perhaps ``compose`` with DRIVER, ``configuration`` with READER and ``known_losses`` with KNOWN_LOSSES."""
+    and perhaps ``settings`` with DECLARED, ``compose`` with DRIVER, ``configuration`` with READER and ``known_losses``
+    with KNOWN_LOSSES."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -109,6 +118,15 @@ class ShippedProduct(FileProduct):
         from lab.systems.servers import ShippedDownload
 
         return ShippedDownload(self._name)
+
+    def declared_settings(self) -> Declarations:
+        module = f"lab.systems.{self._name}.settings"
+        return import_module(module).DECLARED if find_spec(module) else super().declared_settings()
+
+    def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
+        """The declarations alone decide, so a dry run needs no client library."""
+        context = context_of(plan, plan.cluster.version, {BROKER: plan.cluster.replicas, **plan.cluster.roles})
+        return Resolved(self.declared_settings(), assignments_in(setting_tables(plan), origins), context)
 
     def driver(self) -> Driver | None:
         package = f"lab.systems.{self._name}.compose"

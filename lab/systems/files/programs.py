@@ -35,8 +35,8 @@ def node_of(file: SystemFile, plan: Plan, name: str, address: Callable[[str], st
     roles = {role.name: {node: address(node) for node in topology.roles.get(role.name, ())} for role in file.roles}
     roles[role][name] = address(name)
     return Node(
-        name, address(name), folder, folder / "store", roles[role], file.settings(plan), plan.cluster.version, role,
-        roles, plan.load.queues, getattr(file.system, "access_by_node", {}).get(name, {}),
+        name, address(name), folder, folder / "store", roles[role], file.settings(plan, role), plan.cluster.version,
+        role,        roles, plan.load.queues, getattr(file.system, "access_by_node", {}).get(name, {}),
         {spare: address(spare) for spare in topology.spares},
     )  # fmt: skip
 

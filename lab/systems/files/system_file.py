@@ -10,6 +10,7 @@ import re
 import sys
 import traceback
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, TypeVar
@@ -21,10 +22,14 @@ from lab.errors import LabError, PlanError, SetupError
 from lab.plans.plan import BROKER, DIGEST_KEY, SHIPPED_SYSTEMS, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import PROXY, has_effect, property_text
-from lab.systems.changes import later_plans
+from lab.settings.assignments import Assignment, Layer, Origin, Origins, assignments_in
+from lab.settings.declared import Declarations
+from lab.settings.resolved import Resolved
+from lab.systems.changes import changed_plan, later_plans
 from lab.systems.files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
 from lab.systems.files.call_thread import NoReturnError
 from lab.systems.files.weakest_promise import weakest_promise
+from lab.systems.plan_settings import context_of, setting_tables
 from lab.systems.words import Words
 from nemesis.effects import Need
 from nemesis.targets import WORDS as TARGET_WORDS
@@ -186,6 +191,8 @@ class SystemFile:
         )
         self.consumer_reconnects = self._attribute("consumer_reconnects", False) is True
         self.roles: tuple[Role, ...] = tuple(self._declared_roles() or [Role(BROKER)])
+        declared = self._attribute("declared_settings", None)
+        self.declared = declared if isinstance(declared, Declarations) else Declarations()
         words, title = self._attribute("words", None), self._attribute("name", None)
         self.words = words if isinstance(words, Words) else Words()
         self.title = title if isinstance(title, str) else ""
@@ -229,25 +236,37 @@ class SystemFile:
             role.name: plan.cluster.roles.get(role.name, role.count) for role in others
         }
 
-    def given_settings(self, plan: Plan) -> dict[str, Any]:
-        """Return the settings that the user has chosen."""
-        given = {
-            f"{table}.{key}": value for table in ("topic", "client") for key, value in getattr(plan, table).items()
-        }
-        return given | plan.broker
+    def resolved(self, plan: Plan, origins: Origins | None = None) -> Resolved:
+        """Return the values in force: the file's own settings, overruled by those of the plan."""
+        roles = self.role_counts(plan)
+        assignments = [*self.own_assignments(), *assignments_in(setting_tables(plan), origins, roles)]
+        return Resolved(self.declared, assignments, context_of(plan, self.server_version(plan), roles))
 
-    def settings(self, plan: Plan) -> Settings:
-        """Return the file's default settings, overruled by those of the plan. Raises PlanError for an unknown one,
-        since a misspelled setting would test another configuration than the user believes."""
-        defaults, given = self._attribute("settings", {}), self.given_settings(plan)
+    def own_assignments(self) -> list[Assignment]:
+        """Return the values that hold unless the plan has others."""
+        defaults = self._attribute("settings", {})
+        return [Assignment(key, property_text(value), Origin(Layer.LAB)) for key, value in defaults.items()]
+
+    def server_version(self, plan: Plan) -> str:
+        """Return the version whose defaults hold; empty for the default version."""
+        return plan.cluster.version
+
+    def settings(self, plan: Plan, role: str = "") -> Settings:
+        """Return the `resolved` settings as the file's methods get them, for the nodes of a role or else of the first.
+        Raises PlanError for an unknown one, since a misspelled setting would test another configuration than the user
+        believes."""
+        defaults, resolved = self._attribute("settings", {}), self.resolved(plan)
+        given = [one.key for one in resolved.assignments if one.origin.layer >= Layer.PLAN]
         for key in given:
-            if key not in defaults and not self.takes_other_settings:
-                hint = nearest(key, list(defaults)) if defaults else "; its class System declares no `settings`"
+            if key not in defaults and key not in self.declared and not self.takes_other_settings:
+                known = [*dict.fromkeys([*defaults, *(setting.name for setting in self.declared)])]
+                hint = nearest(key, known) if known else "; its class System declares no `settings`"
                 raise PlanError(f"{self.name} has no setting {key!r}{hint}")
-        settings = Settings({key: property_text(value) for key, value in {**defaults, **given}.items()})
+        values = {key: resolved.value(key, role) for key in (*defaults, *self.declared.fixed_values(), *given)}
+        settings = Settings.of({key: value.text for key, value in values.items() if value is not None}, resolved)
         self._secrets = self._secrets | secrets_in(settings)
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
-        settings.partitions, settings.given = plan.load.queues, frozenset(given)
+        settings.partitions, settings.given = plan.load.queues, frozenset(settings.keys() & given)
         settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""
         settings.library, settings.workload = plan.load.client, plan.load.workload
         settings.members_change = plan.cluster.spares > 0 or has_effect(plan, Need.MEMBERSHIP, Need.SPARE_NODE)
@@ -257,7 +276,7 @@ class SystemFile:
         """Return what an acknowledgement promises with the plan's settings, and with those that its rolls give to the
         nodes. Raises PlanError."""
         promises = [self._promise(plan)]
-        for later in later_plans(plan):
+        for later in later_plans(plan, partial(changed_plan, declared=self.declared)):
             with contextlib.suppress(PlanError):  # the check of that roll reports it
                 promises.append(self._promise(later))
         return weakest_promise(promises) if promises[1:] else promises[0]

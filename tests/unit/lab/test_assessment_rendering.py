@@ -12,7 +12,7 @@ from lab.assessment.rendering.summary import closing_lists, open_questions, thre
 from lab.assessment.rendering.tradeoffs import tradeoffs
 from lab.assessment.result import Advice, Change
 from lab.stored.spread import Spread
-from lab.systems.configuration import Origin
+from lab.systems.configuration import Location
 from tests.assessments import (
     ACKS,
     FLUSH,
@@ -175,7 +175,7 @@ def test_advice_is_praised_only_as_far_as_its_table_goes(advised_rows, expected)
 
 @pytest.mark.parametrize("text", ["<img src=x>\x1b[2J", "`<img src=x>", "a|b\n# <img src=x>"])
 def test_text_from_files_stays_text(text):
-    change = Change(text, text, text, (Origin(Path(text), 1, text),), text, text)
+    change = Change(text, text, text, (Location(Path(text), 1, text),), text, text)
     row = replace(LOSING, title=text, reason=text, command=text, notes=(text,), advice=Advice((change,), text))
     hostile = candidate(row, name=text, version=text, changes=(change,), advised_rows=(row,), worse={row.event: text})
     result = assessment(hostile, candidate(SAFE), command=text)
@@ -199,7 +199,7 @@ def test_files_to_forward_have_no_absolute_path_and_no_password(tmp_path, monkey
         report=report,
         command=f"lab run {tmp_path}/assessment/plans/x.toml",
     )
-    change = replace(ACKS, places=(Origin(Path("/home/alice/my files/app.yml"), 3, "acks"),))
+    change = replace(ACKS, places=(Location(Path("/home/alice/my files/app.yml"), 3, "acks"),))
     result = assessment(
         candidate(row, changes=(change, Change("requirepass", "hunter2", "hunter2"))),
         command="lab assess '/home/alice/my files' --set 'ssl.key.password=a hunter2'",

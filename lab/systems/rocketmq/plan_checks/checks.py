@@ -17,6 +17,7 @@ def system_file_keys(plan: Plan) -> Iterator[Mistake]:
         ("cluster", "broker_role"): plan.cluster.broker_role != BROKER,
         ("topic",): plan.topic,
         ("client",): plan.client,
+        ("role",): plan.role,
     }
     for place in (place for place, value in given.items() if value):
         yield Mistake(f"{'.'.join(place)} is for systems with a system file; leave it out", place, (SYSTEM,))

@@ -1,0 +1,9 @@
+"""Which value a setting has, and where that value comes from. Nothing here knows a broker.
+
+* `declared`: how a system declares the settings that the lab reasons about
+* `assignments`: the values that files, plans and options give, and the tables of a plan that hold them
+* `resolved`: the value in force, from the declarations and the assignments
+* `read_back`: compares those values with what a running server reports
+* `sentences`: what users read about all this
+* `formats`: turns the text of configuration files into keys and values with their lines
+"""

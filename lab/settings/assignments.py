@@ -1,0 +1,129 @@
+"""The values that files, plans and options give to settings, and the tables of a plan that hold them."""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import Any, Final
+
+from lab.settings.declared import Declarations
+
+PREFIXED_TABLES: Final = ("topic", "client", "role")
+"""In --set, the settings of these tables have the table's name and a dot in front."""
+ROLE_TABLES: Final = ("master", "slave", "namesrv", "proxy")
+"""The tables that are named after the only role that gets them. Other roles have theirs below [role]."""
+SETTING_TABLES: Final = (*PREFIXED_TABLES, "broker", *ROLE_TABLES)
+
+Slot = tuple[str, str]
+"""Where a plan holds a value: the table, and the key inside of it."""
+
+
+class Layer(IntEnum):
+    """Who has chosen a value. A higher layer replaces a lower one."""
+
+    DEFAULT = 0  # the vendor
+    LAB = 1  # a `Deviation`, the defaults of a system file, or what an assessment assumes
+    FILE = 2  # a user's configuration file or compose file
+    PLAN = 3
+    OPTION = 4  # --set
+
+
+_LAYER_TEXTS: Final = {
+    Layer.DEFAULT: "the default",
+    Layer.LAB: "the lab's choice",
+    Layer.FILE: "your files",
+    Layer.PLAN: "the plan",
+    Layer.OPTION: "--set",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """Where a value comes from."""
+
+    layer: Layer
+    file: str = ""
+    line: int = 0
+
+    def __str__(self) -> str:
+        if self.file and self.line:
+            return f"{self.file}:{self.line}"
+        return self.file or _LAYER_TEXTS[self.layer]
+
+
+Origins = Mapping[Slot, Origin]
+
+
+@dataclass(frozen=True, slots=True)
+class Assignment:
+    """One value for a setting."""
+
+    key: str  # as its author spelled it, without the role; --set with this key replaces the value
+    text: str
+    origin: Origin = Origin(Layer.PLAN)
+    role: str = ""  # the only role that gets it; empty if all do
+    slot: Slot | None = None  # None if no plan holds it
+
+    @property
+    def is_given(self) -> bool:
+        """Whether the user has chosen it."""
+        return self.origin.layer >= Layer.FILE
+
+
+def key_of(slot: Slot) -> str:
+    """Return the key under which --set takes the setting in this slot."""
+    table, key = slot
+    return f"{table}.{key}" if table in PREFIXED_TABLES else key
+
+
+def slot_of(key: str) -> Slot:
+    """Return where a plan usually holds the setting with this key."""
+    table, _, own_key = key.partition(".")
+    return (table, own_key) if table in PREFIXED_TABLES and own_key else ("broker", key)
+
+
+def role_and_key(key: str, roles: Collection[str] | None = None) -> tuple[str, str]:
+    """Split ``role.controller.num.io.threads`` into its role and its key. The role of any other key is empty, also if
+    the system's ``roles`` are known and lack it."""
+    prefix, _, rest = key.partition(".")
+    role, _, own_key = rest.partition(".")
+    has_role = prefix == "role" and own_key and (roles is None or role in roles)
+    return (role, own_key) if has_role else ("", key)
+
+
+def property_text(value: object) -> str:
+    """Return a setting as text for a property file. Booleans are written in lower case, whatever case the plan uses,
+    since Java accepts any."""
+    text = str(value)
+    return text.lower() if text.lower() in ("true", "false") else text
+
+
+def slots_in(tables: Mapping[str, Any]) -> Iterator[Slot]:
+    """Yield the slot of each setting in the tables of a plan, which need not be checked."""
+    for table in SETTING_TABLES:
+        if isinstance(tables.get(table), Mapping):
+            yield from ((table, key) for key in tables[table])
+
+
+def assignments_in(
+    tables: Mapping[str, Any], origins: Origins | None = None, roles: Collection[str] | None = None
+) -> list[Assignment]:
+    """Return the settings in the tables of a plan. One that ``origins`` lacks comes from the plan."""
+    assignments = []
+    for slot in slots_in(tables):
+        table, own_key = slot
+        role, key = (table, own_key) if table in ROLE_TABLES else role_and_key(key_of(slot), roles)
+        origin = (origins or {}).get(slot, Origin(Layer.PLAN))
+        assignments.append(Assignment(key, property_text(tables[table][own_key]), origin, role, slot))
+    return assignments
+
+
+def replaced_slots(tables: Mapping[str, Any], key: str, declared: Declarations) -> list[Slot]:
+    """Return the slots whose values give way if this key is set: those of the same setting in any spelling, and for any
+    role unless the key names one."""
+    role, key = role_and_key(key)
+    name = declared.name_of(key)
+    return [
+        assignment.slot
+        for assignment in assignments_in(tables)
+        if assignment.slot and role in ("", assignment.role) and declared.name_of(assignment.key) == name
+    ]

@@ -1,0 +1,147 @@
+"""How a system declares the settings that the lab reasons about. Settings that it does not declare pass through.
+
+A *key* is what --set takes: ``topic.retention.ms`` for ``retention.ms`` in the table [topic] of a plan. A setting may
+have several keys, one of which is its *name*.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass
+from enum import StrEnum
+from typing import TYPE_CHECKING, TypeAlias
+
+if TYPE_CHECKING:
+    from lab.settings.resolved import Resolved
+
+Computed: TypeAlias = "str | Callable[[Resolved], str | None] | None"
+"""A string, or a function that derives it from the version, the size of the cluster or other settings."""
+
+
+class Scope(StrEnum):
+    """What a setting configures."""
+
+    SERVER = "server"
+    TOPIC = "topic"
+    CLIENT = "client"
+
+
+@dataclass(frozen=True, slots=True)
+class ByVersion:
+    """A value that has changed between releases: ``ByVersion({(): "1", (4, 0): "2"})`` is 2 from version 4.0 on."""
+
+    since: Mapping[tuple[int, ...], str | None]  # by the first version that has the value
+
+    def __call__(self, settings: Resolved) -> str | None:
+        reached = [version for version in self.since if version <= settings.version]
+        return self.since[max(reached)] if reached else None
+
+
+@dataclass(frozen=True, slots=True)
+class Deviation:
+    """The value that the lab uses in place of the vendor's default."""
+
+    value: Computed  # None keeps the vendor's default
+    reason: str  # a phrase such as "to fit on one machine"
+    with_files: bool = False  # it also holds for a cluster that is built from a user's configuration files
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """One setting on which a promise, a timer or advice depends."""
+
+    name: str  # the key under which results show it
+    default: Computed = None  # the vendor's; None if the setting is unset by default, or the version lacks it
+    _: KW_ONLY
+    spellings: Sequence[str] = ()
+    """Its other keys. If one plan has several of them, the first counts; the name comes last unless it is listed."""
+    scope: Scope | None = None  # by default the topic or the client if the name begins so, and else the servers
+    lab: Deviation | None = None  # where the lab's own clusters differ from the vendor's default
+    overrides: str = ""  # the name of the setting whose value it inherits, and replaces if it is set
+    prevails: Callable[[Resolved, str, str], bool] | None = None
+    """Given its own value and the inherited one, returns whether its own counts. By default it always does."""
+    role: Computed = None  # the role whose value counts for the whole cluster, if that role has nodes
+    secret: bool = False  # its value is never shown
+    deciding: bool = True  # results list it, and the nodes of one role must agree on it
+    meaning: Callable[[str], object] = str.casefold
+    """Returns equal results for values that mean the same, such as 2m and 120s. It may raise ValueError."""
+    note: str = ""  # a sentence for a user whose value does not count, because of `role` or `overrides`
+
+    @property
+    def keys(self) -> tuple[str, ...]:
+        """All its keys, in their order of precedence."""
+        return tuple(dict.fromkeys((*self.spellings, self.name)))
+
+    @property
+    def fixed_value(self) -> str | None:
+        """Its value in the lab's own clusters; None if it has none, or if that depends on the cluster."""
+        value = self.default if self.lab is None else self.lab.value
+        return value if isinstance(value, str) else None
+
+    def is_same(self, value: str, other: str) -> bool:
+        """Return whether two values mean the same."""
+        try:
+            return value == other or self.meaning(value) == self.meaning(other)
+        except (ValueError, ArithmeticError):
+            return False
+
+
+class Declarations:
+    """The declared settings of one system. Raises ValueError if they contradict each other.
+
+    ``version`` is assumed where a plan names none. ``usual_key`` maps the ways to write any key, declared or not, to
+    one of them, for example by lowering its case.
+    """
+
+    def __init__(
+        self, *settings: Setting, version: tuple[int, ...] = (), usual_key: Callable[[str], str] = str
+    ) -> None:
+        self.version, self.usual_key = version, usual_key
+        self._settings = settings
+        self._by_key: dict[str, Setting] = {}
+        self._overriding: dict[str, Setting] = {}
+        for setting in settings:
+            self._add(setting)
+
+    def _add(self, setting: Setting) -> None:
+        if setting.overrides:
+            if setting.overrides not in self._by_key:
+                raise ValueError(f"{setting.name} overrides {setting.overrides}, which must be declared before it")
+            if self._overriding.setdefault(self.name_of(setting.overrides), setting) is not setting:
+                raise ValueError(f"two settings override {setting.overrides}; let one of them override the other")
+        for key in setting.keys:
+            if self._by_key.setdefault(key, setting) is not setting:
+                raise ValueError(f"the key {key} is declared twice")
+
+    def __iter__(self) -> Iterator[Setting]:
+        return iter(self._settings)
+
+    def __contains__(self, key: str) -> bool:
+        return self.name_of(key) in self._by_key
+
+    def __getitem__(self, key: str) -> Setting:
+        """Return the setting with this key. One that is not declared has no default, and decides nothing."""
+        if key not in self._by_key:
+            key = self.usual_key(key)
+        return self._by_key.get(key) or Setting(key, deciding=False)
+
+    def name_of(self, key: str) -> str:
+        """Return the name of the setting with this key."""
+        return self[key].name
+
+    def scope_of(self, key: str) -> Scope:
+        """Return what the setting with this key configures."""
+        setting = self[key]
+        prefixed = (scope for scope in (Scope.TOPIC, Scope.CLIENT) if setting.name.startswith(f"{scope}."))
+        return setting.scope or next(prefixed, Scope.SERVER)
+
+    def most_specific(self, key: str) -> Setting:
+        """Return the last of the settings that override this one, directly or not; the setting itself if none does."""
+        setting = self[key]
+        while setting.name in self._overriding:
+            setting = self._overriding[setting.name]
+        return setting
+
+    def fixed_values(self) -> dict[str, str]:
+        """Return each `Setting.fixed_value` by name, in the form of a system file's ``settings``."""
+        return {setting.name: setting.fixed_value for setting in self if setting.fixed_value is not None}

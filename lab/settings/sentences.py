@@ -1,0 +1,55 @@
+"""What users read about resolved settings. No sentence has the value of a secret."""
+
+from checkers.report.passwords import MASK, masked_tables
+from lab.settings.assignments import Assignment
+from lab.settings.read_back import Difference
+from lab.settings.resolved import Resolved
+
+
+def shown_text(settings: Resolved, key: str, text: str) -> str:
+    """Return the value of a setting as screens and pages may show it."""
+    return MASK if settings.declared[key].secret else str(masked_tables(text, key))
+
+
+def deciding_lines(settings: Resolved) -> list[str]:
+    """Return each deciding setting with its value and origin."""
+    return [_described(settings, value) for value in settings.deciding().values()]
+
+
+def shadowed_sentences(settings: Resolved) -> list[str]:
+    """Return a sentence for each of the user's values that has no effect, with the value that counts."""
+    sentences = []
+    for ignored, in_force in settings.shadowed():
+        role = settings.deciding_role(in_force.key)
+        whose = f"the {role}s' " if role and role != ignored.role and (ignored.role or in_force.role) else ""
+        sentence = f"{_described(settings, ignored)} has no effect: {whose}{_described(settings, in_force)} counts."
+        is_other_setting = settings.declared.name_of(ignored.key) != settings.declared.name_of(in_force.key)
+        note = settings.declared[in_force.key].note if whose or is_other_setting else ""
+        sentences.append(f"{sentence} {note}".rstrip())
+    return list(dict.fromkeys(sentences))
+
+
+def deviation_sentences(settings: Resolved) -> list[str]:
+    """Return a sentence for each reason why the lab does not use the vendor's defaults."""
+    by_reason: dict[str, list[str]] = {}
+    for name, value in settings.deviations().items():
+        if (deviation := settings.declared[name].lab) is not None:
+            text = shown_text(settings, name, value.text) or '""'
+            by_reason.setdefault(deviation.reason, []).append(f"{name}={text}")
+    return [f"The lab changes the vendor's defaults {why}: {', '.join(values)}." for why, values in by_reason.items()]
+
+
+def difference_sentence(settings: Resolved, node: str, difference: Difference) -> str:
+    """Return the sentence for a setting that a node does not confirm."""
+    key, reported, expected = difference
+    if reported is None:
+        return f"{node} has no setting {key}"
+    running = f"{node} runs with {key}={shown_text(settings, key, reported)}"
+    if expected is None:
+        return f"{running}, which the lab takes for unset"
+    origin = "" if expected.is_given else f" ({expected.origin})"
+    return f"{running}, not {shown_text(settings, key, expected.text)}{origin}"
+
+
+def _described(settings: Resolved, assignment: Assignment) -> str:
+    return f"{assignment.key}={shown_text(settings, assignment.key, assignment.text)} ({assignment.origin})"

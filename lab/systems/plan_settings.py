@@ -1,0 +1,53 @@
+"""Connects the resolver of `lab.settings` with plans."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec.structs import replace
+
+from lab.plans.mistakes import Source, value_at
+from lab.plans.plan import Plan
+from lab.settings.assignments import SETTING_TABLES, Layer, Origin, Slot, slots_in
+from lab.settings.resolved import Context, Resolved
+from lab.systems.versions import version_numbers
+
+
+def setting_tables(plan: Plan) -> dict[str, dict[str, Any]]:
+    """Return copies of the plan's tables of settings."""
+    return {name: dict(getattr(plan, name)) for name in SETTING_TABLES}
+
+
+def context_of(plan: Plan, version: str, roles: Mapping[str, int]) -> Context:
+    """Return what defaults depend on, for servers of this version with so many nodes in each role."""
+    return Context(
+        version=version_numbers(version),
+        mode=plan.cluster.mode,
+        roles=roles,
+        library=plan.load.client,
+        workload=plan.load.workload,
+        configures_servers=not plan.cluster.names_compose_file,
+    )
+
+
+def origins_in(source: Source, tables: Mapping[str, Any]) -> dict[Slot, Origin]:
+    """Return the origin of each setting in ``tables``, which are those of ``source`` with options laid over them."""
+    origins = {}
+    for slot in slots_in(tables):
+        if value_at(tables, slot) != value_at(source.tables, slot):
+            origins[slot] = Origin(Layer.OPTION if source.name or source.tables else Layer.PLAN)
+        elif slot in source.origins:
+            origins[slot] = source.origins[slot]
+        else:
+            origins[slot] = Origin(Layer.PLAN, source.name, source.lines.get(slot, 0))
+    return origins
+
+
+def without_replaced(plan: Plan, settings: Resolved) -> Plan:
+    """Return the plan without the values that options have replaced under another spelling. A stored plan does not tell
+    which of its values were options, and must resolve to the same settings."""
+    tables = setting_tables(plan)
+    for assignment in settings.assignments:
+        if assignment.slot is not None and settings.is_replaced(assignment):
+            table, key = assignment.slot
+            del tables[table][key]
+    return replace(plan, **tables)
