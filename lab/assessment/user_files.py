@@ -10,10 +10,10 @@ from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions, parse_properties
 from lab.plans.mistakes import Mistake, Source, refusal
 from lab.plans.planfile import stands_for_default_plan
+from lab.settings.formats.text_files import TextFile, name_below, paths_below, places_text, text_file, text_files
 from lab.systems.configuration import Configuration
 from lab.systems.file_reading import Reading, printable
 from lab.systems.registry import product_named, recognized_systems
-from lab.systems.text_files import TextFile, name_below, paths_below, places_text, text_file, text_files
 
 COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 NO_BREAK: Final = "\N{NO-BREAK SPACE}"

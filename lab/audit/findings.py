@@ -25,8 +25,8 @@ from lab.audit.host_findings import shared_folders, shared_ports
 from lab.audit.promise_findings import copies_before_send_ok, on_5, weak_promises
 from lab.audit.replication_findings import replicas_that_copy_nothing
 from lab.plans.topology import majority
+from lab.settings.formats.text_files import places_text
 from lab.systems.rocketmq.deployment.cluster import SHARED, SLAVE, Broker, Cluster, NameServer, by_domain
-from lab.systems.text_files import places_text
 
 WHERE: Final = {"host": "on one host,", "disk": "on one disk,", "line": "behind one link,", "room": "in one room,"}
 GROUP: Final = "\0"

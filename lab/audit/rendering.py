@@ -9,8 +9,8 @@ from typing import Any, Final
 from checkers.report.text_tables import render_columns, render_markdown
 from lab.audit.finding import SEVERITY_TEXT, Finding, Severity
 from lab.audit.proof import HEAD, Row
+from lab.settings.formats.text_files import places_text
 from lab.systems.rocketmq.deployment.cluster import SHARED, Cluster
-from lab.systems.text_files import places_text
 
 TEMPLATE: Final = "audit/audit.html.j2"
 MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#"})

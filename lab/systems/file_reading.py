@@ -13,9 +13,11 @@ from typing import Any, Final, NamedTuple
 
 from lab.settings.assignments import Assignment, Layer, Origin, Slot, assignments_in, key_of, role_and_key, slot_of
 from lab.settings.declared import Declarations
+from lab.settings.formats.entries import Entry as Entry
+from lab.settings.formats.entries import Part as Part
+from lab.settings.formats.text_files import TextFile, places_text, text_file
 from lab.settings.resolved import Context, Resolved
 from lab.systems.configuration import Location
-from lab.systems.text_files import TextFile, places_text, text_file
 from lab.systems.versions import version_numbers
 
 ADDRESSES: Final = "Addresses and ports"
@@ -40,35 +42,6 @@ _NO_CONFIGURATION: Final = re.compile(
     r"|ps1|env|py|java|kt|go|js|ts|cs|rb|php|xml|toml|tf|j2|jinja2?|tpl|tmpl|template|erb|example|sample)$",
     re.IGNORECASE,
 )
-
-
-class Entry(NamedTuple):
-    """One setting of a file, with its key as that file spells it."""
-
-    key: str
-    value: str
-    file: TextFile
-    line: int  # 0 for a value that the file implies
-
-    @property
-    def where(self) -> str:
-        """The file and the line, for messages."""
-        return f"{self.file.name}:{self.line}" if self.line else self.file.name
-
-
-class Part(NamedTuple):
-    """The settings of one node, topic or client, by their names in a plan, and the file to which others belong."""
-
-    file: TextFile
-    entries: dict[str, Entry]
-
-    def value(self, name: str, default: str = "") -> str:
-        """Return the value of a setting."""
-        return self.entries[name].value if name in self.entries else default
-
-    def where(self, name: str) -> str:
-        """Return the place of a setting, or the file if that lacks it."""
-        return self.entries[name].where if name in self.entries else self.file.name
 
 
 @dataclass(frozen=True, slots=True)

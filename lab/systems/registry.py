@@ -11,8 +11,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from lab.plans.plan import Plan
+    from lab.settings.formats.text_files import TextFile
     from lab.systems.product import Product
-    from lab.systems.text_files import TextFile
 
 
 def product_of(plan: Plan) -> Product:

@@ -8,6 +8,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from checkers.explanation.formatting import many
+from lab.settings.formats.json_files import JsonObject, json_of, objects_in
+from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.file_reading import (
     ADDRESSES,
     LOGGING,
@@ -25,9 +27,7 @@ from lab.systems.file_reading import (
     may_be_json,
     without,
 )
-from lab.systems.json_files import JsonObject, json_of, objects_in
 from lab.systems.nats.compose.configuration import Block, Parser
-from lab.systems.text_files import TextFile, places_text
 
 USUAL_NODES: Final = 3
 LAB_FILE_STORE: Final = 2 * 2**30  # in bytes: the max_file_store of the system file

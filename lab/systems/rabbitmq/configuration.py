@@ -8,6 +8,7 @@ from typing import Final
 
 from checkers.explanation.formatting import many
 from lab.errors import SetupError
+from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import (
     ADDRESSES,
     LOGGING,
@@ -23,7 +24,6 @@ from lab.systems.file_reading import (
 )
 from lab.systems.rabbitmq.queues import apply_queue, definitions_of, is_definitions
 from lab.systems.servers import server_folder
-from lab.systems.text_files import TextFile
 
 USUAL_NODES: Final = 3
 CONF_MARK: Final = re.compile(

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import many
+from lab.settings.formats.json_files import JsonObject, json_of, objects_in
+from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
-from lab.systems.json_files import JsonObject, json_of, objects_in
-from lab.systems.text_files import TextFile
 
 DEFINITIONS_MARK: Final = re.compile(r'"(?:rabbit(?:mq)?_version"\s*:|(?:vhosts|queues)"\s*:\s*\[)')
 TYPE: Final = "x-queue-type"

@@ -9,6 +9,7 @@ from checkers.explanation.formatting import many
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.plan import Cluster as PlannedCluster
+from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.file_reading import (
     ADDRESSES,
     NAMES,
@@ -30,7 +31,6 @@ from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, TRIMS_SINCE
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import broker_texts, cluster_of_files, refuse_examples
 from lab.systems.rocketmq.deployment.lab_clusters import LabCluster, lab_clusters
-from lab.systems.text_files import TextFile, places_text
 from nodes.config.properties import parse_properties
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES, value_in_rocketmq
 

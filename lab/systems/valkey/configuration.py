@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import many
 from lab.errors import SetupError
+from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import (
     ADDRESSES,
     LOGGING,
@@ -27,7 +28,6 @@ from lab.systems.file_reading import (
     without,
 )
 from lab.systems.servers import server_folder
-from lab.systems.text_files import TextFile
 
 USUAL_NODES: Final = 3
 INCLUDES_MAX: Final = 100

@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 from typing import Final
 
+from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Reader, Reading, candidates
 from lab.systems.kafka.configuration.clients import read_clients
 from lab.systems.kafka.configuration.kinds import SPRING_NAME, Kind, kind_of
 from lab.systems.kafka.configuration.servers import read_servers
 from lab.systems.kafka.configuration.topics import apply_topic, chosen_topic
-from lab.systems.text_files import TextFile
 
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:

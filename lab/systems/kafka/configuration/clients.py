@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import ADDRESSES, NAMES, RUNS_CODE, SECURITY, Part, Reading, Rules
 from lab.systems.kafka.configuration.kinds import properties_of
 from lab.systems.kafka.configuration.spring import spring_clients
-from lab.systems.text_files import TextFile
 
 OWN_KEYS: Final = {
     "producer": re.compile(

@@ -8,9 +8,9 @@ from enum import Enum, auto
 from typing import Final
 
 from lab.errors import SetupError
+from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Entry, Part, Reading
 from lab.systems.servers import has_client_library
-from lab.systems.text_files import TextFile
 from nodes.config.properties import parse_properties
 
 SERVER_KEYS: Final = re.compile(

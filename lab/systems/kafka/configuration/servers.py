@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from checkers.explanation.formatting import many
+from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.file_reading import (
     ADDRESSES,
     NAMES,
@@ -19,7 +20,6 @@ from lab.systems.file_reading import (
     without,
 )
 from lab.systems.kafka.configuration.kinds import known_by, properties_of
-from lab.systems.text_files import TextFile, places_text
 
 USUAL_BROKERS: Final = 3
 QUORUM_KEYS: Final = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")

@@ -6,9 +6,9 @@ from typing import Final
 
 import yaml
 
+from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import NAMES, Entry, Part, Reading
 from lab.systems.kafka.configuration.kinds import plain_value
-from lab.systems.text_files import TextFile
 from nodes.config.properties import parse_properties
 
 PREFIX: Final = "spring.kafka."

@@ -5,9 +5,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import many
+from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Entry, Part, Reading, Rules, without
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_value, properties_of
-from lab.systems.text_files import TextFile
 
 FACTOR: Final = "default.replication.factor"
 PARTITIONS: Final = "num.partitions"

@@ -6,8 +6,8 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from lab.settings.formats.yaml_documents import count_of, line_of, list_of, table_of, words_of
 from lab.systems.rocketmq.deployment.containers import Container, Mount
-from lab.systems.rocketmq.deployment.yaml_documents import count_of, line_of, list_of, table_of, words_of
 
 VOLUME: Final = re.compile(r"(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):(?P<target>/[^:]*)(?::[\w,]+)?")
 """`source:target:options`. The source may begin with a drive of Windows."""

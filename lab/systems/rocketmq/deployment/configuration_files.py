@@ -11,12 +11,14 @@ from typing import Final
 import msgspec
 
 from lab.errors import PlanError
+from lab.settings.formats.embedded_files import embedded_files
+from lab.settings.formats.text_files import TextFile, paths_below, places_text, text_files
+from lab.settings.formats.yaml_documents import documents_of
 from lab.systems.rocketmq.deployment.application_files import clients_of
 from lab.systems.rocketmq.deployment.brokers import with_dledger_groups, with_ids
 from lab.systems.rocketmq.deployment.cluster import Cluster, Unread, name_servers
 from lab.systems.rocketmq.deployment.compose_files import composed_containers, run_containers
 from lab.systems.rocketmq.deployment.containers import Container
-from lab.systems.rocketmq.deployment.embedded_files import embedded_files
 from lab.systems.rocketmq.deployment.kubernetes_files import (
     CONFIG_MAP,
     is_manifest,
@@ -27,8 +29,6 @@ from lab.systems.rocketmq.deployment.kubernetes_files import (
 from lab.systems.rocketmq.deployment.source_files import SOURCES, clients_in, source_of
 from lab.systems.rocketmq.deployment.started_brokers import BrokerText, started_brokers
 from lab.systems.rocketmq.deployment.unread_files import CONTAINERS, is_document, unread_file
-from lab.systems.rocketmq.deployment.yaml_documents import documents_of
-from lab.systems.text_files import TextFile, paths_below, places_text, text_files
 from nodes.config.properties import parse_properties
 
 BROKER_KEYS: Final = frozenset(

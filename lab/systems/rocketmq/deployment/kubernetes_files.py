@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from lab.settings.formats.embedded_files import CONFIG_MAP as CONFIG_MAP
+from lab.settings.formats.yaml_documents import count_of, line_of, list_of, table_of, words_of
 from lab.systems.rocketmq.deployment.containers import POD_NAMES, Container, Mount
-from lab.systems.rocketmq.deployment.yaml_documents import count_of, line_of, list_of, table_of, words_of
 
 WORKLOADS: Final = ("StatefulSet", "Deployment", "ReplicaSet", "Pod")
-CONFIG_MAP: Final = "ConfigMap"
 
 
 def resources_of(document: Mapping[Any, Any]) -> Iterator[Mapping[Any, Any]]:

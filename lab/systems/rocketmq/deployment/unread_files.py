@@ -8,9 +8,9 @@ import re
 from collections.abc import Collection
 from typing import Final
 
+from lab.settings.formats.yaml_documents import is_yaml
 from lab.systems.rocketmq.deployment.cluster import Unread
 from lab.systems.rocketmq.deployment.source_files import SOURCES
-from lab.systems.rocketmq.deployment.yaml_documents import is_yaml
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES
 
 DOCUMENTS: Final = (".md", ".markdown", ".mdx", ".rst", ".adoc", ".html", ".log")

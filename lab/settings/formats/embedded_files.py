@@ -2,11 +2,13 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import Final
 
 import yaml
 
-from lab.systems.rocketmq.deployment.kubernetes_files import CONFIG_MAP
-from lab.systems.rocketmq.deployment.yaml_documents import LOADER, MISTAKES
+from lab.settings.formats.yaml_documents import LOADER, MISTAKES
+
+CONFIG_MAP: Final = "ConfigMap"
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,8 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from lab.systems.file_reading import Entry, Part
-from lab.systems.text_files import TextFile
+from lab.settings.formats.entries import Entry, Part
+from lab.settings.formats.text_files import TextFile
 
 
 class JsonObject(dict[str, Any]):
