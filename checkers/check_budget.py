@@ -12,6 +12,7 @@ from time import perf_counter_ns
 from typing import Final
 
 from checkers.facts.facts import Facts
+from checkers.reasons import Reason, ReasonKind
 from checkers.verdict import Cost, Record, Validity
 
 
@@ -34,10 +35,11 @@ def record_within_budget(
     try:
         record = check(facts)
     except Exception as error:
-        record = Record(code, title, Validity.UNKNOWN, (f"the checker crashed: {crash_text(error)}",))
+        crash = Reason(ReasonKind.CRASHED, f"the checker crashed: {crash_text(error)}")
+        record = Record(code, title, Validity.UNKNOWN).with_doubt(crash)
     cost = Cost((perf_counter_ns() - start) / 1e6, _peak_mb() - memory, len(facts.history))
-    if exceeded := _exceeded_limits(cost, budget):
-        record = replace(record, valid=max(record.valid, Validity.UNKNOWN), reasons=(*record.reasons, *exceeded))
+    for text in _exceeded_limits(cost, budget):
+        record = record.with_doubt(Reason(ReasonKind.OVER_BUDGET, text))
     return replace(record, cost=cost)
 
 

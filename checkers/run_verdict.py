@@ -10,12 +10,14 @@ from typing import Any, Final
 from checkers.check_budget import crash_text
 from checkers.check_names import code_of, name_of
 from checkers.checks.soundness.history_sound import is_broken
-from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain
+from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain, names_of_undecided
 from checkers.explanation.promise import promise_text
 from checkers.explanation.service_explanations import service_remarks
 from checkers.facts.backlogs import backlogs
 from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import phases
 from checkers.history.columns import History
+from checkers.reasons import Sentence, SentenceKind, check_sentence, distinct_sentences
 from checkers.verdict import Record, Validity, Verdict, worst
 from checkers.words import Words
 
@@ -41,10 +43,13 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
     is_history_broken = is_broken(history)
     if is_history_broken:
         valid = Validity.UNKNOWN
-    explanation = Explanation() if is_history_broken else _explained(facts, records, valid, missing, folder)
+    reasons = [(record, reason) for record in records for reason in record.typed_reasons]
+    why = _why(facts, records, missing, is_history_broken, valid)
+    plain = Explanation(why, undecided_checks=names_of_undecided(reasons))
+    explanation = plain if is_history_broken else _explained(facts, records, valid, missing, folder, plain)
     return Verdict(
         valid=valid,
-        why=_why(facts, records, missing, is_history_broken, valid),
+        why=plain.why,
         records=tuple(records),
         promise=promise_text(history),
         faults=tuple(fault_table(facts, records)),
@@ -54,7 +59,10 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         required=required,
         not_applicable={code: why for code, why in not_applicable(history).items() if code != "C15" or code not in ran},
         **about_system(history.meta),
-        told=explanation.why,
+        told=() if is_history_broken else explanation.why,
+        sentences=explanation.sentences,
+        undecided_checks=explanation.undecided_checks,
+        interrupted=facts.span.interrupted,
         advice=explanation.advice,
         edits=explanation.edits,
         causes=explanation.causes,
@@ -64,9 +72,12 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
 
 def unreadable_verdict(history: History, required: tuple[str, ...], error: Exception) -> Verdict:
     """Return the unknown verdict for a history on which `gather` crashed, which is a defect of brokerlab."""
+    crash = Sentence(SentenceKind.CRASH, f"the history could not be evaluated: {crash_text(error)}")
     return Verdict(
         valid=Validity.UNKNOWN,
-        why=(f"the history could not be evaluated: {crash_text(error)}",),
+        why=(crash.text,),
+        sentences=(crash,),
+        interrupted=phases(history).interrupted,
         records=(),
         promise=promise_text(history),
         faults=(),
@@ -85,15 +96,21 @@ def _record_of(records: Sequence[Record], code: str) -> Record | None:
 
 
 def _explained(
-    facts: Facts, records: Sequence[Record], valid: Validity, missing: Sequence[str], folder: Path | None
+    facts: Facts,
+    records: Sequence[Record],
+    valid: Validity,
+    missing: Sequence[str],
+    folder: Path | None,
+    plain: Explanation,
 ) -> Explanation:
-    """Explain a verdict. If the explanation crashes, the verdict stays the same and has the reasons of the checks."""
+    """Explain a verdict. If the explanation crashes, the verdict stays the same and has the `plain` reasons."""
     try:
         explanation = explain(facts, records, valid, missing, folder=folder)
-        return replace(explanation, why=(*explanation.why, *service_remarks(facts, records)))
+        sentences = distinct_sentences((*explanation.sentences, *service_remarks(facts, records)))
+        return replace(explanation, sentences=sentences)
     except Exception as error:
-        plain = _why(facts, records, missing, False, valid)
-        return Explanation((*plain, f"the run could not be explained: {crash_text(error)}"))
+        crash = Sentence(SentenceKind.CRASH, f"the run could not be explained: {crash_text(error)}")
+        return replace(plain, sentences=(*plain.sentences, crash))
 
 
 def _headline(records: Sequence[Record], valid: Validity) -> str:
@@ -105,10 +122,10 @@ def _headline(records: Sequence[Record], valid: Validity) -> str:
 
 def _why(
     facts: Facts, records: Sequence[Record], missing: Sequence[str], broken: bool, valid: Validity
-) -> tuple[str, ...]:
+) -> tuple[Sentence, ...]:
     """Return the reasons for a verdict, each once. What explains most comes first."""
     interrupted = (INTERRUPTED,) if facts.span.interrupted else ()
-    reasons = list(interrupted if valid is not Validity.INVALID else ())
+    reasons: list[Sentence | str] = list(interrupted if valid is not Validity.INVALID else ())
     if broken:
         soundness = _record_of(records, "C0")
         detail = f": {soundness.reasons[0]}" if soundness is not None and soundness.reasons else ""
@@ -118,10 +135,10 @@ def _why(
     for level in (Validity.INVALID, Validity.UNKNOWN):
         for record in records:
             if record.valid is level:
-                reasons.extend(f"{record.name}: {reason}" for reason in record.reasons)
+                reasons.extend(check_sentence(record.name, reason) for reason in record.typed_reasons)
     reasons.extend(f"{name_of(name)} is required and did not run" for name in missing)
     reasons.extend(interrupted)
-    return tuple(dict.fromkeys(reasons))
+    return distinct_sentences(reasons)
 
 
 def _survival(c1: Record | None, valid: Validity, words: Words) -> list[str]:

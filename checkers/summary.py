@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass, field
 from enum import IntEnum
 from typing import Any, Final
 
+from checkers.reasons import Sentence, SentenceKind, json_of
 from checkers.remedy import Remedy
 
 Interval = tuple[float, float | None]
@@ -30,14 +31,8 @@ RECOVERY_VERSION: Final = 3
 """The version of the check recovery-time. Version 1 took weaker answers than SEND_OK for service. Versions 1 and 2 cut
 an outage at the healing and at the next fault (the state `censored`)."""
 
-NOT_RECOVERED: Final = "was not ready again when the run ended"
-"""A part of the sentence in `Summary.why` about a group that did not serve again after all healings."""
-
 ENDLESS_STALLS: Final = "stalls without an end"
 """The count in the record of progress-with-quorum of the stalls after which the service never came back."""
-
-TOPIC_GONE: Final = "is gone: every node is up, and answers that it does not exist."
-"""The end of the sentence in `Summary.why` about a topic that was lost as a whole."""
 
 VERDICT_EXIT: Final = {"valid": ExitCode.VALID, "invalid": ExitCode.INVALID, "unknown": ExitCode.UNKNOWN}
 
@@ -128,6 +123,19 @@ class Summary:
     causes: tuple[Cause, ...] = ()  # of the messages that are lost or were never handled
     consumer_standstill_s: Interval | None = None  # the longest standstill of consumers that began with no fault
     ways: tuple[Way, ...] = ()  # an answer for each change of the version
+    interrupted: bool = False  # the verdict then covers only the time before
+    undecided_checks: tuple[str, ...] = ()  # by name; without those that only a proven loss has left undecided
+    sentences: tuple[Sentence, ...] = ()  # `why` with the kind of each sentence
+
+    def __post_init__(self) -> None:
+        """Keep `sentences` in step with `why`, which a caller may give or replace alone."""
+        given = {sentence.text: sentence for sentence in self.sentences}
+        sentences = tuple(given.get(text) or Sentence(SentenceKind.OTHER, text) for text in self.why)
+        object.__setattr__(self, "sentences", sentences)
+
+    def sentences_of(self, kind: SentenceKind) -> list[Sentence]:
+        """Return the sentences of one kind."""
+        return [sentence for sentence in self.sentences if sentence.kind is kind]
 
     @property
     def longest_standstill_s(self) -> Interval | None:
@@ -158,7 +166,7 @@ class Summary:
         }
 
     def consumers_json(self) -> dict[str, Any]:
-        """Return the figures that only the run of a cluster has, as plain JSON values."""
+        """Return what only the run of a cluster has, as plain JSON values."""
         return {
             "never_handled": self.never_handled,
             "redelivered": self.redelivered,
@@ -168,6 +176,9 @@ class Summary:
             **({"consumer_standstill_s": list(self.consumer_standstill_s)} if self.consumer_standstill_s else {}),
             **({"causes": [cause.to_json() for cause in self.causes]} if self.causes else {}),
             **({"ways": [asdict(way) for way in self.ways]} if self.ways else {}),
+            "interrupted": self.interrupted,
+            "undecided_checks": list(self.undecided_checks),
+            "sentences": json_of(self.sentences),
         }
 
 

@@ -9,12 +9,13 @@ from __future__ import annotations
 import enum
 import math
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 import msgspec
 
 from checkers.check_names import code_of, name_of
+from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
 from checkers.summary import VERDICT_EXIT, Cause, ExitCode, Summary, Way, worst_recovery
 from checkers.words import Words
 
@@ -133,6 +134,27 @@ class Record:
     judged_nothing: str = ""
     """Why the run gave the check nothing to judge; empty if it judged something. A valid record with such a reason
     shows nothing about the system."""
+    typed_reasons: tuple[Reason, ...] = ()
+    """`reasons` with the kind of each."""
+
+    def __post_init__(self) -> None:
+        """Keep `typed_reasons` in step with `reasons`, which a user's own check may give or replace alone."""
+        given = {reason.text: reason for reason in self.typed_reasons}
+        if tuple(self.reasons) != texts_of(self.typed_reasons):
+            kind = ReasonKind.VIOLATION if self.valid is Validity.INVALID else ReasonKind.UNDECIDED
+            typed = tuple(given.get(text) or Reason(kind, text) for text in self.reasons)
+            object.__setattr__(self, "typed_reasons", typed)
+
+    def with_doubt(self, reason: Reason) -> Record:
+        """Return the record with one more reason why it cannot be valid."""
+        typed = (*self.typed_reasons, reason)
+        return replace(self, valid=max(self.valid, Validity.UNKNOWN), reasons=texts_of(typed), typed_reasons=typed)
+
+    @property
+    def reasons_without_anomalies(self) -> tuple[str, ...]:
+        """Return the reasons that a list of the record's anomalies does not show."""
+        shown = {anomaly.type for anomaly in self.anomalies}
+        return texts_of(reason for reason in self.typed_reasons if reason.finding not in shown)
 
     @property
     def name(self) -> str:
@@ -148,6 +170,7 @@ class Record:
             "version": self.version,
             "valid": self.valid.json,
             "reasons": list(self.reasons),
+            "typed_reasons": json_of(self.typed_reasons),
             "counts": dict(self.counts),
             "metrics": {name: _metric(value) for name, value in self.metrics.items()},
             "anomalies": [anomaly.to_json() for anomaly in self.anomalies],
@@ -183,8 +206,7 @@ class Findings:
         self.details: dict[str, Any] = {}
         self.mode = ""
         self.judged_nothing = ""
-        self._reasons: list[str] = []
-        self._doubts: list[str] = []
+        self._doubts: dict[str, Reason] = {}
         self._kept: dict[tuple[str, Severity], list[Anomaly]] = {}
         self._found: dict[tuple[str, Severity], int] = {}
 
@@ -203,15 +225,22 @@ class Findings:
             self._found[key] = self._found.get(key, 0) + count
             self._kept.setdefault(key, [])
 
-    def doubt(self, reason: str) -> None:
+    def doubt(self, reason: str, kind: ReasonKind = ReasonKind.UNDECIDED) -> None:
         """Add a reason why the check cannot decide the run: its result is then unknown, or invalid if it has
         violations."""
-        if reason not in self._doubts:
-            self._doubts.append(reason)
+        self._doubts.setdefault(reason, Reason(kind, reason))
 
     def count(self, severity: Severity, kind: str | None = None) -> int:
         """Return how many anomalies of a severity (and type) were found."""
         return sum(n for (t, s), n in self._found.items() if s is severity and kind in (None, t))
+
+    def _counting_reason(self, finding: str, severity: Severity) -> Reason:
+        """Return the reason that counts the anomalies of one type, with the first as an example."""
+        count, kept = self._found[finding, severity], self._kept[finding, severity]
+        text = f"{count} × {finding}"
+        if kept and kept[0].text:
+            text += f": {kept[0].text}" if count == 1 else f"; for example: {kept[0].text}"
+        return Reason(ReasonKind.VIOLATION if severity is Severity.VIOLATION else ReasonKind.UNDECIDED, text, finding)
 
     def record(self) -> Record:
         """Return the verdict record."""
@@ -219,7 +248,7 @@ class Findings:
         undecided = self.count(Severity.UNDECIDED) > 0 or bool(self._doubts)
         valid = Validity.INVALID if violated else Validity.UNKNOWN if undecided else Validity.VALID
         counts = dict(self.counts)
-        reasons: list[str] = []
+        reasons: list[Reason] = []
         order = (Severity.VIOLATION, Severity.UNDECIDED, Severity.NOTE)
         keys = sorted(self._found, key=lambda key: (order.index(key[1]), key[0]))
         for key in keys:
@@ -227,21 +256,14 @@ class Findings:
             name = kind if severity is Severity.VIOLATION else f"{kind} ({severity.value})"
             counts[name] = self._found[key]
             if severity is not Severity.NOTE:
-                example = self._kept[key][0].text if self._kept[key] else ""
-                example = (
-                    f": {example}"
-                    if example and self._found[key] == 1
-                    else f"; for example: {example}"
-                    if example
-                    else ""
-                )
-                reasons.append(f"{self._found[key]} × {kind}{example}")
-        reasons.extend(self._doubts)
+                reasons.append(self._counting_reason(kind, severity))
+        reasons.extend(self._doubts.values())
         return Record(
             checker=self.checker,
             title=self.title,
             valid=valid,
-            reasons=tuple(reasons) if valid is not Validity.VALID else (),
+            reasons=texts_of(reasons),
+            typed_reasons=tuple(reasons),
             counts=counts,
             metrics=dict(self.metrics),
             anomalies=tuple(anomaly for key in keys for anomaly in self._kept[key]),
@@ -288,6 +310,9 @@ class Verdict:
     edits: tuple[str, ...] = ()  # sentences with the lines to add to the user's files, before `advice` is tried
     causes: tuple[Cause, ...] = ()  # of the messages that are lost or were never handled
     ways: tuple[Way, ...] = ()  # an answer for each change of the version
+    interrupted: bool = False  # the verdict then covers only the time before
+    undecided_checks: tuple[str, ...] = ()  # by name; without those that only a proven loss has left undecided
+    sentences: tuple[Sentence, ...] = ()  # those of the summary, each with its kind
 
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
@@ -325,6 +350,9 @@ class Verdict:
             edits=self.edits,
             causes=self.causes,
             ways=self.ways,
+            interrupted=self.interrupted,
+            undecided_checks=self.undecided_checks,
+            sentences=self.sentences,
             seed=self.seed,
             never_handled=self._total("never handled"),
             redelivered=self._total("redelivered"),

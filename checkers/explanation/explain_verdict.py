@@ -16,7 +16,7 @@ from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, expla
 from checkers.explanation.crash_state_text import crash_state_text
 from checkers.explanation.formatting import joined
 from checkers.explanation.limit_explanations import eviction_text, removal_text
-from checkers.explanation.loss_consequences import is_open, kind_of, separate_consequences
+from checkers.explanation.loss_consequences import is_open, separate_consequences
 from checkers.explanation.loss_evidence import Loss
 from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.loss_story import LossExplanation
@@ -38,6 +38,7 @@ from checkers.facts.processor_waits import processor_wait_text
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import DRAIN, History
 from checkers.history.meta import APPLICATION, Meta
+from checkers.reasons import Reason, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy, combined
 from checkers.report.passwords import MASK
 from checkers.summary import Cause, Way
@@ -49,20 +50,24 @@ LOSSES_EXPLAINED: Final = 3
 MONITORING: Final = "C21"
 """The only check that judges the monitoring and not the cluster."""
 FRESH_NS: Final = 1_000_000_000
-THEY: Final = "They were "
-IT: Final = "It was "
 
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """`why` has sentences, the result first; `advice` has commands that repeat the run with settings that avoid the
+    """`sentences` has the result first; `advice` has commands that repeat the run with settings that avoid the
     loss, and `edits` what must be changed in the user's files first. `causes` says the same as data."""
 
-    why: tuple[str, ...] = ()
+    sentences: tuple[Sentence, ...] = ()
     advice: tuple[str, ...] = ()
     edits: tuple[str, ...] = ()
     causes: tuple[Cause, ...] = ()
     ways: tuple[Way, ...] = ()
+    undecided_checks: tuple[str, ...] = ()
+
+    @property
+    def why(self) -> tuple[str, ...]:
+        """Return the texts of the sentences."""
+        return texts_of(self.sentences)
 
 
 def explain(
@@ -79,30 +84,26 @@ def explain(
     explained = explained_losses(facts) if any(record.checker == "C1" for record in records) else []
     other_reasons, folded_sentence = separate_consequences(facts, records)
     unhandled = explain_unhandled(facts, records)
-    other_reasons = [
-        (record, reason)
-        for record, reason in other_reasons
-        if record.checker != "delivery" or kind_of(reason) not in EXPLAINED_FINDINGS or is_open(record, reason)
-    ]
-    other_reasons = [(record, reason) for record, reason in other_reasons if kind_of(reason) != FAILED_START]
+    other_reasons = [pair for pair in other_reasons if not _has_own_explanation(*pair)]
     failures, ways = failures_found(facts, records), ways_of(facts, records, valid)
     result, about_starts = [_result_text(facts, records, valid, unhandled.count)], failure_texts(facts, failures)
     if failures and not (len(facts.lost.lost) or len(facts.lost.vanished) or unhandled.count):
         result, about_starts = about_starts[:2], [*about_starts[2:], messages_text(facts)]
     is_broken = are_transactions_broken(facts, records)
     of_transactions = [pair for pair in other_reasons if is_broken and pair[0].checker == "C23" and not is_open(*pair)]
-    undecided_checks: dict[str, None] = {}
+    undecided_checks = names_of_undecided(other_reasons)
     short = "" if _has_stalled_group(records) else shortfall_text(facts)
     loss_sentences = _loss_texts(facts.history.meta, explained)
     overload = f"Overloaded: {short}. Latencies and recovery times include that overload." if short else ""
     caveats = facts.history.meta.claims.caveats
-    why = [
-        *result,
+    why: list[Sentence | str] = [
+        Sentence(SentenceKind.RESULT, result[0]),
+        *result[1:],
         *differences_of(facts.history),
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
-        *(f"{record.name}: {reason}" for record, reason in of_transactions),
+        *(check_sentence(record.name, reason) for record, reason in of_transactions),
         late_requests_text(facts, records),
         *about_starts,
         *roll_texts(facts, failures),
@@ -111,35 +112,55 @@ def explain(
         crash_state_text(facts) if valid is Validity.INVALID else "",
         removal_text(facts),
         *late_messages_texts(facts, records),
-        *caveats,
+        *(Sentence(SentenceKind.CAVEAT, text) for text in caveats),
         _idle_power_cut_text(facts, valid),
         _planted_flaws_text(facts),
         overload,
         _machine_pause_text(facts),
-        _processor_wait_text(records),
-        folded_sentence,
+        Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),
+        Sentence(SentenceKind.CONSEQUENCES, folded_sentence),
+        *_sentences_of_checks(facts, records, valid, missing, other_reasons),
+        Sentence(SentenceKind.REDELIVERIES, redeliveries_text(facts, records)),
+        Sentence(SentenceKind.WEAKER_ANSWERS, _weaker_answers_text(facts)),
+        _nobody_read_text(facts, valid),
     ]
-    if valid is Validity.UNKNOWN:
-        why += unknown_reasons(facts, records, missing)
-        other_reasons = [
-            (record, reason)
-            for record, reason in other_reasons
-            if not is_covered_by_unknown_reasons(facts, record, reason)
-        ]
-    else:  # beside a proven violation the undecided reasons are only counted
-        undecided_checks = dict.fromkeys(record.name for record, reason in other_reasons if is_open(record, reason))
-        other_reasons = [(record, reason) for record, reason in other_reasons if not is_open(record, reason)]
-    why += [f"{record.name}: {reason}" for record, reason in other_reasons]
-    if undecided_checks:
-        why.append(f"{joined(list(undecided_checks), len(undecided_checks))} could not be decided.")
-    why += [redeliveries_text(facts, records), _weaker_answers_text(facts), _nobody_read_text(facts, valid)]
     changes = [explanation.change for _, explanation in explained]
     changes += [Remedy(dict(unhandled.change))] if unhandled.count else []
     changes += [change] if is_broken and (change := advice_for_transactions(facts)) else []
     advice, edits = _advice(facts.history.meta, changes, folder)
     causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
     causes += totals(facts, unhandled.messages, "never handled")
-    return Explanation(tuple(dict.fromkeys(filter(None, why))), advice, edits, tuple(causes), ways)
+    return Explanation(distinct_sentences(why), advice, edits, tuple(causes), ways, undecided_checks)
+
+
+def _has_own_explanation(record: Record, reason: Reason) -> bool:
+    """Tell whether the sentences about unhandled messages or about failed starts replace a reason."""
+    is_unhandled = record.checker == "delivery" and reason.finding in EXPLAINED_FINDINGS and not is_open(record, reason)
+    return is_unhandled or reason.finding == FAILED_START
+
+
+def names_of_undecided(reasons: Sequence[tuple[Record, Reason]]) -> tuple[str, ...]:
+    """Return the names of the checks that one of these reasons leaves undecided."""
+    return tuple(dict.fromkeys(record.name for record, reason in reasons if is_open(record, reason)))
+
+
+def _sentences_of_checks(
+    facts: Facts,
+    records: Sequence[Record],
+    valid: Validity,
+    missing: Sequence[str],
+    reasons: Sequence[tuple[Record, Reason]],
+) -> Iterator[Sentence | str]:
+    """Yield the `reasons` that no other sentence explains. Beside a violation, undecided checks are only named."""
+    if valid is Validity.UNKNOWN:
+        yield from unknown_reasons(facts, records, missing)
+        for record, reason in reasons:
+            if not is_covered_by_unknown_reasons(facts, record, reason):
+                yield check_sentence(record.name, reason)
+        return
+    yield from (check_sentence(record.name, reason) for record, reason in reasons if not is_open(record, reason))
+    if names := names_of_undecided(reasons):
+        yield Sentence(SentenceKind.UNDECIDED_CHECKS, f"{joined(names, len(names))} could not be decided.")
 
 
 def differences_of(history: History) -> list[str]:
@@ -217,7 +238,7 @@ def _advice(meta: Meta, changes: Sequence[Remedy], folder: Path | None) -> tuple
     return () if command is None else (command,), tuple(needed_edits)
 
 
-def _loss_texts(meta: Meta, losses: Sequence[tuple[Loss, LossExplanation]]) -> list[str]:
+def _loss_texts(meta: Meta, losses: Sequence[tuple[Loss, LossExplanation]]) -> list[Sentence | str]:
     """Return the sentences that explain the losses.
 
     If there are several, each begins with its number of messages, and a reason that they share comes last. The
@@ -229,16 +250,15 @@ def _loss_texts(meta: Meta, losses: Sequence[tuple[Loss, LossExplanation]]) -> l
     shared_reason = reasons.pop() if len(reasons) == 1 else ""
     subject = "The brokers" if all(loss.acknowledger for loss, _ in losses) else "The cluster"
     largest = {explanation.cause: loss for loss, explanation in reversed(losses)}
-    sentences = []
+    sentences: list[Sentence | str] = []
     for loss, explanation in sorted(losses, key=lambda pair: pair[0] is not largest[pair[1].cause])[:LOSSES_EXPLAINED]:
-        head, *further = explanation.sentences(loss, with_reason=not shared_reason)
         whose = f" of {loss.group}" if loss.group and len(meta.groups) > 1 else ""
         whose = f" that {loss.acknowledger} had acknowledged" if loss.acknowledger else whose
-        pronoun = next((pronoun for pronoun in (THEY, IT) if head.startswith(pronoun)), "")
-        verb = f" {pronoun.partition(' ')[2]}" if pronoun else ": "
-        sentences.append(" ".join([f"{len(loss.rows):,}{whose}{verb}{head.removeprefix(pronoun)}", *further]))
+        story = explanation.sentences(loss, f"{len(loss.rows):,}{whose}", with_reason=not shared_reason)
+        kind = SentenceKind.TOPIC_GONE if explanation.missing_topic else SentenceKind.LOSS
+        sentences.append(Sentence(kind, " ".join(texts_of(story))))
     if shared_reason:
-        sentences.append(f"{subject} {shared_reason}.")
+        sentences.append(Sentence(SentenceKind.SHARED_CAUSE, f"{subject} {shared_reason}."))
     if (hidden := len(losses) - LOSSES_EXPLAINED) > 0:
         sentences.append(f"{hidden} smaller {'loss is' if hidden == 1 else 'losses are'} in the report.")
     return sentences

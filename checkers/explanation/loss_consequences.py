@@ -5,7 +5,6 @@ A loss makes several checks fail. The explanation gives its cause once and names
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Final
 
@@ -13,6 +12,7 @@ import numpy as np
 
 from checkers.explanation.formatting import joined
 from checkers.facts.facts import Facts
+from checkers.reasons import Reason, ReasonKind
 from checkers.verdict import Anomaly, Record, Severity, Validity
 
 FOLLOWS: Final = {
@@ -34,35 +34,28 @@ FOLLOWS: Final = {
 """The findings of each check that a loss can cause: the offsets of lost messages are assigned to other messages, and
 consumers may have read the lost messages before."""
 
-_COUNTED: Final = re.compile(r"\d+ × (\S+?)[:;]? ")
+
+def is_open(record: Record, reason: Reason) -> bool:
+    """Tell whether a reason names something undecided. Undecided anomalies are not open beside proven ones of the same
+    type."""
+    proven = {other.finding for other in record.typed_reasons if other.kind is ReasonKind.VIOLATION and other.finding}
+    return reason.kind is not ReasonKind.VIOLATION and reason.finding not in proven
 
 
-def kind_of(reason: str) -> str:
-    """Return the type of the findings that a reason such as "3 × lost: …" counts; empty for any other reason."""
-    counted = _COUNTED.match(f"{reason} ")
-    return "" if counted is None else counted[1]
-
-
-def is_open(record: Record, reason: str) -> bool:
-    """Tell whether a reason names something undecided, and not a violation."""
-    severities = {anomaly.severity for anomaly in record.anomalies if anomaly.type == kind_of(reason)}
-    return severities == {Severity.UNDECIDED} if severities else record.valid is Validity.UNKNOWN or not kind_of(reason)
-
-
-def separate_consequences(facts: Facts, records: Sequence[Record]) -> tuple[list[tuple[Record, str]], str]:
+def separate_consequences(facts: Facts, records: Sequence[Record]) -> tuple[list[tuple[Record, Reason]], str]:
     """Return the reasons that are not about lost messages, each with the record of its check.
 
     The second value is a sentence that names the checks whose other reasons follow from the loss; empty if there are
     none.
     """
     lost_messages = LostMessages(facts)
-    other_reasons: list[tuple[Record, str]] = []
+    other_reasons: list[tuple[Record, Reason]] = []
     folded_checks: list[str] = []
     for level in (Validity.INVALID, Validity.UNKNOWN):
         for record in records:
             if record.valid is not level:
                 continue
-            unrelated = [reason for reason in record.reasons if not lost_messages.loss(record, reason)]
+            unrelated = [reason for reason in record.typed_reasons if not lost_messages.loss(record, reason)]
             other_reasons += [(record, reason) for reason in unrelated]
             if len(unrelated) < len(record.reasons) and record.checker != "C1" and level is Validity.INVALID:
                 folded_checks.append(record.name)
@@ -83,9 +76,9 @@ class LostMessages:
         self._places = {(facts.queue_name(int(facts.send_queue[row])), int(sends.offset[row])) for row in rows.tolist()}
         self._queues = {facts.queue_name(queue) for queue in np.unique(facts.send_queue[rows]).tolist()}
 
-    def loss(self, record: Record, reason: str) -> bool:
+    def loss(self, record: Record, reason: Reason) -> bool:
         """Tell whether all that is known of a reason's findings is about lost messages."""
-        kind = kind_of(reason)
+        kind = reason.finding
         if kind not in FOLLOWS.get(record.checker, ()):
             return False
         anomalies = [

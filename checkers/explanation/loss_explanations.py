@@ -63,7 +63,6 @@ from checkers.facts.serving_conditions import surely_down
 from checkers.facts.transactions import transactions_of
 from checkers.history.meta import APPLICATION, GroupMeta
 from checkers.remedy import Remedy, combined
-from checkers.summary import TOPIC_GONE
 
 UNKNOWN: Final = "unknown"
 """The name of the cause if none is proven."""
@@ -122,7 +121,8 @@ def _with_missing_topic(facts: Facts, loss: Loss, explanation: LossExplanation) 
     meta = facts.history.meta
     if loss.group not in meta.groups or not is_topic_missing(facts, loss.group, meta.groups[loss.group].nodes):
         return explanation
-    return replace(explanation, afterword=(*explanation.afterword, f"The {meta.words.topic} {TOPIC_GONE}"))
+    text = f"The {meta.words.topic} is gone: every node is up, and answers that it does not exist."
+    return replace(explanation, missing_topic=text)
 
 
 def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:

@@ -23,8 +23,8 @@ from checkers.history.meta import APPLICATION
 
 
 def sent_text(loss: Loss) -> str:
-    """Return the beginning of the first sentence: when the messages were sent."""
-    return f"{'It was' if len(loss.rows) == 1 else 'They were'} sent {between(loss.sent, loss.last_ack)}"
+    """Return the beginning of the first sentence, without its subject: when the messages were sent."""
+    return f"{'was' if len(loss.rows) == 1 else 'were'} sent {between(loss.sent, loss.last_ack)}"
 
 
 def takeover_text(next_leader: Successor) -> str:

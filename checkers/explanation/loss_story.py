@@ -6,13 +6,18 @@ from dataclasses import dataclass, field
 
 from checkers.explanation.loss_evidence import Loss
 from checkers.facts.fault_windows import Window
+from checkers.reasons import Sentence, SentenceKind
 from checkers.remedy import Remedy
 
 
 @dataclass(frozen=True, slots=True)
 class LossExplanation:
     """How messages were lost, in sentences, the settings (`change`) that would have kept them, and the `faults` that
-    the sentences blame. `reason` says without a subject why the messages were acknowledged too early."""
+    the sentences blame. `reason` says without a subject why the messages were acknowledged too early.
+
+    The first sentence of `story` lacks its subject, the lost messages. `missing_topic` is a sentence if the whole topic
+    is gone.
+    """
 
     cause: str
     story: tuple[str, ...]
@@ -20,8 +25,18 @@ class LossExplanation:
     faults: tuple[Window, ...] = ()
     reason: str = ""
     afterword: tuple[str, ...] = ()
+    missing_topic: str = ""
 
-    def sentences(self, loss: Loss, *, with_reason: bool = True) -> tuple[str, ...]:
-        """Return all sentences about a loss."""
-        reason = [f"{loss.acknowledger or 'The cluster'} {self.reason}."] if self.reason and with_reason else []
-        return (*self.story, *reason, *self.afterword)
+    def sentences(self, loss: Loss, subject: str = "", *, with_reason: bool = True) -> list[Sentence]:
+        """Return all sentences about a loss. `subject` names its messages in place of a pronoun."""
+        pronoun, noun = ("It", "The lost message") if len(loss.rows) == 1 else ("They", "The lost messages")
+        predicate, *further = self.story
+        sentences = [Sentence(SentenceKind.LOSS, f"{subject or pronoun} {predicate}", standalone=f"{noun} {predicate}")]
+        sentences += [Sentence(SentenceKind.LOSS, text) for text in further]
+        if self.reason and with_reason:
+            kind = SentenceKind.LOSS if loss.acknowledger else SentenceKind.SHARED_CAUSE
+            sentences.append(Sentence(kind, f"{loss.acknowledger or 'The cluster'} {self.reason}."))
+        sentences += [Sentence(SentenceKind.LOSS, text) for text in self.afterword]
+        if self.missing_topic:
+            sentences.append(Sentence(SentenceKind.TOPIC_GONE, self.missing_topic))
+        return sentences

@@ -8,16 +8,16 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import name_of
-from checkers.checks.soundness.faults_proven import NO_FAULT_PROVEN
+from checkers.checks.soundness.faults_proven import has_effective_fault
+from checkers.drain_rules import DrainRule
 from checkers.explanation.formatting import at, joined, many
-from checkers.explanation.loss_consequences import kind_of
 from checkers.explanation.unmet_gates import unmet_gate_reasons
 from checkers.facts.drain import split_queue, unhealed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.restarts import rolls
 from checkers.history.columns import DRAIN
-from checkers.summary import NOT_RECOVERED
+from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind
 from checkers.verdict import Record, Validity
 
 _COVERED: Final[Mapping[str, tuple[str, ...]]] = {
@@ -33,28 +33,16 @@ _UNREAD: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """Findings that follow from queues which were not read to their end."""
 
-_UNREAD_PHRASES: Final = (
-    "not drained",
-    "whose final content is not known",
-    "where the drain proves nothing",
-    "before its drain did",
-    "does not mark load-end",
-    "the run was cut short",
-)
 
-
-def is_covered_by_unknown_reasons(facts: Facts, record: Record, reason: str) -> bool:
+def is_covered_by_unknown_reasons(facts: Facts, record: Record, reason: Reason) -> bool:
     """Tell whether `unknown_reasons` already covers a check's reason for being undecided."""
-    kind = kind_of(reason)
-    if kind in _COVERED.get(record.checker, ()):
+    if reason.finding in _COVERED.get(record.checker, ()):
         return True
-    unread = not facts.span.drained or facts.span.interrupted or bool(facts.drain.why)
-    return unread and (
-        kind in _UNREAD.get(record.checker, ()) or (not kind and any(words in reason for words in _UNREAD_PHRASES))
-    )
+    unread = not facts.span.drained or facts.span.interrupted or bool(facts.drain.doubts)
+    return unread and (reason.finding in _UNREAD.get(record.checker, ()) or reason.kind is ReasonKind.NOT_READ_BACK)
 
 
-def unknown_reasons(facts: Facts, records: Sequence[Record], missing: Sequence[str]) -> list[str]:
+def unknown_reasons(facts: Facts, records: Sequence[Record], missing: Sequence[str]) -> list[Sentence | str]:
     """Return the reasons why a run is unknown, the most important first; each ends with what would decide it."""
     sentences = [sentence for find_reasons in UNKNOWN_REASONS for sentence in find_reasons(facts, records)]
     if missing:
@@ -102,7 +90,7 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
             doubts.setdefault((_NO_END, window.title), []).append(at(window.inject_begin))
     for ((before, after), title), times in doubts.items():
         yield f"{before}{title} ({joined(times)}){after}"
-    if facts.history.meta.skip_missed and not doubts and _lacks_faults(records) and not facts.span.interrupted:
+    if facts.history.meta.skip_missed and not doubts and _lacks_faults(facts, records) and not facts.span.interrupted:
         yield "No fault came, or each was skipped. A run in which one has an effect decides."
     ended = rolls(facts.history)
     if not all(roll.is_complete or roll.skipped for roll in ended):
@@ -114,31 +102,32 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
             yield f"The plan has {expected} × {kind}, of which {count or 'none'} came. A run that lasts longer decides."
 
 
-def _lacks_faults(records: Sequence[Record]) -> bool:
-    return any(anomaly.text.startswith(NO_FAULT_PROVEN) for record in records for anomaly in record.anomalies)
+def _lacks_faults(facts: Facts, records: Sequence[Record]) -> bool:
+    return any(record.checker == "C19" for record in records) and not has_effective_fault(facts)
 
 
-def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
+def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
     """Yield queues that were not read to their end: a message that is missing there is not proven to be lost."""
     if not facts.span.drained:
         return
     meta = facts.history.meta
     groups: dict[str, str] = {}
     unread, trimmed, short = [], [], []
-    for queue, reasons in facts.drain.why.items():
+    for queue, doubts in facts.drain.doubts.items():
         group = split_queue(facts.queue_name(queue))[1]
-        not_ready = next((reason for reason in reasons if reason.startswith("D4: ")), None)
-        if not_ready is not None:
-            groups.setdefault(group, not_ready.removeprefix("D4: "))
-        elif all(reason.startswith("D10: ") for reason in reasons):
+        rules = facts.drain.broken_rules(queue)
+        if DrainRule.READY in rules:
+            groups.setdefault(group, next(doubt.detail for doubt in doubts if doubt.rule == DrainRule.READY))
+        elif rules == {DrainRule.RETAINED}:
             trimmed.append(facts.queue_name(queue))
         elif (ends := _short_drain(facts, queue)) is not None:
             short.append((facts.queue_name(queue), *ends))
-        elif not any(reason.startswith("D2") for reason in reasons):
-            unread.append((facts.queue_name(queue), reasons[0].partition(": ")[2]))
+        elif DrainRule.HEALED not in rules:
+            unread.append((facts.queue_name(queue), doubts[0].detail))
     for group, why in groups.items():
         remedy = "More time would show whether it recovers: recover_within in the plan's [drain]."
-        yield f"{group or 'The cluster'} {NOT_RECOVERED} ({why}). {remedy}"
+        state = f"{group or 'The cluster'} was not ready again when the run ended ({why})."
+        yield Sentence(SentenceKind.NOT_RECOVERED, f"{state} {remedy}", standalone=state)
     undecided = facts.history.sends.value[facts.lost.undecided]
     if limits := facts.retention.settings(facts.history, undecided[~facts.retention.beyond_limits(undecided)]):
         if doubtful := int(facts.retention.doubtful[undecided].sum()):
@@ -180,13 +169,14 @@ def _judging(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     for record in records:
         if record.valid is not Validity.UNKNOWN:
             continue
-        if any(reason.startswith("the checker took more than its budget") for reason in record.reasons):
+        kinds = {reason.kind for reason in record.typed_reasons}
+        if ReasonKind.OVER_BUDGET in kinds:
             yield f"{record.name} gave up for lack of time or memory. Judging on a machine with more decides."
-        elif any(reason.startswith("the checker crashed") for reason in record.reasons):
+        elif ReasonKind.CRASHED in kinds:
             yield f"{record.name} crashed, which is a defect of brokerlab: please report it."
 
 
-UNKNOWN_REASONS: Final[tuple[Callable[[Facts, Sequence[Record]], Iterator[str]], ...]] = (
+UNKNOWN_REASONS: Final[tuple[Callable[[Facts, Sequence[Record]], Iterator[Sentence | str]], ...]] = (
     _cut_short,
     _faults,
     unmet_gate_reasons,

@@ -12,12 +12,13 @@ from typing import Final
 import numpy as np
 
 from checkers.explanation.formatting import at, capitalized
-from checkers.explanation.loss_consequences import LostMessages, kind_of
+from checkers.explanation.loss_consequences import LostMessages
 from checkers.explanation.loss_faults import blames
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.restarts import ROLL, rolls
 from checkers.history.columns import NEVER
+from checkers.reasons import ReasonKind
 from checkers.summary import BACK, FORWARD, Way
 from checkers.verdict import Record, Severity, Validity
 
@@ -91,8 +92,8 @@ def _problems(facts: Facts, records: Sequence[Record]) -> Iterator[tuple[Span, b
     # A roll begins on a healthy cluster. If it stops, what is wrong at the end or at no certain time follows from it.
     vague = (min(steps, default=0), int(NEVER)) if stopped and stopped[0].patient else ANY_TIME
     for record in (record for record in records if record.valid is not Validity.VALID):
-        for reason in (reason for reason in record.reasons if not lost_messages.loss(record, reason)):
-            kind = kind_of(reason)
+        for reason in (reason for reason in record.typed_reasons if not lost_messages.loss(record, reason)):
+            kind = reason.finding
             anomalies = [one for one in record.anomalies if one.type == kind and one.severity is not Severity.NOTE]
             for anomaly in anomalies:
                 times = [facts.history.time_of(index) for index in anomaly.ops]
@@ -100,7 +101,7 @@ def _problems(facts: Facts, records: Sequence[Record]) -> Iterator[tuple[Span, b
                 span = (min(during_load), max(times)) if during_load else (vague[0], max(times, default=vague[1]))
                 yield span, anomaly.severity is Severity.VIOLATION
             if not anomalies:
-                yield ANY_TIME if reason.startswith("the checker") else vague, False  # it crashed, or gave up
+                yield ANY_TIME if reason.kind in (ReasonKind.CRASHED, ReasonKind.OVER_BUDGET) else vague, False
 
 
 def _losses(facts: Facts) -> Iterator[tuple[Span, bool]]:

@@ -14,11 +14,19 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.drain_rules import DrainRule
 from checkers.facts.fault_effects import TAKES_STORE
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import DRAIN, OK, History, Int, Mask, Reads, distinct
 
-RULES: Final = ("D2", "D3", "D4", "D5", "D6", "D10")
+RULES: Final = (
+    DrainRule.HEALED,
+    DrainRule.ALL_RUNNING,
+    DrainRule.READY,
+    DrainRule.END_MARKER,
+    DrainRule.READ_BACK,
+    DrainRule.RETAINED,
+)
 
 
 def split_queue(name: str) -> tuple[str, str, str]:
@@ -40,6 +48,18 @@ class Step:
 
 
 @dataclass(frozen=True, slots=True)
+class Doubt:
+    """Why the drain proves nothing about a queue. `rule` is the broken `DrainRule`; the readings of an application have
+    none."""
+
+    rule: str | None
+    detail: str
+
+    def __str__(self) -> str:
+        return f"{self.rule}: {self.detail}" if self.rule else self.detail
+
+
+@dataclass(frozen=True, slots=True)
 class Unstable:
     """A queue that was read twice with different results: the first offset that differs, and the values and reads
     that show it."""
@@ -54,7 +74,7 @@ class Unstable:
 class Drain:
     """What the drain established. Everything is indexed by queue number.
 
-    `decided` tells whether a message that the drain did not read is lost, and `why` which rules failed otherwise.
+    `decided` tells whether a message that the drain did not read is lost, and `doubts` which rules failed otherwise.
     `entries` are the rows of `Entries` that the drain of a queue returned. `sentinel` is the offset of the sentinel
     that it reached (-1: none), and `asked` the event that sent this sentinel (-1: none): about what was answered later,
     a missing message proves nothing.
@@ -65,13 +85,22 @@ class Drain:
 
     steps: Mapping[tuple[str, str], Step]
     decided: Mask
-    why: Mapping[int, tuple[str, ...]]
+    doubts: Mapping[int, tuple[Doubt, ...]]
     entries: Mapping[int, Int]
     sentinel: Int
     asked: Int
     unstable: tuple[Unstable, ...]
     excluded: frozenset[str]
     final: Mask
+
+    @property
+    def why(self) -> Mapping[int, tuple[str, ...]]:
+        """Return the doubts as texts."""
+        return {queue: tuple(map(str, doubts)) for queue, doubts in self.doubts.items()}
+
+    def broken_rules(self, queue: int) -> set[str | None]:
+        """Return the rules that leave a queue undecided."""
+        return {doubt.rule for doubt in self.doubts.get(queue, ())}
 
     def step(self, rule: str, scopes: Sequence[str]) -> bool | None:
         """Tell whether a rule was kept in all of these scopes that the lab reported on; None if it reported on none."""
@@ -144,7 +173,7 @@ def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, 
     sentinel_offset = np.full(count, -1, dtype=np.int64)
     sentinel_sent = np.full(count, -1, dtype=np.int64)
     entries: dict[int, Int] = {}
-    why: dict[int, tuple[str, ...]] = {}
+    doubts: dict[int, tuple[Doubt, ...]] = {}
     unstable: list[Unstable] = []
     for queue, name in enumerate(history.queues):
         sentinel = sentinel_sends.get(queue)
@@ -154,27 +183,31 @@ def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, 
         reasons += [one.doubt for one in (first, second) if one.doubt]
         if difference := _difference(history, queue, first, second, gone_from):
             unstable.append(difference)
-            reasons.append("D6: the two drains differ")
+            reasons.append(Doubt(DrainRule.READ_BACK, "the two drains differ"))
         entries[queue] = _entry_rows(reads, rows)
         sentinel_offset[queue] = max(-1, first.sentinel_offset, second.sentinel_offset)
         sentinel_sent[queue] = -1 if sentinel is None else sends.invoked[sentinel]
         decided[queue] = not reasons
         if reasons:
-            why[queue] = tuple(reasons)
-    return Drain(steps, decided, why, entries, sentinel_offset, sentinel_sent, tuple(unstable), excluded, final)
+            doubts[queue] = tuple(reasons)
+    return Drain(steps, decided, doubts, entries, sentinel_offset, sentinel_sent, tuple(unstable), excluded, final)
 
 
-def _fault_doubts(windows: Sequence[Window], excluded: frozenset[str]) -> list[str]:
+def _fault_doubts(windows: Sequence[Window], excluded: frozenset[str]) -> list[Doubt]:
     """Return the reasons that leave every queue undecided: a fault that may still act, or a node that the drain left
     out although it may have messages."""
     doubts = []
     if open_faults := unhealed(windows, excluded):
         names = ", ".join(f"{window.kind} ({window.id})" for window in open_faults)
-        doubts.append(f"D2: the healing of {names} is not proven")
+        doubts.append(Doubt(DrainRule.HEALED, f"the healing of {names} is not proven"))
     removers = [window for window in windows if window.has(*TAKES_STORE)]
     destroyed = {name for window in removers if window.permanent or not window.heal_seen for name in window.targets}
     if stray := sorted(excluded - destroyed):
-        doubts.append(f"D3: {', '.join(stray)} left out, though no fault of the plan destroyed it for good")
+        doubts.append(
+            Doubt(
+                DrainRule.ALL_RUNNING, f"{', '.join(stray)} left out, though no fault of the plan destroyed it for good"
+            )
+        )
     return doubts
 
 
@@ -202,26 +235,26 @@ def _last_acknowledged_sentinels(history: History) -> dict[int, int]:
     return dict(zip(history.sends.queue[rows].tolist(), rows.tolist(), strict=True))
 
 
-def _rule_doubts(steps: Mapping[tuple[str, str], Step], queue_name: str) -> list[str]:
+def _rule_doubts(steps: Mapping[tuple[str, str], Step], queue_name: str) -> list[Doubt]:
     """Return a reason for each rule of the drain that the lab did not report as kept for a queue."""
     doubts = []
     for rule in RULES:
         reported = _reported(steps, rule, queue_scopes(queue_name))
         if not reported:
-            doubts.append(f"{rule}: never reported")
+            doubts.append(Doubt(rule, "never reported"))
         elif failures := _failures_text(reported):
-            doubts.append(f"{rule}: {failures}")
+            doubts.append(Doubt(rule, failures))
     return doubts
 
 
-def _sentinel_doubts(history: History, sentinel: int | None, last_change: tuple[int, str]) -> list[str]:
+def _sentinel_doubts(history: History, sentinel: int | None, last_change: tuple[int, str]) -> list[Doubt]:
     """Return why the sentinel in this row of `Sends` does not mark the end of its queue, if it does not. It proves
     nothing about faults, healings and sends that came after it."""
     if sentinel is None:
-        return [f"D5: no end marker of this queue was {history.meta.words.acknowledged}"]
+        return [Doubt(DrainRule.END_MARKER, f"no end marker of this queue was {history.meta.words.acknowledged}")]
     changed, change_text = last_change
     if history.time_of(int(history.sends.invoked[sentinel])) < changed:
-        return [f"D5: the end marker was sent before {change_text}"]
+        return [Doubt(DrainRule.END_MARKER, f"the end marker was sent before {change_text}")]
     return []
 
 
@@ -235,7 +268,7 @@ class _Round:
 
     attempts: Int
     complete: Int
-    doubt: str = ""
+    doubt: Doubt | None = None
     sentinel_offset: int = -1
 
 
@@ -245,12 +278,16 @@ def _drain_round(history: History, rows: Int, number: int, sentinel: int | None)
     attempts = rows[reads.round[rows] == number]
     complete = attempts[(reads.complete[attempts] == 1) & (reads.type[attempts] == OK)]
     if not len(complete):
-        return _Round(attempts, complete, f"D6: drain {number} did not run to its end")
+        return _Round(attempts, complete, Doubt(DrainRule.READ_BACK, f"drain {number} did not run to its end"))
     read = _entry_rows(reads, complete)
     if sentinel is None or not len(hits := read[entries.value[read] == sends.value[sentinel]]):
-        return _Round(attempts, complete, f"D6: drain {number} never saw the end marker")
+        return _Round(attempts, complete, Doubt(DrainRule.READ_BACK, f"drain {number} never saw the end marker"))
     if reads.begin[complete].max() < sends.end[sentinel]:
-        return _Round(attempts, complete, f"D6: drain {number} had begun before the end marker was answered")
+        return _Round(
+            attempts,
+            complete,
+            Doubt(DrainRule.READ_BACK, f"drain {number} had begun before the end marker was answered"),
+        )
     return _Round(attempts, complete, sentinel_offset=int(entries.offset[hits].max()))
 
 

@@ -9,9 +9,10 @@ from typing import Any
 
 import numpy as np
 
+from checkers.drain_rules import DrainRule
 from checkers.facts.client_absences import cluster_faults
 from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
-from checkers.facts.drain import Drain, judge_drain, promises, queue_scopes, split_queue
+from checkers.facts.drain import Doubt, Drain, judge_drain, promises, queue_scopes, split_queue
 from checkers.facts.fault_windows import Phases, Window, phases, windows
 from checkers.facts.node_answers import NodeAnswers
 from checkers.facts.observations import Observed, observe
@@ -103,7 +104,7 @@ class Facts:
         """
         first_offsets = np.zeros(len(self.history.queues), dtype=np.int64)
         for queue in range(len(first_offsets)):
-            if self.step("D10", queue) is False and not self.drain.decided[queue]:
+            if self.step(DrainRule.RETAINED, queue) is False and not self.drain.decided[queue]:
                 first_offsets[queue] = self.history.entries.offset[self.drain.entries[queue]].min(initial=NEVER)
         return first_offsets
 
@@ -116,11 +117,11 @@ def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -
     """
     decided: dict[int, Mask] = {}
     held_by_group: dict[str, Mask | None] = {}
-    for queue, reasons in drain.why.items():
+    for queue in drain.doubts:
         name = history.queues[queue]
         scopes = queue_scopes(name)
-        healed = not any(reason.startswith(("D2", "D3", "D10")) for reason in reasons)
-        if not healed or drain.step("D7", scopes) is not True:
+        healed = drain.broken_rules(queue).isdisjoint((DrainRule.HEALED, DrainRule.ALL_RUNNING, DrainRule.RETAINED))
+        if not healed or drain.step(DrainRule.REPLICAS_READ, scopes) is not True:
             continue
         group = split_queue(name)[1]
         if group not in held_by_group:
@@ -192,22 +193,23 @@ def _losses(
 def _with_explained_trimming(drain: Drain, queue: Int, removed: Mask, unexplained: Mask) -> Drain:
     """Return the drain without the doubt that the nodes reported trimming (rule D10), for the queues from which only a
     declared limit has taken messages. The masks and `queue` have a row for each send."""
-    decided, why = drain.decided.copy(), dict(drain.why)
-    for number, reasons in drain.why.items() if removed.any() else ():
-        if all(reason.startswith("D10: ") for reason in reasons) and not unexplained[queue == number].any():
+    decided, doubts = drain.decided.copy(), dict(drain.doubts)
+    for number in drain.doubts if removed.any() else ():
+        if drain.broken_rules(number) == {DrainRule.RETAINED} and not unexplained[queue == number].any():
             decided[number] = True
-            del why[number]
-    return replace(drain, decided=decided, why=why)
+            del doubts[number]
+    return replace(drain, decided=decided, doubts=doubts)
 
 
 def _with_doubts_of_limits(history: History, drain: Drain, retention: Retention, queue: Int, undecided: Int) -> Drain:
     """Return the drain with rule D10 broken for each queue in which a limit leaves some of these sends undecided."""
-    decided, why, values = drain.decided.copy(), dict(drain.why), history.sends.value
+    decided, doubts, values = drain.decided.copy(), dict(drain.doubts), history.sends.value
     rows = undecided[~retention.beyond_limits(values[undecided])]
     for number in np.unique(queue[rows]).tolist():
         settings = ", ".join(retention.settings(history, values[rows[queue[rows] == number]]))
-        decided[number], why[number] = False, why.get(number) or (f"D10: {settings} removes old messages",)
-    return replace(drain, decided=decided, why=why)
+        decided[number] = False
+        doubts.setdefault(number, (Doubt(DrainRule.RETAINED, f"{settings} removes old messages"),))
+    return replace(drain, decided=decided, doubts=doubts)
 
 
 def _send_terms(history: History, replicas: Replicas) -> Int:

@@ -8,15 +8,11 @@ A key that was acknowledged later is undecided.
 
 from __future__ import annotations
 
-from typing import Final
-
 import numpy as np
 
-from checkers.facts.drain import Drain, read_steps, split_queue
+from checkers.drain_rules import DrainRule
+from checkers.facts.drain import Doubt, Drain, read_steps, split_queue
 from checkers.history.columns import DRAIN, OK, History, Int
-
-READ_TO_ITS_END: Final = "D6"
-"""The drain rule that the lab reports for each topic that it has read."""
 
 
 def judge_readings(history: History) -> Drain:
@@ -32,13 +28,13 @@ def judge_readings(history: History) -> Drain:
     decided = np.zeros(count, dtype=bool)
     asked = np.full(count, -1, dtype=np.int64)
     entries: dict[int, Int] = {}
-    why: dict[int, tuple[str, ...]] = {}
+    doubts: dict[int, tuple[Doubt, ...]] = {}
     for queue, topic in enumerate(topics):
-        step = steps.get((READ_TO_ITS_END, topic))
+        step = steps.get((DrainRule.READ_BACK, topic))
         if step is None or topic not in rows_by_topic:
-            why[queue] = (f"the test did not look for lost messages in {topic}",)
+            doubts[queue] = (Doubt(None, f"the test did not look for lost messages in {topic}"),)
         elif not step.ok:
-            why[queue] = (step.detail,)
+            doubts[queue] = (Doubt(None, step.detail),)
         else:
             decided[queue] = True
         rows = rows_by_topic.get(topic, [])
@@ -46,4 +42,4 @@ def judge_readings(history: History) -> Drain:
         places = [np.arange(reads.start[row], reads.stop[row]) for row in rows if reads.queue[row] == queue]
         entries[queue] = np.concatenate(places) if places else np.zeros(0, dtype=np.int64)
     none = np.full(count, -1, dtype=np.int64)
-    return Drain(steps, decided, why, entries, none, asked, (), frozenset(), is_reading)
+    return Drain(steps, decided, doubts, entries, none, asked, (), frozenset(), is_reading)

@@ -102,7 +102,7 @@ def _check(history: History, record: Record) -> dict[str, Any]:
         "result": JUDGED_NOTHING if record.judged_nothing else record.valid.word,
         "judged_nothing": record.judged_nothing,
         "mode": record.mode,
-        "reasons": [reason for reason in record.reasons if not reason.startswith(finding_counts)],
+        "reasons": record.reasons_without_anomalies,
         "counts": [(count_label(name, words), _number_text(count)) for name, count in record.counts.items()],
         "metrics": [(name, _number_text(metric)) for name, metric in record.metrics.items()],
         "coverage": [(name, f"{share:.1%}") for name, share in record.coverage.items()],

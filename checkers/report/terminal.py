@@ -189,8 +189,7 @@ def render_check(verdict: Verdict, record: Record, *, width: int = WIDTH) -> str
     finding_labels = {
         f"{kind}{'' if severity is Severity.VIOLATION else f' ({severity.value})'}" for kind, severity in kinds
     }
-    other_reasons = tuple(reason for reason in record.reasons if not any(f" × {kind}" in reason for kind, _ in kinds))
-    for reason in other_reasons:
+    for reason in record.reasons_without_anomalies:
         lines += _wrap(reason, width, "  • ", "    ")
     counts = {name: count for name, count in record.counts.items() if name not in finding_labels}
     figures = [(count_label(name, verdict.words), f"{count:,}") for name, count in counts.items()]

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from checkers.drain_rules import DrainRule
 from checkers.history.event import SEND_OK
 from checkers.history.meta import APPLICATION, PROGRAM_FINDING
 from checkers.verdict import Severity
@@ -170,7 +171,12 @@ def _read(reading: Reading, process: int, names: Mapping[str, str]) -> list[tupl
     answer = event(0, process, "ok", "drain", {queue: sorted(entries) for queue, entries in queues.items()},
                    queue=reading.topic, round=1, complete=True)  # fmt: skip
     missing = sum(not places for keys in reading.found.values() for places in keys.values())
-    step = {"rule": "D6", "scope": reading.topic, "ok": True, "detail": f"read to its end; {missing} keys are missing"}
+    step = {
+        "rule": DrainRule.READ_BACK,
+        "scope": reading.topic,
+        "ok": True,
+        "detail": f"read to its end; {missing} keys are missing",
+    }
     return [
         (reading.begun_ns, event(0, process, "invoke", "drain", None, queue=reading.topic, round=1)),
         (reading.ended_ns, answer),

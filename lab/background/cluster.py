@@ -17,6 +17,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
 
+from checkers.reasons import SentenceKind
 from checkers.verdict import Severity
 from lab.background.application_history import Acknowledgement, Finding
 from lab.background.application_report import THE_TEST, ApplicationRecording
@@ -547,7 +548,8 @@ class Cluster:
         if isinstance(result, str):
             self._judgement = [f"no report: {result}"]
             return
-        causes = [one for one in result.why[1:] if has_loss and one not in self._recording.caveats]  # [0] is the count
+        shown_elsewhere = (SentenceKind.RESULT, SentenceKind.CAVEAT)
+        causes = [one.text for one in result.sentences if has_loss and one.kind not in shown_elsewhere]
         advice = [f"try: {command}" for command in result.advice]
         self._judgement = [*causes, *result.edits, f"report: {self._folder.report}", *advice]
 

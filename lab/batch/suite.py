@@ -222,7 +222,7 @@ def _outcome(future: "Future[Outcome]") -> Outcome:
     except PlanError as error:
         return Outcome(why=(str(error),))
     undecided = outcome.interrupted and outcome.verdict != INVALID
-    return Outcome(why=("the run was interrupted",)) if undecided else outcome
+    return Outcome(why=("the run was interrupted",), interrupted=True) if undecided else outcome
 
 
 def _due(

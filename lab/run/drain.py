@@ -12,6 +12,7 @@ from typing import Final, Protocol
 
 import msgspec
 
+from checkers.drain_rules import DrainRule
 from lab.infrastructure import MACHINE_CLOCK, Clock
 from lab.plans.duration import Duration
 from lab.plans.plan import Drain as Bounds
@@ -32,16 +33,16 @@ STALLED: Final = 0.25  # part of the deadline: a replica that has not caught up 
 
 
 STEPS: Final[Mapping[str, str]] = {
-    "D1": "end of load",
-    "D2": "healing",
-    "D3": "start of what is down",
-    "D4": "waiting until ready",
-    "D5": "sending a last message",
-    "D6": "reading everything twice",
-    "D7": "reading the replicas' logs",
-    "D8": "restart of all nodes",
-    "D9": "waiting for consumers",
-    "D10": "retention",
+    DrainRule.LOAD_STOPPED: "end of load",
+    DrainRule.HEALED: "healing",
+    DrainRule.ALL_RUNNING: "start of what is down",
+    DrainRule.READY: "waiting until ready",
+    DrainRule.END_MARKER: "sending a last message",
+    DrainRule.READ_BACK: "reading everything twice",
+    DrainRule.REPLICAS_READ: "reading the replicas' logs",
+    DrainRule.RESTARTED: "restart of all nodes",
+    DrainRule.CONSUMED: "waiting for consumers",
+    DrainRule.RETAINED: "retention",
 }
 """What each rule does, for the progress output. Recordings and checks use the short names."""
 
@@ -200,19 +201,23 @@ class DrainPhase:
         """Carry out all rules in order. This never raises for a cluster that does not recover: the recorded steps then
         say which rules were not kept."""
         outcome = Outcome()
-        self._step("D1", *await self._clients.stop_load())
-        self._step("D2", *await self._cluster.heal_all())
-        self._step("D3", *await self._cluster.revive())
+        self._step(DrainRule.LOAD_STOPPED, *await self._clients.stop_load())
+        self._step(DrainRule.HEALED, *await self._cluster.heal_all())
+        self._step(DrainRule.ALL_RUNNING, *await self._cluster.revive())
         deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
         if self._consuming_removes and not await self._clients.suspend_consumers(deadline_ns):
             # Two reads of a queue that consumers are emptying would differ, which would count against the system.
-            self._step("D6", False, "the consumers still took messages out of the queue after drain.consume_within")
+            self._step(
+                DrainRule.READ_BACK,
+                False,
+                "the consumers still took messages out of the queue after drain.consume_within",
+            )
             outcome.behind = dict(await self._clients.consume_until({}, deadline_ns))
             return outcome
         await self._read_back(outcome, 1)
         if self._bounds.restart_all:
             ok, detail = await self._cluster.restart_all()
-            self._step("D8", ok, detail)
+            self._step(DrainRule.RESTARTED, ok, detail)
             await self._read_back(outcome, 2)
         if self._consuming_removes:
             self._clients.resume_consumers()
@@ -295,7 +300,9 @@ class DrainPhase:
             detail = problem or f"ready for {self._bounds.ready_for}"
             if not problem and group.name in amounts:
                 detail += f"; its replicas report the ends {amounts[group.name]}, which alone proves nothing"
-            self._record.step("D4", group.name, stayed_ready or not problem, detail, self._cluster.excluded())
+            self._record.step(
+                DrainRule.READY, group.name, stayed_ready or not problem, detail, self._cluster.excluded()
+            )
         return {group.name: stayed_ready or not reasons_by_group[group.name] for group in self._topology.groups}
 
     def _waits_in_vain(self, reasons_by_group: Mapping[str, Sequence[str]]) -> bool:
@@ -339,10 +346,10 @@ class DrainPhase:
         for sentinel in placed:
             place = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
             detail = f"end marker{place}, acknowledged {sentinel.ack}"
-            self._record.step("D5", str(sentinel.queue), True, detail, self._cluster.excluded())
+            self._record.step(DrainRule.END_MARKER, str(sentinel.queue), True, detail, self._cluster.excluded())
         for queue in missing:
             detail = "no end marker was acknowledged in time"
-            self._record.step("D5", str(queue), False, detail, self._cluster.excluded())
+            self._record.step(DrainRule.END_MARKER, str(queue), False, detail, self._cluster.excluded())
 
     async def _drain(self, outcome: Outcome, deadline_ns: int, turn: int) -> None:
         sentinels = tuple(outcome.sentinels.values())
@@ -354,7 +361,7 @@ class DrainPhase:
         for queue in self._topology.queues:
             ok = queue not in failed
             detail = "read twice up to its end marker" if ok else "was not read up to its end marker"
-            self._record.step("D6", str(queue), ok, detail, self._cluster.excluded())
+            self._record.step(DrainRule.READ_BACK, str(queue), ok, detail, self._cluster.excluded())
 
     async def _caught_up_views(self, outcome: Outcome, deadline_ns: int) -> Mapping[str, Views]:
         """Wait until every replica of a Ready group has reached the highest log end that any of them reported in the
@@ -401,7 +408,11 @@ class DrainPhase:
                 )
             ok = bool(results) and all(complete for complete, _ in results)
             self._record.step(
-                "D7", group.name, ok, "; ".join(description for _, description in results), self._cluster.excluded()
+                DrainRule.REPLICAS_READ,
+                group.name,
+                ok,
+                "; ".join(description for _, description in results),
+                self._cluster.excluded(),
             )
 
     # --- D9, D10
@@ -413,14 +424,14 @@ class DrainPhase:
         goal = {queue: (sentinel.offset or 0) + 1 for queue, sentinel in outcome.sentinels.items()}
         self._waits.note("the consumers have not handled everything", deadline_ns)
         settled, description = await self._cluster.settle(goal, deadline_ns)
-        self._step("D9", settled, description)
+        self._step(DrainRule.CONSUMED, settled, description)
         outcome.behind = dict(await self._clients.consume_until(goal, deadline_ns))
         self._waits.end()
         for queue in self._topology.queues:
             lag = outcome.behind.get(str(queue), 0)
             ok = lag == 0 and queue in goal
             detail = "consumed and committed" if ok else f"the consumer group lacks {lag}" if lag else "no end marker"
-            self._record.step("D9", str(queue), ok, detail, self._cluster.excluded())
+            self._record.step(DrainRule.CONSUMED, str(queue), ok, detail, self._cluster.excluded())
 
     def _retention(self, views: Mapping[str, Views]) -> None:
         trimmed = [text for answers in views.values() for view in answers.values() for text in view.trimmed]
@@ -430,7 +441,7 @@ class DrainPhase:
             if not any(node in views[group.name] for node in self._cluster.members(group))
         ]
         limits = f"the checks compare what is missing with {', '.join(self._limits)}" if self._limits else ""
-        self._step("D10", not trimmed, "; ".join(trimmed) or limits or "nothing was trimmed")
+        self._step(DrainRule.RETAINED, not trimmed, "; ".join(trimmed) or limits or "nothing was trimmed")
 
     def _step(self, rule: str, ok: bool, detail: str) -> None:
         self._record.step(rule, EVERYTHING, ok, detail, self._cluster.excluded())

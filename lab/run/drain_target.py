@@ -5,6 +5,7 @@ import asyncio
 from collections.abc import Collection, Mapping
 from typing import Final
 
+from checkers.drain_rules import DrainRule
 from lab.plans.topology import Group, Queue
 from lab.run.fault_scheduler import FaultScheduler
 from lab.run.lab_journal import LabJournal
@@ -96,7 +97,9 @@ class DrainTarget:
         supervisor = self._cluster.supervisor
         nodes = list(self._cluster.running_nodes())
         failed = []
-        killed = await asyncio.gather(*(supervisor.kill(node, "D8") for node in nodes), return_exceptions=True)
+        killed = await asyncio.gather(
+            *(supervisor.kill(node, DrainRule.RESTARTED) for node in nodes), return_exceptions=True
+        )
         for node, result in zip(nodes, killed, strict=True):
             try:
                 if isinstance(result, BaseException):

@@ -19,7 +19,7 @@ from lab.stored.run_folders import RunFolder, run_folder, run_folders
 from lab.stored.settings import changed_settings, read_tables, shipped_files
 
 CACHE: Final = ".runs.json"
-FORMAT: Final = 3
+FORMAT: Final = 4
 """Version of the cache. Raise it when rows are computed in another way, so that old caches are ignored."""
 
 JUDGED: Final = "judged"

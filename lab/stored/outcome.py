@@ -7,6 +7,8 @@ from urllib.parse import quote
 
 import msgspec
 
+from checkers.check_names import name_of
+from checkers.history import older_verdicts
 from checkers.report.escaping import markdown_cell
 from checkers.safe_files import read_regular
 from checkers.summary import RECOVERY_VERSION, Interval, Summary, worst_recovery
@@ -14,8 +16,6 @@ from checkers.summary import RECOVERY_VERSION, Interval, Summary, worst_recovery
 SURVIVAL: Final = "C1"
 RECOVERY: Final = "C14"
 LATENCY: Final = "C17"
-INTERRUPTED: Final = "the run was interrupted"
-"""Part of a verdict's reasons, in upper or lower case, if the run was interrupted."""
 NOT_RUN: Final = "not run"
 """Replaces the verdict if the cluster could not be started."""
 
@@ -77,11 +77,6 @@ class Outcome(Summary):
         return next(iter(self.why), self.verdict)
 
     @property
-    def interrupted(self) -> bool:
-        """Whether the run was interrupted. Its verdict then covers only the time before."""
-        return any(INTERRUPTED in reason.lower() for reason in self.why)
-
-    @property
     def rpo_s(self) -> Interval | None:
         """Lower and upper bound of the age of the oldest acknowledged message that was lost; None if none was lost."""
         spans = [fault.rpo["rpo_time"] for fault in self.faults if fault.rpo and fault.rpo.get("lost SEND_OK")]
@@ -111,6 +106,31 @@ class _FirstRelease(msgspec.Struct):
     valid: str
 
 
+class _Reasons(msgspec.Struct):
+    reasons: tuple[str, ...] = ()
+
+
+class _Untyped(msgspec.Struct):
+    """What a verdict.json has in place of typed values, if it lacks the key `interrupted`."""
+
+    interrupted: bool | None = None
+    records: tuple[_Reasons, ...] = ()
+
+
+def _with_typed_values(outcome: Outcome, text: bytes) -> Outcome:
+    """Return the outcome with the values that the `text` of an earlier release's verdict has only as sentences."""
+    stored = msgspec.json.decode(text, type=_Untyped)
+    if stored.interrupted is not None:
+        return outcome
+    reasons = [reason for record in stored.records for reason in record.reasons]
+    unknown = tuple(name_of(record.checker) for record in outcome.records if record.valid == "unknown")
+    return replace(
+        outcome,
+        interrupted=older_verdicts.was_interrupted([*outcome.why, *reasons]),
+        undecided_checks=older_verdicts.undecided_checks(outcome.why) if outcome.verdict == "invalid" else unknown,
+    )
+
+
 def read_outcome(path: Path) -> Outcome:
     """Read verdict.json of any release. Raises OSError, and ValueError if it is damaged.
 
@@ -127,7 +147,7 @@ def read_outcome(path: Path) -> Outcome:
 
 def decode_outcome(text: bytes) -> Outcome:
     """Decode the text of verdict.json of any release. Raises ValueError if it is damaged."""
-    outcome = _DECODER.decode(text)
+    outcome = _with_typed_values(_DECODER.decode(text), text)
     if outcome.ran:
         return outcome
     verdict = msgspec.json.decode(text, type=_FirstRelease).valid

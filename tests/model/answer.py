@@ -9,6 +9,7 @@ from checkers.explanation.message_causes import causes_of_lost
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history
 from checkers.judgement import judge
+from checkers.reasons import ReasonKind, SentenceKind, texts_of
 from checkers.summary import ExitCode, Summary
 from checkers.verdict import Severity, Validity
 from lab.batch.attempts import plan_digest
@@ -80,10 +81,16 @@ def answer_about(run):
             if anomaly.severity is Severity.VIOLATION
         ),
         faults=tuple(map(dict, verdict.faults)),
-        crashes=tuple(text for text in (*verdict.why, *verdict.told) if "crashed" in text or "could not be ex" in text),
+        crashes=texts_of(_crashes(verdict)),
         is_excused_by_search=verdict.record("progress-with-quorum").valid is Validity.INVALID
         and _is_excused_by_search(run, verdict),
     )
+
+
+def _crashes(verdict):
+    yield from verdict.summary.sentences_of(SentenceKind.CRASH)
+    for record in verdict.records:
+        yield from (reason for reason in record.typed_reasons if reason.kind is ReasonKind.CRASHED)
 
 
 def _is_excused_by_search(run, verdict):

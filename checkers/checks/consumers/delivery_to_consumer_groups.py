@@ -22,6 +22,7 @@ from checkers.checks.consumers.unhandled_messages import (
     with_causes,
 )
 from checkers.checks.soundness.history_sound import is_broken
+from checkers.drain_rules import DrainRule
 from checkers.facts.drain import Step, split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import RECEIVERS, occurrences, reads_of
@@ -156,7 +157,7 @@ def _promised_and_retained(facts: Facts, queues: Mask) -> Mask:
 
 def _waits_for(facts: Facts, group: str) -> list[Step]:
     """Return the steps of the drain (D9) in which the lab waited until this group had caught up."""
-    steps = (step for step in facts.drain.steps.values() if step.rule == "D9")
+    steps = (step for step in facts.drain.steps.values() if step.rule == DrainRule.CONSUMED)
     return [step for step in steps if step.scope in {"*", "", group} or step.scope in facts.history.queues]
 
 

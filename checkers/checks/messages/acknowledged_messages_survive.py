@@ -11,6 +11,7 @@ from typing import Final
 import numpy as np
 
 from checkers.checks.order.contradicting_offsets import events_of_row
+from checkers.drain_rules import DrainRule
 from checkers.explanation.loss_faults import causing_faults
 from checkers.facts.facts import Facts
 from checkers.facts.queue_logs import first_seen
@@ -236,7 +237,7 @@ def _report_undecidable(facts: Facts, findings: Findings) -> None:
     """Report the queues in which a missing message proves nothing, and those whose two drains differ."""
     drain, history = facts.drain, facts.history
     for unstable in drain.unstable:
-        ready = facts.step("D4", unstable.queue) is True
+        ready = facts.step(DrainRule.READY, unstable.queue) is True
         name = facts.queue_name(unstable.queue)
         findings.found(
             Anomaly(
@@ -257,14 +258,15 @@ def _report_undecidable(facts: Facts, findings: Findings) -> None:
     numbers = {history.queue_numbers[name] for name in configured if name in history.queue_numbers}
     used = sorted(numbers | {int(queue) for queue in np.unique(facts.send_queue) if queue >= 0})
     open_queues = [queue for queue in used if not drain.decided[queue]]
-    if drain.step("D8", EVERYTHING) is False:
-        findings.doubt(f"not everything was restarted before the last reading (D8): {drain.detail('D8', EVERYTHING)}")
+    if drain.step(DrainRule.RESTARTED, EVERYTHING) is False:
+        detail = drain.detail(DrainRule.RESTARTED, EVERYTHING)
+        findings.doubt(f"not everything was restarted before the last reading (D8): {detail}")
     untouched = [name for name in configured if name not in history.queue_numbers]
     if untouched:
         findings.doubt(f"nobody wrote to {names_text(untouched)} or read from there, so what stands there is not known")
     if total := len(used) + len(untouched):
         findings.coverage["queues"] = 1 - (len(open_queues) + len(untouched)) / total
     for queue in open_queues:
-        reasons = "; ".join(drain.why.get(queue, ()))
+        reasons = "; ".join(map(str, drain.doubts.get(queue, ())))
         text = f"{facts.queue_name(queue)}: what is missing proves nothing, because {reasons}"
         findings.found(Anomaly("undecidable", Severity.UNDECIDED, text, scope=facts.queue_name(queue)))

@@ -25,6 +25,7 @@ from checkers.facts.term_leaders import acknowledgements
 from checkers.facts.text import send_text, value_text
 from checkers.history.columns import NEVER, OK, Int, Mask
 from checkers.history.meta import GroupMeta
+from checkers.reasons import ReasonKind
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 NAME: Final = "C10"
@@ -126,7 +127,8 @@ def _doubts(facts: Facts, judge: _Judge, findings: Findings) -> None:
     used = np.unique(facts.send_queue[facts.promised])
     undecided_queues = [queue for queue in used.tolist() if queue >= 0 and not facts.drain.decided[queue]]
     if undecided_queues and not len(facts.lost.undecided):
-        findings.doubt(f"{len(undecided_queues)} of {len(used)} queues were not drained so that loss could be decided")
+        text = f"{len(undecided_queues)} of {len(used)} queues were not drained so that loss could be decided"
+        findings.doubt(text, ReasonKind.NOT_READ_BACK)
 
 
 def _successions(facts: Facts) -> dict[str, list[tuple[int, str]]]:

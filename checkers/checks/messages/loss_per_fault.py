@@ -17,6 +17,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.loss_causes import UNATTRIBUTED, Cause, loss_causes
 from checkers.history.columns import Int
+from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = "C16"
@@ -145,9 +146,11 @@ def check_loss(facts: Facts) -> Record:
     used = np.unique(facts.send_queue[facts.promised])
     open_queues = [queue for queue in used.tolist() if queue >= 0 and not facts.drain.decided[queue]]
     if len(lost.undecided):
-        findings.doubt(f"{len(lost.undecided)} acknowledged messages are missing where the drain proves nothing")
+        text = f"{len(lost.undecided)} acknowledged messages are missing where the drain proves nothing"
+        findings.doubt(text, ReasonKind.NOT_READ_BACK)
     elif open_queues:
-        findings.doubt(f"{len(open_queues)} of {len(used)} queues were not drained so that loss could be decided")
+        text = f"{len(open_queues)} of {len(used)} queues were not drained so that loss could be decided"
+        findings.doubt(text, ReasonKind.NOT_READ_BACK)
     return findings.record()
 
 

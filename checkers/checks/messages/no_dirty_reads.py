@@ -16,6 +16,7 @@ import numpy as np
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
 from checkers.history.columns import Int, mask_of
+from checkers.reasons import ReasonKind
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 NAME: Final = "C12"
@@ -44,7 +45,8 @@ def check_dirty_reads(facts: Facts) -> Record:
     if total:
         findings.coverage["entries read"] = int(np.count_nonzero(usable)) / total
     if unjudged := total - findings.counts["entries judged"]:
-        findings.doubt(f"{unjudged} of {total} entries were read from queues whose final content is not known")
+        text = f"{unjudged} of {total} entries were read from queues whose final content is not known"
+        findings.doubt(text, ReasonKind.NOT_READ_BACK)
     final = logs.in_drain
     rows = np.flatnonzero(mask_of(logs.entry_row[usable], len(logs.queue)))
     disowned = rows[~final[rows] & (logs.value[rows] >= 0)]

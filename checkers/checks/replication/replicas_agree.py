@@ -20,6 +20,7 @@ from checkers.checks.replication.replicas_match_clients import (
     report_misplaced,
     report_unheld,
 )
+from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_STORE
 from checkers.facts.observations import Status
@@ -80,9 +81,11 @@ def _complete(facts: Facts, group: str, findings: Findings) -> bool:
     if missing or not dumps:
         findings.doubt(f"{group}: there is no log dump of {names_text(missing) or 'any replica'}")
     scopes = ("*", "", group)
-    if facts.drain.step("D7", scopes) is False:  # an older dump may stand there in place of the one that failed
+    if (
+        facts.drain.step(DrainRule.REPLICAS_READ, scopes) is False
+    ):  # an older dump may stand there in place of the one that failed
         findings.doubt(f"{group}: not all of its replicas could be read in the end (D7): "
-                       f"{facts.drain.detail('D7', scopes)}")  # fmt: skip
+                       f"{facts.drain.detail(DrainRule.REPLICAS_READ, scopes)}")  # fmt: skip
     if facts.history.meta.abilities.commits_by_majority:
         for dump in dumps:
             if dump.commit is None:
@@ -153,7 +156,7 @@ def _epochs(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
 
 
 def _ready(facts: Facts, group: str) -> bool:
-    return facts.drain.step("D4", ("*", "", group)) is True
+    return facts.drain.step(DrainRule.READY, ("*", "", group)) is True
 
 
 def _index(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:

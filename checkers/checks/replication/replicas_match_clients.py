@@ -14,6 +14,7 @@ from typing import Any
 
 import numpy as np
 
+from checkers.drain_rules import DrainRule
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump
@@ -188,7 +189,7 @@ def report_early_answers(facts: Facts, findings: Findings) -> None:
 
 def _had_become_equal(facts: Facts, group: str) -> bool:
     """Tell whether the replicas of a group had become equal in the drain (D4)."""
-    return facts.drain.step("D4", ("*", "", group)) is True
+    return facts.drain.step(DrainRule.READY, ("*", "", group)) is True
 
 
 def _drain_of(facts: Facts, row: int) -> tuple[int, int]:

@@ -16,6 +16,7 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Final
 
+from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
 from checkers.facts.observations import Status
 
@@ -26,7 +27,7 @@ LAST_NS: Final = 20_000_000_000
 def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
     """Return a text that says how a group that was not ready at the deadline of D4 was catching up; empty if it
     hung."""
-    begin = max(deadline - LAST_NS, facts.drain.time("D3", ("*", "", group)))
+    begin = max(deadline - LAST_NS, facts.drain.time(DrainRule.ALL_RUNNING, ("*", "", group)))
     voters = [node for node in facts.history.meta.groups[group].electors if node not in facts.drain.excluded]
     statuses = [
         s for s in facts.observed.of_group(group) if s.node in voters and begin <= s.asked and s.time <= deadline

@@ -20,6 +20,7 @@ import numpy as np
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
 from checkers.checks.service.waiting_consumers import Readers, readers_of
+from checkers.drain_rules import DrainRule
 from checkers.facts.client_absences import absent_hosts, disturbed, runs_on
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -484,16 +485,18 @@ def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
     """Return which groups became ready in the drain (D4), and report those that never did."""
     ready_groups: dict[str, bool] = {}
     for group in sorted(facts.history.meta.groups):
-        was_ready = facts.drain.step("D4", ("*", "", group))
+        was_ready = facts.drain.step(DrainRule.READY, ("*", "", group))
         ready_groups[group] = was_ready is True
         if was_ready is None:
             findings.doubt(f"{group}: the drain never said whether it became ready")
         elif not was_ready:
-            detail = facts.drain.detail("D4", ("*", "", group))
+            detail = facts.drain.detail(DrainRule.READY, ("*", "", group))
             lost = _lost_for_good(facts, group)
             is_proven = _is_healed(facts, group) and not lost
-            catching_up = catch_up_text(facts, group, facts.drain.time("D4", ("*", "", group)))
-            steps = [step.index for (rule, _), step in facts.drain.steps.items() if rule == "D4" and not step.ok]
+            catching_up = catch_up_text(facts, group, facts.drain.time(DrainRule.READY, ("*", "", group)))
+            steps = [
+                step.index for (rule, _), step in facts.drain.steps.items() if rule == DrainRule.READY and not step.ok
+            ]
             why = lost or ("" if is_proven else "whether everything was healed is not proven")
             text = f"{group} did not become ready after everything was healed: {detail}{f'; {why}' if why else ''}"
             text += f"; it served, and was only late: {catching_up}" if catching_up else ""
@@ -507,7 +510,7 @@ def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
 
 def _is_healed(facts: Facts, group: str) -> bool:
     """Tell whether it is proven that no fault acted any more in the drain, and that all nodes ran."""
-    return all(facts.drain.step(rule, ("*", "", group)) for rule in ("D2", "D3")) and all(
+    return all(facts.drain.step(rule, ("*", "", group)) for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING)) and all(
         (window.healed.holds and (window.injected.holds or not window.permanent))
         or set(window.targets) <= facts.drain.excluded
         for window in facts.windows
@@ -523,7 +526,9 @@ def _hang(facts: Facts, group: str) -> Anomaly | None:
     """Return a finding if a healed group did not even acknowledge a sentinel (D5), whatever its nodes reported, and had
     acknowledged nothing for longer than its recovery may take."""
     meta = facts.history.meta
-    steps = [s for s in facts.drain.steps.values() if s.rule == "D5" and split_queue(s.scope)[1] == group]
+    steps = [
+        s for s in facts.drain.steps.values() if s.rule == DrainRule.END_MARKER and split_queue(s.scope)[1] == group
+    ]
     if not steps or any(step.ok for step in steps) or not _is_healed(facts, group):
         return None
     # Without a stated quorum it is not known how many stores a group may lose.
@@ -536,17 +541,19 @@ def _hang(facts: Facts, group: str) -> Anomaly | None:
     changes = [
         *(window.heal_end if window.heal_seen else window.inject_end for window in facts.cluster_windows),
         *(until for _, _, until in restarts(facts)),
-        facts.drain.time("D8", ("*", "", group)),
+        facts.drain.time(DrainRule.RESTARTED, ("*", "", group)),
     ]
     since = max(_last_before(done, end), *changes)
     asked = tried[tried >= since]
-    if facts.drain.step("D4", ("*", "", group)):  # else the lab saw all the time that the group was not ready
+    if facts.drain.step(
+        DrainRule.READY, ("*", "", group)
+    ):  # else the lab saw all the time that the group was not ready
         since = int(asked.min(initial=end))
     if end - since <= (max(meta.progress.grace_s, meta.claims.recovery_s) + meta.progress.window_s) * 1e9:
         return None
     stall = Stall(group, "send", since, end)
     excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, machine_pauses(facts))
-    not_ready = facts.drain.detail("D4", ("*", "", group))
+    not_ready = facts.drain.detail(DrainRule.READY, ("*", "", group))
     text = (
         f"{group} never served again, although no fault was left: it acknowledged nothing from {seconds_text(since)} "
         f"until the lab gave up at {seconds_text(end)}{f'; {not_ready}' if not_ready else ''}{excuse}"

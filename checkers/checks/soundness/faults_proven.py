@@ -24,7 +24,6 @@ from checkers.history.meta import Meta
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = "C19"
-NO_FAULT_PROVEN: Final = "no fault was proven"
 TITLE: Final = "faults are proven"
 UNFINISHED: Final = "unfinished-roll"
 
@@ -132,6 +131,11 @@ def _judge_healing(facts: Facts, findings: Findings, window: Window) -> None:
         _unproven(findings, window, "unproven-heal", "healing", window.healed, window.heal_begin)
 
 
+def has_effective_fault(facts: Facts) -> bool:
+    """Tell whether any fault of a run is proven to have tested something."""
+    return any(map(_has_tested, facts.windows))
+
+
 def _skipped(facts: Facts, findings: Findings) -> None:
     """Count and list the faults that were skipped, and report a run that has no other."""
     skipped = skipped_faults(facts.history)
@@ -142,9 +146,9 @@ def _skipped(facts: Facts, findings: Findings) -> None:
         reason = evidence.get("reason", "") if isinstance(evidence, dict) else ""
         text = f"{event.f} {value.get('asked', '')} ({value.get('id')}) at {seconds_text(event.time)}: {reason}"
         findings.found(Anomaly("skipped-fault", Severity.NOTE, text, ops=(event.index,), core=(event.index,)))
-    if not any(map(_has_tested, facts.windows)):
+    if not has_effective_fault(facts):
         count = len(skipped) + sum(bool(window.no_effect) for window in facts.windows)
-        text = f"{NO_FAULT_PROVEN}, and {count} {'was' if count == 1 else 'were'} skipped"
+        text = f"no fault was proven, and {count} {'was' if count == 1 else 'were'} skipped"
         findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
 
 

@@ -22,6 +22,7 @@ from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, 
 from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
 from checkers.history.event import SEND_OK, WEAK_STATUSES
 from checkers.history.meta import APPLICATION, GATE_NAMES
+from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = "C0"
@@ -232,10 +233,12 @@ def _activity(facts: Facts, findings: Findings) -> None:
             message=f"the plan asked for {wanted} × {fault}, proven are {actual}",
         )  # fmt: skip
     if not facts.span.drained or "drain-end" not in facts.span.seen:
-        findings.doubt("the history ends before its drain did: nothing can be concluded from what is missing")
+        text = "the history ends before its drain did: nothing can be concluded from what is missing"
+        findings.doubt(text, ReasonKind.NOT_READ_BACK)
     elif facts.span.interrupted:
         findings.details["interrupted"] = True
-        findings.doubt("the run was cut short: what its plan had still to do was not seen")
+        text = "the run was cut short: what its plan had still to do was not seen"
+        findings.doubt(text, ReasonKind.NOT_READ_BACK)
     _load_marks(facts, findings)
 
 
@@ -243,7 +246,8 @@ def _load_marks(facts: Facts, findings: Findings) -> None:
     """Doubt a history that does not tell correctly when the load was, since many checks judge the load only."""
     span, sends = facts.span, facts.history.sends
     if missing := [mark for mark in LOAD_MARKS if mark not in span.seen]:
-        findings.doubt(f"the history does not mark {' and '.join(missing)}, so nobody knows what belongs to the load")
+        text = f"the history does not mark {' and '.join(missing)}, so nobody knows what belongs to the load"
+        findings.doubt(text, ReasonKind.NOT_READ_BACK if missing == ["load-end"] else ReasonKind.UNDECIDED)
         return
     begun = facts.history.events.time[sends.invoked[sends.sentinel == 0]]
     early = begun < span.load_begin - EARLY_NS

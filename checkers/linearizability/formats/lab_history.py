@@ -18,6 +18,7 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
+from checkers.drain_rules import DrainRule
 from checkers.history.builder import REGISTER_READ, RULE_RETIRED, SET_READ, HistoryBuilder
 from checkers.history.columns import DRAIN, FAIL, HANDLE, INFO, OK, History
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader
@@ -110,7 +111,7 @@ def _out_of_range(history: History) -> list[int]:
 def _untrimmed_scope(event: Event) -> str | None:
     """Return the scope in which an event of the lab says that nothing was trimmed (rule D10), None for other events."""
     step = event.value if event.f == "drain-step" and isinstance(event.value, dict) else {}
-    return str(step.get("scope")) if step.get("rule") == "D10" and step.get("ok") is True else None
+    return str(step.get("scope")) if step.get("rule") == DrainRule.RETAINED and step.get("ok") is True else None
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.reasons import SentenceKind
 from checkers.safe_files import replace_file
-from checkers.summary import NOT_RECOVERED
 from lab.assessment.events import Event, NotApplicableError, events_of
 from lab.assessment.result import Candidate, Change, Row
 from lab.assessment.trials.advice import AdviceSearch, Trial
@@ -221,10 +221,11 @@ def _unshown_failures(cells: Sequence[EventCell], runs: TableRuns) -> Iterator[s
     the repetition, which would hide a defect that comes in some runs."""
     for cell in cells:
         shown, advice = trial_of(cell, runs), " with the advice" if cell.variant.changes else ""
-        if shown is None or any(NOT_RECOVERED in text for text in shown.outcome.why):
+        if shown is None or shown.outcome.sentences_of(SentenceKind.NOT_RECOVERED):
             continue
-        for text in (text for run in runs.of(cell.cell) for text in run.outcome.why if NOT_RECOVERED in text):
-            yield f"In another run of `{cell.event.name}`{advice}, {text.partition('). ')[0]})."
+        for run in runs.of(cell.cell):
+            for sentence in run.outcome.sentences_of(SentenceKind.NOT_RECOVERED):
+                yield f"In another run of `{cell.event.name}`{advice}, {sentence.standalone}"
 
 
 def _title_and_version(plan: Plan) -> tuple[str, str]:

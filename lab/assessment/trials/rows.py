@@ -14,6 +14,7 @@ from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.claims import Claims
 from checkers.explanation.formatting import many
 from checkers.facts.processor_waits import processor_wait_text
+from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.safe_files import read_regular
 from checkers.summary import Interval, outage_text
 from lab.assessment.events import ALL_BROKERS, BACKLOG, CONSUMER, DISK, LAG, LEADER, OPERATOR, Event, promise_text
@@ -32,16 +33,10 @@ NO_OUTAGE: Final = (None, "none visible", "no data")
 FAILED_SENDS: Final = "failed sends"
 PRODUCERS: Final = "producers"
 CONSUMERS: Final = "consumers"
-_ASIDES: Final = re.compile(
-    r"For the same messages |[\d,]+ messages? (?:was|were) redelivered |This machine had no processor "
-)
+_ASIDES: Final = (SentenceKind.CONSEQUENCES, SentenceKind.REDELIVERIES, SentenceKind.CPU_WAIT)
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
-_BESIDE_A_LOSS: Final = re.compile(r"[\d,]+ more (?:was|were) stored with a weaker |.* could not be decided\.$")
+_BESIDE_A_LOSS: Final = (SentenceKind.WEAKER_ANSWERS, SentenceKind.UNDECIDED_CHECKS)
 """The sentences that would only distract from a proven loss."""
-_FAILED_CHECK: Final = re.compile(r"([a-z-]+): [\d,]+ × ([\w-]+)")
-"""Begins the line of a check, whose example only a reader of the report can follow."""
-_SHARED_REASON: Final = ("The cluster ", "The brokers ")
-"""Begins the sentence that follows the losses of several partitions and names the setting behind them."""
 _EMPTIED_BY_DELIVERY: Final = (
     "The settings do not promise to survive this event. A message leaves the queue as soon as it is sent to a "
     "consumer, so the queue may have had nothing to lose."
@@ -130,15 +125,11 @@ def lost_in(outcome: Outcome) -> int:
 
 def may_hide_loss(outcome: Outcome) -> bool:
     """Return whether the check for lost messages was undecided, as it may be beside another check that fails."""
-    return bool(outcome.undecided) or "acknowledged-survive" in _undecided_checks(outcome)
-
-
-def _undecided_checks(outcome: Outcome) -> str:
-    return " ".join(text for text in outcome.why if text.endswith(" could not be decided."))
+    return bool(outcome.undecided) or "acknowledged-survive" in outcome.undecided_checks
 
 
 def _is_decided(outcome: Outcome) -> bool:
-    return not (outcome.verdict == UNKNOWN or outcome.lost is None or outcome.undecided or _undecided_checks(outcome))
+    return not (outcome.verdict == UNKNOWN or outcome.lost is None or outcome.undecided or outcome.undecided_checks)
 
 
 def never_recovered(outcome: Outcome) -> bool:
@@ -196,29 +187,29 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
 
 def reason_of(outcome: Outcome) -> str:
     """Return the first sentences of a verdict, without those that say what the row's figures say."""
-    causes = [text for text in outcome.why[1:] if not _ASIDES.match(text) and not _BESIDE_A_LOSS.match(text)]
+    sentences = [sentence for sentence in outcome.sentences if sentence.kind not in _ASIDES]
+    causes = [sentence for sentence in sentences[1:] if sentence.kind not in _BESIDE_A_LOSS]
     if not lost_in(outcome) or not causes:
-        return _paragraph(_with_findings([text for text in outcome.why if not _ASIDES.match(text)], outcome))
-    causes = _with_findings(causes, outcome)
-    shared_reasons = [text for text in causes[REASONS:] if text.startswith(_SHARED_REASON)]
-    text = re.sub(r"^It was ", "The lost message was ", " ".join([_paragraph(causes), *shared_reasons]))
-    return re.sub(r"^They were ", "The lost messages were ", text)
+        return _paragraph(texts_of(_with_findings(sentences, outcome)))
+    first, *further = _with_findings(causes, outcome)
+    shared_causes = [one.text for one in further[REASONS - 1 :] if one.kind is SentenceKind.SHARED_CAUSE]
+    return " ".join([_paragraph([first.standalone or first.text, *texts_of(further)]), *shared_causes])
 
 
 def findings_of(outcome: Outcome) -> tuple[str, ...]:
     """Return in plain words what the failed checks of a verdict found, for readers who do not know their names."""
-    lines = filter(None, map(_FAILED_CHECK.match, outcome.why if outcome.verdict == INVALID else ()))
-    meanings = (meaning_of(line[1], line[2]) or f"The check {line[1]} failed" for line in lines)
+    lines = [sentence for sentence in outcome.sentences if sentence.finding and outcome.verdict == INVALID]
+    meanings = (meaning_of(line.check, line.finding) or f"The check {line.check} failed" for line in lines)
     clauses = dict.fromkeys(re.split(r"; |\.(?: |$)", meaning)[0] for meaning in meanings)
     return tuple(clause[0].lower() + clause[1:] for clause in clauses)[:REASONS]
 
 
-def _with_findings(reasons: list[str], outcome: Outcome) -> list[str]:
+def _with_findings(reasons: Sequence[Sentence], outcome: Outcome) -> Sequence[Sentence]:
     """Return the reasons with one sentence in place of the lines of the checks, unless those are all that is known."""
-    if not (findings := findings_of(outcome)) or _FAILED_CHECK.match(reasons[0]):
+    if not (findings := findings_of(outcome)) or reasons[0].finding:
         return reasons
     found = f"The report {'also ' if lost_in(outcome) else ''}shows that {', and that '.join(findings)}."
-    return list(dict.fromkeys(found if _FAILED_CHECK.match(text) else text for text in reasons))
+    return distinct_sentences(found if sentence.finding else sentence for sentence in reasons)
 
 
 def _paragraph(reasons: Sequence[str]) -> str:

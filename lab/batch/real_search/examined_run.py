@@ -15,9 +15,10 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.check_names import name_of
+from checkers.reasons import Reason, ReasonKind, SentenceKind, check_sentence
 from checkers.report.escaping import clipped
 from checkers.safe_files import read_regular
-from checkers.summary import ENDLESS_STALLS, NOT_RECOVERED, TOPIC_GONE
+from checkers.summary import ENDLESS_STALLS
 from lab.batch.real_search.log_lines import STORE, log_kinds
 from lab.batch.repeatable_plans import injections, repeatable_plan
 from lab.errors import PlanError
@@ -98,7 +99,7 @@ class _Counts(msgspec.Struct, frozen=True):
 class _Record(msgspec.Struct, frozen=True):
     checker: str
     valid: bool | str
-    reasons: tuple[str, ...] = ()
+    typed_reasons: tuple[Reason, ...] = ()
     anomalies: tuple[_Anomaly, ...] = ()
     counts: _Counts = _Counts()
 
@@ -136,7 +137,7 @@ def examine(outcome: Outcome) -> Outcome:
         for store in folder.nodes.glob(f"*/{STORE}"):
             shutil.rmtree(store, ignore_errors=True)
         return ExaminedRun(**known, doubts=_doubts(outcome, verdict))
-    symptom, evidence = _symptom(verdict.records, outcome.why)
+    symptom, evidence = _symptom(verdict.records, outcome)
     return ExaminedRun(
         **known,
         symptom=symptom,
@@ -172,20 +173,20 @@ def _schedule(folder: RunDir) -> Plan:
         return replace(stored_plan(folder), versions={})
 
 
-def _symptom(records: Sequence[_Record], why: Sequence[str]) -> tuple[Symptom, tuple[str, ...]]:
+def _symptom(records: Sequence[_Record], outcome: Outcome) -> tuple[Symptom, tuple[str, ...]]:
     """Return the worst failure of an invalid run, from which the others often follow, and what the checks say."""
     failed = [record for record in records if record.valid is False]
     record = min(failed, key=lambda record: (record.checker != SURVIVAL, record.checker in STALL_CHECKS))
     anomalies = sorted({anomaly.type for anomaly in record.anomalies_of("violation")})
     check = name_of(record.checker)
     evidence = tuple(
-        f"{name_of(other.checker)}: {reason}"
+        check_sentence(name_of(other.checker), reason).text
         for other in dict.fromkeys([record, *(other for other in failed if other.checker not in STALL_CHECKS)])
-        for reason in other.reasons
-        if any(f"× {anomaly.type}" in reason for anomaly in other.anomalies_of("violation"))
+        for reason in other.typed_reasons
+        if reason.kind is ReasonKind.VIOLATION
     )[:SHOWN_EVIDENCE]
     if record.checker == SURVIVAL and set(anomalies) & set(LOSSES):
-        is_whole = any(sentence.endswith(TOPIC_GONE) for sentence in why)
+        is_whole = bool(outcome.sentences_of(SentenceKind.TOPIC_GONE))
         return Symptom(Category.LOSS, check, WHOLE_TOPIC if is_whole else ""), evidence
     category = Category.STALL if record.checker in STALL_CHECKS else Category.VIOLATION
     return Symptom(category, check, next(iter(anomalies), "")), evidence
@@ -199,8 +200,8 @@ def _doubts(outcome: Outcome, verdict: _Verdict) -> dict[str, str]:
         if record.checker in verdict.required
         for anomaly in reversed(record.anomalies_of("undecided"))
     }
-    if sentence := next((sentence for sentence in outcome.why if NOT_RECOVERED in sentence), ""):
-        doubts = {"the cluster had not recovered at the end, which may be a defect": clipped(sentence)} | doubts
+    if unready := outcome.sentences_of(SentenceKind.NOT_RECOVERED):
+        doubts = {"the cluster had not recovered at the end, which may be a defect": clipped(unready[0].text)} | doubts
     if outcome.undecided:
         doubts = {"acknowledged messages are missing, without proof of a loss": outcome.reason} | doubts
     return doubts or {"undecided": clipped(" ".join(outcome.why))}

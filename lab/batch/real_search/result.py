@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from checkers.check_names import NAMES
 from checkers.explanation.formatting import many
+from checkers.reasons import SentenceKind
 from lab.batch.real_search.examined_run import Category, ExaminedRun, FaultEvent
 from lab.batch.real_search.findings import Group
 from lab.batch.real_search.log_lines import kind_of_line
@@ -215,7 +215,8 @@ def _with_system_beside(plan: Plan) -> Plan:
 def _explanation(run: ExaminedRun, category: Category) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the sentences that explain a finding, and the remaining evidence. Only a loss has an explanation of its
     own; of another finding the first piece of evidence takes that place."""
-    why = [sentence for sentence in run.why if not any(name in sentence for name in NAMES.values() if "-" in name)]
+    about_checks = (SentenceKind.CHECK, SentenceKind.CONSEQUENCES, SentenceKind.UNDECIDED_CHECKS)
+    why = [sentence.text for sentence in run.sentences if sentence.kind not in about_checks]
     taken = 0 if category is Category.LOSS else 1
     sentences = (sentence if sentence.endswith(".") else f"{sentence}." for sentence in (*why, *run.evidence[:taken]))
     return tuple(sentences), run.evidence[taken:]

@@ -9,11 +9,11 @@ from itertools import chain, count
 from typing import Final
 
 from checkers.explanation.formatting import many
+from checkers.reasons import SentenceKind
 from checkers.report.escaping import clipped
-from checkers.summary import TOPIC_GONE
 from lab.batch.attempts import Ending, plan_digest
 from lab.batch.executors import Executor
-from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category
+from lab.batch.real_search.examined_run import Category
 from lab.batch.real_search.findings import Group, group_of, merged
 from lab.batch.real_search.result_text import render_span
 from lab.batch.real_search.search_runs import SearchRun, SearchRuns
@@ -164,8 +164,8 @@ class Search:
             what = f"{outcome.symptom.category} after {render_span(run.ended_s)}, with seed {run.seed}"
             told = outcome.why[:2] if outcome.symptom.category is Category.LOSS else outcome.evidence[:1]
             self._show.line(f"FOUND a {what}: {clipped(' '.join(told or outcome.why))}")
-            if outcome.symptom.anomaly == WHOLE_TOPIC:
-                self._show.line(next(sentence for sentence in outcome.why if sentence.endswith(TOPIC_GONE)))
+            for sentence in outcome.sentences_of(SentenceKind.TOPIC_GONE)[:1]:
+                self._show.line(sentence.text)
             if outcome.report:
                 self._show.line(f"its report: {outcome.report}")
         else:

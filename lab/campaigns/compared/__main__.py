@@ -5,7 +5,6 @@ from pathlib import Path
 
 import click
 
-from checkers.judgement import INTERRUPTED
 from lab.campaigns.compared.cells import read_cells
 from lab.campaigns.compared.page import page, result_text
 from lab.campaigns.compared.results import read_machine, read_results, run_cell, write_results
@@ -57,7 +56,7 @@ def _compare(only: tuple[str, ...], runs: int, repeat_all: bool, listed: bool, p
             result = run_cell(cell, turn, out)
         except KeyboardInterrupt:
             result = None
-        if result is None or INTERRUPTED in result.why:
+        if result is None or result.interrupted:
             raise LabError(
                 f"{cell.name} was interrupted, and its result is not stored; the same command continues here"
             )

@@ -38,6 +38,7 @@ class Result:
     rto: Mapping[str, Any] | None = None
     consumer_rto: Mapping[str, Any] | None = None
     rpo: Mapping[str, Any] | None = None
+    interrupted: bool = False
 
     @property
     def ran(self) -> bool:
@@ -79,6 +80,7 @@ def with_verdict(result: Result, verdict: Verdict) -> Result:
         result,
         verdict=verdict.valid.word,
         why=tuple(verdict.why),
+        interrupted=verdict.interrupted,
         promise=verdict.promise,
         rto=fault.get("rto"),
         consumer_rto=fault.get("consumer rto"),

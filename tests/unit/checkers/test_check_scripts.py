@@ -28,6 +28,7 @@ from checkers.explanation.loss_faults import explained_losses
 from checkers.facts.facts import Facts, gather
 from checkers.history.event import Event
 from checkers.judgement import CHECKERS, judge
+from checkers.reasons import texts_of
 from checkers.verdict import Anomaly, Record, Severity
 from tests.unit.checkers.phrases import Teller, split_fields, split_outside_quotes
 from tests.unit.checkers.raft import THREE, RaftStory, declared_story
@@ -138,8 +139,8 @@ class Script:
         return [f"  advice: {command}" for command in judge(self.events(), self.folder).summary.advice or ["none"]]
 
     def do_explain(self, _: str) -> list[str]:
-        explanations = explained_losses(self.facts())
-        return [f"cause {one.cause}: {' '.join(one.sentences(loss))}" for loss, one in explanations] or ["no loss"]
+        stories = [(one.cause, texts_of(one.sentences(loss))) for loss, one in explained_losses(self.facts())]
+        return [f"cause {cause}: {' '.join(story)}" for cause, story in stories] or ["no loss"]
 
 
 def rounded(shown: Any) -> Any:
@@ -171,7 +172,7 @@ def render_record(record: Record, events: list[Event]) -> list[str]:
         lines += [f"  {name}: {anomaly.text}{render_proof(anomaly, events)}" for anomaly in anomalies[:SHOWN]]
         if record.counts[name] > SHOWN:
             lines.append(f"  {name}: {record.counts[name]} in all")
-    return lines + [f"  {reason}" for reason in record.reasons if " × " not in reason]
+    return lines + [f"  {reason.text}" for reason in record.typed_reasons if not reason.finding]
 
 
 @scripts_in("checks")

@@ -152,8 +152,8 @@ def test_a_verdict_is_kept_as_json() -> None:
     records = {record["checker"]: record for record in stored["records"]}
     assert records["C1"]["valid"] is True
     assert set(records["C1"]) == {
-        "checker", "name", "title", "version", "valid", "reasons", "counts", "metrics", "anomalies", "truncated",
-        "coverage", "mode", "details", "cost",
+        "checker", "name", "title", "version", "valid", "reasons", "typed_reasons", "counts", "metrics",
+        "anomalies", "truncated", "coverage", "mode", "details", "cost",
     }  # fmt: skip
     assert stored["faults"][1]["rto"]["rto"][0] > 2
     assert stored["not_applicable"] == {"C7": "this run was made up and has no replica dumps"}

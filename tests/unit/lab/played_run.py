@@ -6,13 +6,12 @@ import signal
 import sys
 from pathlib import Path
 
-from checkers.judgement import INTERRUPTED
 from checkers.verdict import Validity, Verdict
 from lab.errors import PlanError, SetupError
 
 
-def judged(out: Path, *why: str) -> Verdict:
-    verdict = Verdict(Validity.UNKNOWN, why, (), "", (), 7, "", "", folder=str(out))
+def judged(out: Path, *why: str, interrupted: bool) -> Verdict:
+    verdict = Verdict(Validity.UNKNOWN, why, (), "", (), 7, "", "", folder=str(out), interrupted=interrupted)
     (out / "verdict.json").write_bytes(verdict.encode())
     return verdict
 
@@ -36,8 +35,9 @@ def main() -> None:
     if plan == "endless":
         until_the_second_signal(out)
     errors = {"mistaken": PlanError("no such fault"), "refused": SetupError("no network namespaces")}
-    reason = INTERRUPTED if plan == "interrupted" else "too little got through"
-    result.write_bytes(pickle.dumps(errors.get(plan) or judged(out, reason)))
+    result.write_bytes(
+        pickle.dumps(errors.get(plan) or judged(out, "too little got through", interrupted=plan == "interrupted"))
+    )
 
 
 if __name__ == "__main__":

@@ -11,7 +11,8 @@ from types import SimpleNamespace
 import pytest
 
 import brokerlab
-from checkers.summary import NOT_RECOVERED, Cause
+from checkers.reasons import Sentence, SentenceKind
+from checkers.summary import Cause
 from lab.assessment.assess import read_candidates
 from lab.assessment.rendering.screen import render_text
 from lab.assessment.rendering.tradeoffs import tradeoffs
@@ -350,9 +351,11 @@ def test_a_dry_run_names_a_missing_server_the_upgrade_and_the_page(runs):
 
 @pytest.mark.parametrize("is_about_the_cluster", [True, False])
 def test_a_valid_repetition_does_not_hide_that_the_cluster_was_not_ready_before(runs, is_about_the_cluster):
-    not_ready = f"broker-a {NOT_RECOVERED} (no leader)."
-    why = f"{not_ready} More time would show." if is_about_the_cluster else "The machine stalled."
-    runs.outcome_of = lambda plan: SURVIVED if runs.plans else replace(SURVIVED, verdict="unknown", why=(why,))
+    not_ready = "broker-a has no leader."
+    kind = SentenceKind.NOT_RECOVERED if is_about_the_cluster else SentenceKind.OTHER
+    sentence = Sentence(kind, f"{not_ready} More time would show.", standalone=not_ready)
+    unknown = replace(SURVIVED, verdict="unknown", why=(sentence.text,), sentences=(sentence,))
+    runs.outcome_of = lambda plan: SURVIVED if runs.plans else unknown
     (candidate,) = assess(only="pause-leader").candidates
     assert candidate.rows[0].verdict == "valid"
     assert candidate.notes == (f"In another run of `pause-leader`, {not_ready}",) * is_about_the_cluster

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.claims import Claims
+from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy
 from checkers.summary import Cause
 from lab.assessment.events import EVENTS, OPERATOR, Target
@@ -16,6 +17,7 @@ from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.stored.formatting import cell
 from lab.stored.outcome import Outcome
+from tests.unit.lab.judged_outcomes import interrupted_run, judged, two_sends
 
 EVENT = {event.name: event for event in EVENTS}
 FAULT = {
@@ -33,6 +35,16 @@ SURVIVED = Outcome("valid", True, 900, 0, 0, (4.0, 4.2))
 def row(fault_id="leader", outcome=SURVIVED, claims=None, downtime_s=None, **fault):
     outcome = replace(outcome, examined={"faults": {fault_id: FAULT | fault}})
     return row_of(EVENT["kill-leader"], claims or Claims(), outcome, "", downtime_s)
+
+
+def saying(*parts):
+    """Return the members of an outcome that has these sentences."""
+    sentences = distinct_sentences(parts)
+    return {"why": texts_of(sentences), "sentences": sentences}
+
+
+def violation(check, finding):
+    return check_sentence(check, Reason(ReasonKind.VIOLATION, f"{finding} at df32/12/42", finding))
 
 
 def test_consumers_that_waited_for_the_healing_get_no_second_figure():
@@ -71,7 +83,7 @@ def test_a_row_tells_whether_the_lab_had_to_promote_a_node():
 @pytest.mark.parametrize(
     "doubt",
     [
-        {"why": ("One check fails.", "delivery could not be decided.")},
+        {"undecided_checks": ("delivery",)},
         {"undecided": 1},
         {"lost": None},
         {"verdict": "unknown"},
@@ -96,16 +108,18 @@ def test_the_finding_of_a_check_ends_as_a_sentence():
 
 def test_the_setting_behind_the_losses_of_many_partitions_is_named():
     losses = tuple(f"7 of partition-{number} were not yet synced." for number in range(3))
-    why = ("21 are lost.", *losses, "The cluster acknowledged early because flush=never.", "Overloaded.")
-    assert row(outcome=replace(SURVIVED, verdict="invalid", lost=21, why=why)).reason.endswith("flush=never.")
+    why = ("21 are lost.", *losses, Sentence(SentenceKind.SHARED_CAUSE, "It has flush=never."), "Overloaded.")
+    assert row(outcome=replace(SURVIVED, verdict="invalid", lost=21, **saying(*why))).reason.endswith("flush=never.")
 
 
-def test_a_loss_without_a_cause_is_not_called_old():
-    causes = (Cause("unknown", "lost", 500),)
-    why = ("500 are lost.", "They were sent 9–19 s.", "For the same messages read-as-written fails, too.")
-    why += ("delivery could not be decided.", "83 more were stored with a weaker answer than SEND_OK.")
-    losing = row(outcome=replace(SURVIVED, verdict="invalid", lost=500, why=why, causes=causes))
-    assert (losing.reason, losing.notes) == ("The lost messages were sent 9–19 s.", ())
+def test_a_loss_without_a_cause_is_not_called_old_and_has_no_asides():
+    outcome = judged(interrupted_run("invalid"))
+    assert outcome.sentences_of(SentenceKind.CONSEQUENCES)
+    assert outcome.sentences_of(SentenceKind.UNDECIDED_CHECKS)
+    (story,) = outcome.sentences_of(SentenceKind.LOSS)
+    losing = row(outcome=outcome)
+    assert (losing.reason, losing.notes) == (story.standalone, ())
+    assert losing.reason.startswith("The lost message was sent")
 
 
 def test_only_a_loss_of_nearly_all_messages_before_the_last_fault_may_reach_further_back():
@@ -135,19 +149,22 @@ def test_bounds_that_round_to_one_second_are_one_figure():
 
 
 def test_checks_that_fail_beside_an_explained_loss_are_told_in_plain_words():
-    lines = ("first-in-first-out: 1813 × order; for example: df32/12/42", "routes: 3 × a", "routes: 1 × b")
-    losing = replace(SURVIVED, verdict="invalid", lost=64, why=("64 are lost.", "The group skipped them.", *lines))
+    lines = (violation("first-in-first-out", "order"), violation("routes", "a"), violation("routes", "b"))
+    losing = replace(SURVIVED, verdict="invalid", lost=64, **saying("64 are lost.", "The group skipped them.", *lines))
     named = (
         "The group skipped them. The report also shows that a message was taken while one that was acknowledged before "
         "its send was still in the queue, and that the check routes failed."
     )
     assert row(outcome=losing).reason == named
-    assert "df32/12/42" in row(outcome=replace(losing, why=("64 are lost.", *lines))).reason
+    assert "df32/12/42" in row(outcome=replace(losing, **saying("64 are lost.", *lines))).reason
 
 
-@pytest.mark.parametrize(("check", "confirms"), [("acknowledged-survive", False), ("no-dirty-reads", True)])
-def test_a_run_that_cannot_tell_whether_it_lost_messages_confirms_no_advice(check, confirms):
-    outcome = replace(SURVIVED, verdict="invalid", why=("One check fails.", f"{check} could not be decided."))
+@pytest.mark.parametrize("confirms", [False, True])
+def test_a_run_that_cannot_tell_whether_it_lost_messages_confirms_no_advice(confirms):
+    story = two_sends().drain("[b,a]")
+    story.step("D8", ok=confirms)
+    outcome = judged(story)
+    assert (outcome.verdict, outcome.lost, outcome.undecided) == ("invalid", 0, 0)
     assert Trial({}, outcome, "").avoids_loss is confirms
 
 
@@ -157,10 +174,10 @@ def test_a_row_tells_how_many_of_its_lost_messages_consumers_missed():
 
 
 def test_a_failed_check_without_a_loss_says_what_is_damaged():
-    why = ("One check fails.", "replicas-agree: 4 × different-content; for example: 71")
-    failed = row(outcome=replace(SURVIVED, verdict="invalid", why=why))
+    why = saying("One check fails.", violation("replicas-agree", "different-content"))
+    failed = row(outcome=replace(SURVIVED, verdict="invalid", **why))
     assert failed.reason == "One check fails. The report shows that two replicas list different messages."
-    assert not row(outcome=replace(SURVIVED, verdict="unknown", why=why)).findings, "nothing is proven"
+    assert not row(outcome=replace(SURVIVED, verdict="unknown", **why)).findings, "nothing is proven"
 
 
 @pytest.mark.parametrize(("early", "verdict"), [({"auto_ack": "false"}, "unknown"), ({}, "valid")])

@@ -11,7 +11,6 @@ import pytest
 from click.testing import CliRunner
 
 import lab.commands.run_and_judge
-from checkers.judgement import INTERRUPTED
 from checkers.verdict import Validity, Verdict
 from lab.campaigns.compared import __main__ as program
 from lab.campaigns.compared.cells import ROOT, Cell, read_cells
@@ -260,7 +259,7 @@ def test_an_interrupted_run_ends_the_comparison_and_is_not_kept(
 
     def play(cell: Cell, turn: int, out: Path, show: object = None) -> Result:
         ran.append(cell.name)
-        return result(cell.name, why=("all of it was there", INTERRUPTED))
+        return result(cell.name, interrupted=True)
 
     monkeypatch.setattr(program, "run_cell", play)
     monkeypatch.setattr(program, "machine", lambda: MACHINE)

@@ -9,7 +9,6 @@ import sys
 import tomllib
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
@@ -18,8 +17,7 @@ from click.testing import CliRunner, Result
 from hypothesis import given
 from hypothesis import strategies as st
 
-from checkers.explanation.undecided import _cut_short
-from checkers.judgement import INTERRUPTED as PLAINLY
+from checkers.judgement import judge
 from lab.cluster.cleanup.manifest import Owner
 from lab.commands.cli import main
 from lab.errors import ExitCode, PlanError
@@ -31,9 +29,11 @@ from lab.recording.rundir import RunDir
 from lab.stored import browser, index_page, listing
 from lab.stored.index_page import write_index
 from lab.stored.listing import list_runs
+from lab.stored.outcome import decode_outcome
 from lab.stored.run_folders import find_run, require_run, run_folders
 from lab.stored.settings import changed_settings, settings_text
 from lab.stored.text_tables import table
+from tests.unit.lab.judged_outcomes import interrupted_run
 
 RECORDINGS = Path(__file__).resolve().parents[2] / "released" / "recordings"
 KEYS = st.sampled_from(
@@ -107,16 +107,32 @@ def vars_of(owner: Owner) -> dict[str, object]:
     return {name: getattr(owner, name) for name in owner.__slots__}
 
 
-def test_a_judged_run_that_was_interrupted_says_so(runs: Path) -> None:
-    explained = next(_cut_short(SimpleNamespace(span=SimpleNamespace(interrupted=True)), ()))
-    for minute, (verdict, why) in enumerate((("unknown", explained), ("unknown", PLAINLY), ("invalid", PLAINLY))):
-        folder = stored(runs, "short", minute, verdict)
-        folder.verdict.write_text(json.dumps({"valid": verdict, "why": [why]}))
-    assert [(run.state, run.outcome.verdict, run.word) for run in list_runs(runs)] == [
-        ("interrupted", "invalid", "invalid"),
-        ("interrupted", "unknown", "interrupted"),
-        ("interrupted", "unknown", "interrupted"),
-    ]
+@pytest.mark.parametrize(("verdict", "word"), [("invalid", "invalid"), ("unknown", "interrupted")])
+def test_a_judged_run_that_was_interrupted_says_so(runs: Path, verdict: str, word: str) -> None:
+    stored(runs, "short", 0, verdict).verdict.write_bytes(judge(interrupted_run(verdict).events).encode())
+    assert [(run.state, run.outcome.verdict, run.word) for run in list_runs(runs)] == [("interrupted", verdict, word)]
+
+
+CUT_SHORT = {"checker": "C0", "reasons": ["the run was cut short: what its plan had still to do was not seen"]}
+
+
+@pytest.mark.parametrize(
+    ("verdict", "interrupted"),
+    [
+        ({"valid": "unknown", "why": ["the run was interrupted; what there was until then is judged"]}, True),
+        ({"verdict": "unknown", "why": ["The run was interrupted. One that runs to its end decides."]}, True),
+        ({"verdict": "invalid", "records": [CUT_SHORT]}, True),
+        ({"verdict": "invalid", "why": ["1 of 3 acknowledged messages is lost."]}, False),
+        ({"verdict": "unknown", "why": ["The run was interrupted."], "interrupted": False}, False),
+    ],
+)
+def test_only_a_verdict_of_an_earlier_release_is_interrupted_by_its_sentences(verdict: dict, interrupted: bool) -> None:
+    assert decode_outcome(json.dumps(verdict).encode()).interrupted is interrupted
+
+
+def test_a_verdict_of_an_earlier_release_has_its_undecided_checks() -> None:
+    verdict = {"verdict": "invalid", "why": ["history-sound, latency and delivery could not be decided."]}
+    assert decode_outcome(json.dumps(verdict).encode()).undecided_checks == ("history-sound", "latency", "delivery")
 
 
 def test_what_is_remembered_is_as_good_as_what_is_read(runs: Path, monkeypatch: pytest.MonkeyPatch) -> None:

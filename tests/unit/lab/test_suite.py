@@ -27,6 +27,7 @@ from lab.plans.shipped_plans import SHIPPED
 from lab.show import Silent
 from lab.stored.outcome import NOT_RUN, Fault, Outcome
 from tests.examples import thorough
+from tests.unit.lab.judged_outcomes import interrupted_run, judged
 
 MUST_LOSE = Cell("S7", "the master is lost", "async", "invalid", seed=7, rate=200)
 MUST_HOLD = Cell("S7", "the master is lost", "sync", "valid", seed=7, rate=200)
@@ -240,7 +241,7 @@ def test_other_machines_carry_a_suite_out_though_one_of_them_dies(tmp_path, are_
 def test_a_loss_that_was_seen_stands_though_the_run_was_interrupted(tmp_path, verdict, kept):
     cell = Cell("S1", "", "sync", "valid", seed=1, rate=1)
     ended = Future()
-    ended.set_result(Outcome(verdict=verdict, why=("The run was interrupted.",)))
+    ended.set_result(judged(interrupted_run(verdict)))
     executor = SimpleNamespace(slots=1, submit=lambda plan, name: ended)
     with results_of(tmp_path, Suite(cells=())) as results:
         carry_out_suite([cell], results, executor, plan_of_cell, repeat=None, show=Silent())

@@ -1,0 +1,88 @@
+"""The reasons of a check and the sentences of a verdict, each with its kind.
+
+Programs decide by the kind and only show the text, so a text can be reworded without changing a decision.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass
+from enum import StrEnum
+
+
+class ReasonKind(StrEnum):
+    """Why a check is not valid."""
+
+    VIOLATION = "violation"
+    UNDECIDED = "undecided"
+    NOT_READ_BACK = "not-read-back"  # undecided because the run or the final read of a queue did not reach its end
+    CRASHED = "crashed"
+    OVER_BUDGET = "over-budget"
+
+
+@dataclass(frozen=True, slots=True)
+class Reason:
+    """One reason of a check. If it counts anomalies, `finding` is their type, such as `lost`."""
+
+    kind: ReasonKind
+    text: str
+    finding: str = ""
+
+
+class SentenceKind(StrEnum):
+    """What a sentence of a verdict is about."""
+
+    RESULT = "result"
+    LOSS = "loss"  # how messages were lost
+    SHARED_CAUSE = "shared-cause"  # why the cluster as a whole acknowledged too early
+    TOPIC_GONE = "topic-gone"
+    NOT_RECOVERED = "not-recovered"  # a group did not serve again after all healings
+    CHECK = "check"  # a reason of a check
+    CONSEQUENCES = "consequences"  # the checks that fail only because of the lost messages
+    UNDECIDED_CHECKS = "undecided-checks"
+    REDELIVERIES = "redeliveries"
+    WEAKER_ANSWERS = "weaker-answers"
+    CPU_WAIT = "cpu-wait"
+    CAVEAT = "caveat"  # a limit of the result that the system has declared
+    CRASH = "crash"  # brokerlab failed while it judged or explained the run
+    OTHER = "other"
+
+
+@dataclass(frozen=True, slots=True)
+class Sentence:
+    """One sentence of a verdict.
+
+    The reason of a check has the name of that `check`, and its `finding` if it counts anomalies. `standalone` is the
+    wording for quoting it outside the verdict, if that differs from `text`.
+    """
+
+    kind: SentenceKind
+    text: str
+    check: str = ""
+    finding: str = ""
+    standalone: str = ""
+
+
+def check_sentence(check: str, reason: Reason) -> Sentence:
+    """Return a reason of the check with this name as a sentence of the verdict."""
+    return Sentence(SentenceKind.CHECK, f"{check}: {reason.text}", check, reason.finding)
+
+
+def distinct_sentences(parts: Iterable[Sentence | str]) -> tuple[Sentence, ...]:
+    """Return the parts as sentences, without empty and repeated ones. A plain text gets the kind OTHER."""
+    by_text: dict[str, Sentence] = {}
+    for part in parts:
+        sentence = Sentence(SentenceKind.OTHER, part) if isinstance(part, str) else part
+        if sentence.text:
+            by_text.setdefault(sentence.text, sentence)
+    return tuple(by_text.values())
+
+
+def texts_of(parts: Iterable[Reason | Sentence]) -> tuple[str, ...]:
+    """Return the texts of reasons or sentences."""
+    return tuple(part.text for part in parts)
+
+
+def json_of(parts: Iterable[Reason | Sentence]) -> list[dict[str, str]]:
+    """Return reasons or sentences as plain JSON values."""
+    return [asdict(part) | {"kind": part.kind.value} for part in parts]
