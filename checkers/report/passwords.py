@@ -16,24 +16,37 @@ from urllib.parse import quote, unquote
 MASK: Final = "***"
 SHORTEST: Final = 3
 """Searching a text for a shorter string would garble it, and would give the string away all the same."""
-_SECRET_NAME: Final = re.compile(
-    r"(?i)(?:(?<!by)(?<!proxy_)pass|pass(?:word|wd|phrase)s?(?:_hash)?|pwd|secrets?|token|cookie|credentials?|jwt"
-    r"|(?:master|cli_|(?<![a-z]))auth|(?:access|secret|api|private|encryption|keystore|ssl)[._-]?key(?:[._-]?id)?"
-    r"|nkeys?_seed(?:_str)?|jaas\.config|key\.pem|user\.info|authorization)$"
+_SECRET_WORD: Final = re.compile(
+    r"""(?ix)
+    (?: (?<!by)(?<!proxy_)pass | pass(?:word|wd|phrase)s? | pwd | secrets? | token | cookie | credentials?
+      | (?:master|primary|cli_)auth
+      | (?:access|secret|api|private|encryption)[._-]?key(?:id)?
+    ) (?![a-z])
+    # Only at the end, since these words also begin the names of many ordinary settings:
+    | (?: (?<![a-z])auth | authorization | jwt | nkeys?_seed(?:_str)?
+        | (?:keystore|ssl)[._-]?key | key\.pem | jaas[._]config | user\.info
+      ) $"""
 )
+_ABOUT_A_SECRET: Final = re.compile(
+    r"(?i)[._-](?:file|path|dir|location|name|class|module|backend|provider|algorithm|type|enabled?"
+    r"|ms|seconds|ttl|timeout|interval|length|size|iterations|service|server|host|port|topic|queue)$"
+)
+"""The last word of a name such as ``password_file``, whose value says where a secret is or how it is used."""
 _SWITCH: Final = re.compile(r"(?i)|yes|no|true|false|on|off|none|null")
 _URL_PASSWORD: Final = re.compile(r"://(?:[^\s/:@]*:)?([^\s/]+)(?=@)")
 _ASSIGNMENT: Final = re.compile(
-    r"""(?<![\w.-])(?:(?P<name>[\w.-]{1,200})=|(?P<option>--[\w.-]{1,200}) +(?!-))"""
+    r"""(?<![\w.-])(?:(?P<name>[\w.-]{1,200})["']?(?:=| = )|(?P<option>--[\w.-]{1,200}) +(?!-))"""
     r"""(?=(?P<value>\\?"[^"\n]*"|'[^'\n]*'|[^\s&;`'")]*[^\s&;`'"),\\]))"""
 )
 _SETTING_LINE: Final = re.compile(r"""([\w.-]{1,200})["'”]?(\s*[=:：＝]\s*|\s+)""")
 _USER_RULE: Final = re.compile(r'\buser_\w{1,100}="([^"\n]+)"|(?:^|\s)>([^\s"\'/&>$]+)')  # of JAAS and of Redis
 
 
-def is_secret_name(name: str) -> bool:
-    """Return whether a setting or an option with this name holds a secret, and not the name or the path of one."""
-    return bool(_SECRET_NAME.search(name.strip()[-200:]))
+def is_secret(name: str) -> bool:
+    """Return whether a setting, an option or a variable with this name holds a secret, and not the name or the path of
+    one. All of the lab decides that here."""
+    name = name.strip()[-200:]
+    return bool(_SECRET_WORD.search(name)) and not _ABOUT_A_SECRET.search(name)
 
 
 def secrets_in(tables: Any) -> set[str]:
@@ -47,7 +60,7 @@ def masked_tables(tables: Any, name: str = "") -> Any:
         return {key: masked_tables(value, str(key)) for key, value in tables.items()}
     if isinstance(tables, list | tuple):
         return type(tables)(masked_tables(value, name) for value in tables)
-    if _is_secret(name, tables):
+    if _is_secret_value(name, tables):
         return MASK
     if not isinstance(tables, str):
         return tables
@@ -72,7 +85,7 @@ def masked_line(line: str) -> str:
     for match in _SETTING_LINE.finditer(line):
         is_first = not line[: match.start()].strip(" \t\"'“")
         is_assigned = is_first or (match[2].strip() and not re.search("[\"']", line[: match.start()].partition("=")[2]))
-        if is_assigned and _is_secret(match[1], line[match.end() :].strip(' "')):
+        if is_assigned and _is_secret_value(match[1], line[match.end() :].strip(' "')):
             return f'{line[: match.end()]}"{MASK}"'
     return masked_text(line)
 
@@ -87,21 +100,27 @@ def masked_plan(text: str) -> str:
 
 def masked_command(words: Sequence[str]) -> str:
     """Return a command as one line for a shell, without the secrets in its options."""
+    return shlex.join(masked_arguments(words))
+
+
+def masked_arguments(words: Sequence[str]) -> list[str]:
+    """Return the words of a command without the secrets in its options."""
     shown = []
     for before, word in zip(("", *words), words, strict=False):
-        setting = word.removeprefix("--set=").removeprefix("--brokerlab-set=")
-        name, equals, value = setting.partition("=")
-        if before.startswith("--") and "=" not in before and _is_secret(before, word) and not word.startswith("-"):
+        target, equals, value = word.removeprefix("--set=").removeprefix("--brokerlab-set=").partition("=")
+        name = target.rpartition(":")[2]  # `lab assess` takes CANDIDATE:KEY=VALUE
+        follows_option = before.startswith("--") and "=" not in before and not word.startswith("-")
+        if follows_option and _is_secret_value(before, word):
             shown.append(MASK)
         elif equals and not re.search(r"[\s/]", name.strip()):
-            shown.append(word.removesuffix(value) + masked_tables(value, name))
+            shown.append(masked_text(word.removesuffix(value)) + masked_tables(value, name))
         else:
             shown.append(masked_text(word))
-    return shlex.join(shown)
+    return shown
 
 
-def _is_secret(name: str, value: object) -> bool:
-    return is_secret_name(name) and value is not None and not _SWITCH.fullmatch(str(value))
+def _is_secret_value(name: str, value: object) -> bool:
+    return is_secret(name) and value is not None and not _SWITCH.fullmatch(str(value))
 
 
 def _has_rules(name: str) -> bool:
@@ -121,7 +140,7 @@ def _secrets(value: Any, name: str) -> Iterator[str]:
             yield from _secrets(inner, name)
     else:
         text = str(value)
-        yield from [text] if _is_secret(name, value) else []
+        yield from [text] if _is_secret_value(name, value) else []
         yield from (text[begin:end].strip("\\\"'") for begin, end in _secret_spans(text))
         yield from ("".join(found) for found in _USER_RULE.findall(text) if _has_rules(name))
 
@@ -132,7 +151,7 @@ def _secret_spans(text: str) -> list[tuple[int, int]]:
     spans += [
         match.span("value")
         for match in _ASSIGNMENT.finditer(text)
-        if _is_secret(match["name"] or match["option"], match["value"].strip("\\\"'"))
+        if _is_secret_value(match["name"] or match["option"], match["value"].strip("\\\"'"))
     ]
     apart: list[tuple[int, int]] = []
     for begin, end in sorted(spans):

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from checkers.report.passwords import is_secret_name
+from checkers.report.passwords import is_secret
 from lab.plans.mistakes import Mistake, Source
 from lab.plans.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS, system_named
 from lab.settings.assignments import SETTING_TABLES
@@ -46,7 +46,7 @@ def source_as_meant(source: Source) -> Source:
 
 
 def _switch(key: str, value: Any) -> Any:
-    is_switch = isinstance(value, str) and value.lower() in ("true", "false") and not is_secret_name(key)
+    is_switch = isinstance(value, str) and value.lower() in ("true", "false") and not is_secret(key)
     return value.lower() if is_switch else value
 
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from checkers.report.passwords import is_secret
 from lab.settings.assignments import Assignment, Layer, Origin, Slot, assignments_in, key_of, role_and_key, slot_of
 from lab.settings.declared import Declarations
 from lab.settings.formats.entries import Entry as Entry
@@ -31,7 +32,6 @@ KEYS_MAX: Final = 5000
 """Of one file. The lab looks for the likeliest spelling of each unknown key, which takes time."""
 NODES_MAX: Final = 64
 
-_SECRET: Final = re.compile(r"passw|passphrase|secret|token|credential|jaas|(?:access|api|private)[._-]?key", re.I)
 _KEY: Final = re.compile(r"[\w.\[\] -]{1,120}", re.ASCII)
 _WORD: Final = r"(?:[-+]?\d+\.\d+(?:[eE][-+]?\d+)?[a-zA-Z]{0,3}|[-+]?\w[\w-]{0,39})"
 _PLAIN: Final = re.compile(rf"(?:{_WORD}(?:(?: |, ?|;){_WORD}){{0,63}})?", re.ASCII)
@@ -207,7 +207,7 @@ class Reading:
         key = entry.key if is_key and _KEY.fullmatch(entry.key) else f"line {entry.line}"
         if reason:
             self.leave_out(key, entry.where, reason)
-        elif kind or _SECRET.search(name):
+        elif kind or is_secret(name):
             self.replace(key, kind or SECURITY)
         elif not is_known:
             similar = difflib.get_close_matches(name, [*rules.defaults, *self._declared_names(rules)], 1, 0.85)

@@ -7,17 +7,11 @@ from dataclasses import fields, is_dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.passwords import is_secret_name, masked_text
+from checkers.report.passwords import MASK, is_secret, masked_arguments, masked_text
 from lab.assessment.result import Assessment, Change
 
-HIDDEN: Final = "***"
 _KEPT: Final = ("report", "folder", "page", "tables", "origins", "latency_cost")
 """Fields that are never shown as they are."""
-_SECRET_WORD: Final = (
-    r"(?:pass(?:word|wd|phrase)?|secret(?:_?key)?|token|masterauth|auth-pass|credentials?|jaas\.config)"
-)
-_SECRET_VALUE: Final = re.compile(rf"""({_SECRET_WORD}["']?\s?=\s?)("[^"]*"|'[^']*'|[^\s`]+)""", re.IGNORECASE)
-_URL_PASSWORD: Final = re.compile(r"(://[^\s/:@]*:)[^\s/]+(?=@)")
 _ABSOLUTE_PATH: Final = re.compile(r"""(?<![\w./…~*)\]-])/(?:[^\s/'"`]+/)+(?=[^\s/])""")
 
 
@@ -51,8 +45,8 @@ def _cleaned(value: Any, short: Mapping[str, str]) -> Any:
         return {key: _cleaned(item, short) for key, item in value.items()}
     if not is_dataclass(value) or isinstance(value, type):
         return value
-    if isinstance(value, Change) and is_secret_name(value.setting):
-        value = replace(value, value=HIDDEN, current=value.current and HIDDEN)
+    if isinstance(value, Change) and is_secret(value.setting):
+        value = replace(value, value=MASK, current=value.current and MASK)
     names = [field.name for field in fields(value) if field.name not in _KEPT]
     return replace(
         value, **{name: (_command if name == "command" else _cleaned)(getattr(value, name), short) for name in names}
@@ -62,7 +56,6 @@ def _cleaned(value: Any, short: Mapping[str, str]) -> Any:
 def _text(text: str, short: Mapping[str, str]) -> str:
     for folder, shown in short.items():
         text = re.sub(rf"(?<![\w./…-]){re.escape(folder)}", shown.replace("\\", r"\\"), text)
-    text = _URL_PASSWORD.sub(rf"\1{HIDDEN}", _SECRET_VALUE.sub(rf"\1{HIDDEN}", text))
     return _ABSOLUTE_PATH.sub("…/", masked_text(text))
 
 
@@ -71,13 +64,11 @@ def _command(command: str, short: Mapping[str, str]) -> str:
         arguments = shlex.split(command)
     except ValueError:
         return _text(command, short)
-    return shlex.join(_argument(argument, short) for argument in arguments)
+    return shlex.join(_argument(argument, short) for argument in masked_arguments(arguments))
 
 
 def _argument(argument: str, short: Mapping[str, str]) -> str:
-    """Clean one argument, in which a path or a password may have spaces."""
-    if secret := re.match(rf"\S*?{_SECRET_WORD}=", argument, re.IGNORECASE):
-        return secret[0] + HIDDEN
+    """Clean one argument, in which a path may have spaces."""
     if argument.startswith("/") and not argument.startswith(tuple(short)):
         return "." if Path(argument) == Path.cwd() else f"…/{Path(argument).name}"
     return _text(argument, short) or "."

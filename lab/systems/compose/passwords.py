@@ -6,20 +6,14 @@ from itertools import pairwise
 from typing import Final
 from urllib.parse import quote, unquote
 
-from checkers.report.passwords import MASK, SHORTEST, is_secret_name
+from checkers.report.passwords import MASK, SHORTEST, is_secret
 from lab.systems.compose.services import Service
 
-_WORDS: Final = (
-    r"pass(?:word|wd|phrase)?s?|pwd|secret(?:_?key)?|token|cookie|(?:master|cli_)auth|credentials?|(?:api|access)_?key"
-)
-_SECRET_NAME: Final = re.compile(rf"(?i)(?:{_WORDS})(?![a-z])")
-_BEFORE_NAMES: Final = r"(?<=auth-)pass\b|(?<=proxy_)pass\b|(?<=by)pass"
-"""Keys that end like that of a password, and that a name follows: of a Sentinel's master, or of a host."""
 _VALUE: Final = r"""(?:"([^"\n]+)"|'([^'\n]+)'|([^\s"',;]+))"""
+_NAMED_VALUE: Final = re.compile(rf"""(?<![\w.$-])([\w.-]+)["']?(?:[ \t]*[=:][ \t]*|[ \t]+)(?={_VALUE})""")
 _IN_TEXT: Final = tuple(
     re.compile(pattern)
     for pattern in (
-        rf"""(?i)(?!{_BEFORE_NAMES})(?:{_WORDS})["']?(?:[ \t]*[=:][ \t]*|[ \t]+){_VALUE}""",
         rf"auth-pass[ \t]+\S+[ \t]+{_VALUE}",  # of a Sentinel, after the name of its master
         rf"(?:--auth[ =]|-cli\b[^\n]{{0,200}}? -a |add_user \S+ ){_VALUE}",
         r'\buser_\w{1,100}="([^"\n]+)"',  # JAAS
@@ -34,9 +28,9 @@ def passwords_of(service: Service, files: Mapping[str, str]) -> set[str]:
     """Return what looks like a password in a service's variables, commands and x-brokerlab, and in the mounted
     ``files``, which are given by their paths in the container."""
     found: set[str] = set()
-    secret_files = {path for path in files if path.startswith("/run/secrets/") or is_password_name(path)}
+    secret_files = {path for path in files if any(map(_names_secret_or_its_file, path.split("/")))}
     for name, value in {**service.environment, **service.options, **service.options.get("settings", {})}.items():
-        if isinstance(value, str) and is_password_name(name):
+        if isinstance(value, str) and _names_secret_or_its_file(name):
             if value in files:
                 secret_files.add(value)
             elif not name.upper().endswith(("PWD", "FILE", "PATH", "DIR")) or not value.startswith("/"):
@@ -45,15 +39,10 @@ def passwords_of(service: Service, files: Mapping[str, str]) -> set[str]:
         found |= {line.strip() for line in files[path].splitlines()}
     commands = (service.argv, service.health_check.argv if service.health_check else ())
     for argv in commands:
-        found |= {value for name, value in pairwise(argv) if _is_password_option(name)}
+        found |= {value for name, value in pairwise(argv) if re.fullmatch(r"-[\w.-]+", name) and is_secret(name)}
     texts = (*map(" ".join, commands), *service.environment.values(), *files.values())
     found.update(password for text in texts for password in _in_text(text))
     return {password for password in found if not _NO_PASSWORD.fullmatch(password)}
-
-
-def is_password_name(name: str) -> bool:
-    """Return whether a variable, a setting or a file with this name is likely to hold a password."""
-    return bool(_SECRET_NAME.search(name)) or is_secret_name(name)
 
 
 def spellings(passwords: Iterable[str]) -> tuple[str, ...]:
@@ -69,12 +58,15 @@ def masked(text: str, secrets: Collection[str]) -> str:
     return text
 
 
-def _is_password_option(word: str) -> bool:
-    return bool(re.fullmatch(rf"(?i)--?[\w.-]*(?:{_WORDS})", word))
+def _names_secret_or_its_file(name: str) -> bool:
+    return is_secret(re.sub(r"(?i)[._-](?:file|path|dir|location)$", "", name))
 
 
 def _in_text(text: str) -> Iterator[str]:
     without_comments = re.sub(r"(?m)^[ \t]*(#|//).*", "", text)
+    for name, *values in _NAMED_VALUE.findall(without_comments):
+        if is_secret(name) and not name.endswith("auth-pass"):  # the name of a Sentinel's master follows that
+            yield "".join(values)
     for pattern in _IN_TEXT:
         for match in pattern.finditer(without_comments):
             yield next(filter(None, match.groups()))

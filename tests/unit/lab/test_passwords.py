@@ -3,7 +3,7 @@
 import pytest
 from click.testing import CliRunner
 
-from checkers.report.passwords import is_secret_name, masked_command, masked_plan, masked_tables, masked_text
+from checkers.report.passwords import is_secret, masked_command, masked_plan, masked_tables, masked_text
 from lab.batch.real_search.shown_result import without_folders
 from lab.commands.cli import main
 from lab.plans.planfile import tables_text
@@ -27,18 +27,30 @@ def test_a_secret_is_in_no_rendering_of_a_setting(key, value):
         masked_tables(tables),
         masked_plan(tables_text(tables)),
         masked_command(["lab", "run", "--set", f"{key}={value}", f"--set={key}={value}"]),
+        masked_command(["lab", "assess", "--set", f"my plans/a.toml:{key}={value}"]),
         changed_settings(tables),
         differences(tables, {"cluster": {"system": "nats"}}),
     ]
     assert [one for one in map(str, renderings) if SECRET in one or key not in one] == []
 
 
-@pytest.mark.parametrize(
-    "name",
-    ["sasl.username", "password_file", "delegation.token.max.lifetime.ms", "bypass", "master-name", "routing_key"],
-)
-def test_names_and_paths_are_no_secrets(name):
-    assert not is_secret_name(name)
+SECRET_NAMES = """
+    requirepass masterauth primaryauth sentinel.auth-pass tls-key-file-pass REDISCLI_AUTH --auth
+    sasl.password sasl.jaas.config KAFKA_SASL_JAAS_CONFIG ssl.keystore.key ssl.key.pem basic.auth.user.info
+    delegation.token.master.key password.encoder.secret sasl.oauthbearer.client.secret
+    authorization.token jwt nkeys_seed_str default_pass password_hash RABBITMQ_ERLANG_COOKIE
+    accessKey secretKey tls.server.keyPassword innerClientAuthenticationCredentials
+    AWS_ACCESS_KEY_ID api_key private-key passphrase DB_PASSWORD_PROD TOKEN2
+"""
+OTHER_NAMES = """
+    sasl.username masteruser master-name password_file ssl.key.location delegation.token.max.lifetime.ms
+    password_hashing_module auth_mechanisms.1 authorization.timeout oauth bypass proxy_pass passive routing_key acks
+"""
+
+
+def test_one_rule_tells_the_names_of_secrets_from_all_others():
+    assert [name for name in SECRET_NAMES.split() if not is_secret(name)] == []
+    assert [name for name in OTHER_NAMES.split() if is_secret(name)] == []
 
 
 def test_a_password_that_is_a_word_stays_in_names():
