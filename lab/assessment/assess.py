@@ -104,12 +104,17 @@ def read_candidates(
 
 
 def _settings_of(source: Path | None, sources: Sequence[Path], settings: Sequence[str]) -> list[str]:
-    """Return the texts KEY=VALUE for one source. "nats/:KEY=VALUE" is only for the source nats/, if there is one."""
+    """Return the texts KEY=VALUE for one source. "nats/:KEY=VALUE" is only for the source nats/. Raises PlanError if
+    there is no such source, since the setting would reach no cluster."""
     own = []
     for text in settings:
-        name, _, assignment = text.partition(":")
-        if not name or "=" in name or Path(name) not in sources:
+        name = text.partition("=")[0].rpartition(":")[0]
+        assignment = text.removeprefix(f"{name}:")
+        if not name or "=" not in text:
             own.append(text)
+        elif Path(name) not in sources:
+            known = f"the candidates are {', '.join(map(str, sources))}" if sources else "write --set KEY=VALUE"
+            raise PlanError(f"--set: no candidate is called {name!r}; {known}")
         elif Path(name) == source:
             own.append(assignment)
     return own

@@ -20,8 +20,9 @@ from lab.plans.toml_reader import read_source
 from lab.settings.assignments import Layer, Origin, Origins, key_of, slots_in
 from lab.settings.declared import Declarations
 from lab.settings.resolved import Resolved
-from lab.settings.sentences import deciding_lines, deviation_sentences, shadowed_sentences
+from lab.settings.sentences import deviation_sentences
 from lab.systems.configuration import Configuration, Location
+from lab.systems.file_reading import printable
 from lab.systems.plan_settings import origins_in
 from lab.systems.registry import product_named
 
@@ -64,15 +65,19 @@ def configuration_of(
 def configuration_text(configuration: Configuration) -> str:
     """Return what --dry-run prints: what was assumed, replaced and left out, and the tables that every event gets."""
     lists = {
-        "Settings that decide": deciding_lines(configuration.settings),
-        "Settings without effect": shadowed_sentences(configuration.settings),
+        "Settings that decide": configuration.deciding_settings,
+        "Settings without effect": configuration.without_effect,
         "Assumed": configuration.assumed,
         "Replaced by the lab's values": configuration.replaced,
         "Left out": configuration.left_out,
         "Missing on this machine": [*filter(None, [configuration.missing])],
     }
     parts = [f"{configuration.name}: {Path(configuration.tables['cluster'].get('system', Cluster().system)).name}"]
-    parts += ["\n".join([f"{title}:", *(f"  - {line}" for line in lines)]) for title, lines in lists.items() if lines]
+    parts += [
+        "\n".join([f"{title}:", *(f"  - {printable(line)}" for line in lines)])
+        for title, lines in lists.items()
+        if lines
+    ]
     tables = tables_text(masked_tables(configuration.tables))
     return "\n\n".join([*parts, f"The cluster in the lab:\n\n{tables}"]).rstrip()
 
@@ -127,14 +132,9 @@ def _completed(configuration: Configuration, options: RunOptions, source: Source
     settings = _resolved(plan, value_origins)
     overruled = {settings.declared.name_of(key) for key in parse_properties(options.settings)}
     origins = {key: at for key, at in configuration.origins.items() if settings.declared.name_of(key) not in overruled}
-    return replace(
-        configuration,
-        tables=tables,
-        assumed=[*assumed, *deviation_sentences(settings)],
-        origins=origins,
-        value_origins=value_origins,
-        settings=settings,
-    )
+    assumed += deviation_sentences(settings)
+    completed = replace(configuration, tables=tables, assumed=assumed, origins=origins, value_origins=value_origins)
+    return completed.with_settings(settings)
 
 
 def _resolved(plan: Plan, origins: Origins) -> Resolved:

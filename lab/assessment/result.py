@@ -188,6 +188,8 @@ class Candidate:
             "version": self.version or None,
             "shape": self.shape,
             "verdict": self.verdict,
+            "settings": [setting.to_json() for setting in self.configuration.settings],
+            "without_effect": list(self.configuration.without_effect),
             "assumed": list(self.configuration.assumed),
             "replaced": list(self.configuration.replaced),
             "left_out": list(self.configuration.left_out),

@@ -170,7 +170,8 @@ def users_variant(
     completed = replace(configuration, assumed=tuple(assumed), conditions=tuple(conditions))
     changed = (slot for slot in slots_in(tables) if value_at(tables, slot) != value_at(configuration.tables, slot))
     origins = {**origins, **dict.fromkeys(changed, Origin(Layer.LAB))}
-    return Variant(tables, no_consumers=no_consumers, origins=origins), completed
+    variant = Variant(tables, no_consumers=no_consumers, origins=origins)
+    return variant, completed.with_settings(variant.checked.settings)
 
 
 def _with_settings(tables: Mapping[str, Any], settings: Changes) -> dict[str, Any]:

@@ -111,10 +111,15 @@ class Resolved:
                 table[name if scope is Scope.SERVER else name.removeprefix(f"{scope}.")] = value.text
         return table
 
-    def deciding(self) -> dict[str, Assignment]:
-        """Return the values in force of all deciding settings, each under the name of the setting that supplies it."""
-        values = (self.in_force(setting.name) for setting in self.declared if setting.deciding)
-        return {self.declared.name_of(value.key): value for value in values if value is not None}
+    def listed(self) -> list[Assignment]:
+        """Return the values in force of the deciding settings and of all that are assigned, each once. A setting has
+        several if roles have their own."""
+        values: list[Assignment | None] = []
+        for name in (*(setting.name for setting in self.declared if setting.deciding), *self._by_name):
+            values.append(self.in_force(name))
+            roles = (one.role for one in self._by_name.get(name, ()) if one.role)
+            values += [self.in_force(name, role) for role in roles]
+        return [value for value in dict.fromkeys(values) if value is not None]
 
     def deviations(self) -> dict[str, Assignment]:
         """Return, by name, the values in force that the lab has declared in place of the vendor's defaults."""

@@ -1,9 +1,41 @@
 """What users read about resolved settings. No sentence has the value of a secret."""
 
+from dataclasses import dataclass
+from typing import Any, Final
+
 from checkers.report.passwords import MASK, masked_tables
-from lab.settings.assignments import Assignment
+from lab.settings.assignments import Assignment, Origin
 from lab.settings.read_back import Difference
 from lab.settings.resolved import Resolved
+
+EMPTY: Final = '""'
+
+
+@dataclass(frozen=True, slots=True)
+class ShownSetting:
+    """A value in force, as results show it."""
+
+    name: str
+    value: str
+    origin: Origin
+    role: str  # empty if the value is not that of a single role
+    is_deciding: bool
+
+    def __str__(self) -> str:
+        whose = f" on each {self.role}" if self.role else ""
+        return f"{self.name}={self.value or EMPTY}{whose} ({self.origin})"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the setting as plain JSON values."""
+        return {
+            "name": self.name,
+            "value": self.value,
+            "role": self.role or None,
+            "deciding": self.is_deciding,
+            "origin": self.origin.layer.name.lower(),
+            "file": self.origin.file or None,
+            "line": self.origin.line or None,
+        }
 
 
 def shown_text(settings: Resolved, key: str, text: str) -> str:
@@ -11,9 +43,13 @@ def shown_text(settings: Resolved, key: str, text: str) -> str:
     return MASK if settings.declared[key].secret else str(masked_tables(text, key))
 
 
-def deciding_lines(settings: Resolved) -> list[str]:
-    """Return each deciding setting with its value and origin."""
-    return [_described(settings, value) for value in settings.deciding().values()]
+def shown_settings(settings: Resolved) -> tuple[ShownSetting, ...]:
+    """Return the `Resolved.listed` values for a result."""
+    shown = []
+    for value in settings.listed():
+        setting, text = settings.declared[value.key], shown_text(settings, value.key, value.text)
+        shown.append(ShownSetting(setting.name, text, value.origin, value.role, setting.deciding))
+    return tuple(shown)
 
 
 def shadowed_sentences(settings: Resolved) -> list[str]:
@@ -34,7 +70,7 @@ def deviation_sentences(settings: Resolved) -> list[str]:
     by_reason: dict[str, list[str]] = {}
     for name, value in settings.deviations().items():
         if (deviation := settings.declared[name].lab) is not None:
-            text = shown_text(settings, name, value.text) or '""'
+            text = shown_text(settings, name, value.text) or EMPTY
             by_reason.setdefault(deviation.reason, []).append(f"{name}={text}")
     return [f"The lab changes the vendor's defaults {why}: {', '.join(values)}." for why, values in by_reason.items()]
 

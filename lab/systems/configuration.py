@@ -1,13 +1,13 @@
 """A user's cluster as the lab will build it, with all that differs from the user's files or that these do not say."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from lab.settings.assignments import Origins
-from lab.settings.declared import Declarations
 from lab.settings.resolved import Resolved
+from lab.settings.sentences import ShownSetting, shadowed_sentences, shown_settings
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,5 +43,16 @@ class Configuration:
     """What decides whether the verdict holds for the user, such as a doubtful assumption. It is in the first lines."""
     value_origins: Origins = field(default_factory=dict)
     """Where each value in the tables of settings comes from."""
-    settings: Resolved = field(default_factory=lambda: Resolved(Declarations()), compare=False)
-    """The values in force, as far as they are known without a server."""
+    settings: Sequence[ShownSetting] = ()
+    """The values in force with their origins. Those of a compose file are known only after its first start."""
+    without_effect: Sequence[str] = ()
+    """The user's values that others override, each with the reason."""
+
+    @property
+    def deciding_settings(self) -> list[str]:
+        """A line for each setting on which durability or failover depends."""
+        return [str(setting) for setting in self.settings if setting.is_deciding]
+
+    def with_settings(self, settings: Resolved) -> "Configuration":
+        """Return the configuration with what results say about these values."""
+        return replace(self, settings=shown_settings(settings), without_effect=shadowed_sentences(settings))

@@ -104,7 +104,7 @@ def open_questions(candidate: Candidate) -> list[str]:
     if undecided := [when(row) for row in candidate.rows if row.verdict == UNKNOWN and not row.lost]:
         lines.append(f"Undecided: what happens {listed(undecided)}. The lab could neither prove nor exclude a loss.")
     lines += upgrade_texts(candidate)
-    lines += candidate.configuration.conditions
+    lines += [*candidate.configuration.without_effect, *candidate.configuration.conditions]
     if candidate.configuration.tables.get("simulated"):
         lines.append("These runs were simulated in virtual time; no real server, disk or network took part.")
     return lines

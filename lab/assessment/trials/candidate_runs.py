@@ -25,9 +25,10 @@ from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.upgrade import first_version
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan, write_short_plan
+from lab.settings.assignments import role_and_key
 from lab.stored.outcome import Outcome
 from lab.stored.spread import Spread
-from lab.systems.configuration import Configuration
+from lab.systems.configuration import Configuration, Location
 from lab.systems.registry import product_of
 
 INTERRUPTED: Final = "The assessment ended before this event."
@@ -196,8 +197,14 @@ class CandidateRuns:
         search = self.searches.get(cell.event.name)
         return replace(self._final_row(cell, runs), advice=None if search is None else search.advice(self._change))
 
+    def _locations(self, key: str) -> tuple[Location, ...]:
+        """Return where the user's files have a setting, under this key or else under another one."""
+        origins, name_of = self.configuration.origins, self.users.checked.settings.declared.name_of
+        of_other_keys = (found for other, found in origins.items() if name_of(role_and_key(other)[1]) == name_of(key))
+        return tuple(origins.get(key) or dict.fromkeys(location for found in of_other_keys for location in found))
+
     def _change(self, setting: str, value: str) -> Change:
-        claims, places = self.users.claims, tuple(self.configuration.origins.get(setting, ()))
+        claims, places = self.users.claims, self._locations(setting)
         edit, vendor = claims.edits.get(setting, ""), claims.vendor_advice.get(setting, "")
         return Change(setting, value, self.users.given_value(setting), places, edit, vendor)
 

@@ -36,7 +36,7 @@ def node_of(file: SystemFile, plan: Plan, name: str, address: Callable[[str], st
     roles[role][name] = address(name)
     return Node(
         name, address(name), folder, folder / "store", roles[role], file.settings(plan, role), plan.cluster.version,
-        role,        roles, plan.load.queues, getattr(file.system, "access_by_node", {}).get(name, {}),
+        role, roles, plan.load.queues, getattr(file.system, "access_by_node", {}).get(name, {}),
         {spare: address(spare) for spare in topology.spares},
     )  # fmt: skip
 
