@@ -1,7 +1,7 @@
 """Decides which value each setting has. Servers, clients, claims and results all get their values from here."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from lab.settings.assignments import Assignment, Layer, Origin
@@ -55,6 +55,16 @@ class Resolved:
         """Return the text of the value `in_force`, or else ``unset``."""
         value = self.in_force(key)
         return unset if value is None else value.text
+
+    def of_node(self, number: int) -> "Resolved":
+        """Return the settings of the node with this number in its role, counted from 0. In them, each
+        `Setting.per_node` has a single value."""
+        assignments = []
+        for assignment in self.assignments:
+            texts = assignment.text.split(",")
+            own = replace(assignment, text=texts[min(number, len(texts) - 1)].strip())
+            assignments.append(own if self.declared[assignment.key].per_node else assignment)
+        return Resolved(self.declared, assignments, self.context)
 
     def in_force(self, key: str, role: str = "") -> Assignment | None:
         """Return the value that decides: that of this setting, or of one that overrides it. None if all are unset."""

@@ -1,0 +1,46 @@
+"""Durations and sizes as NATS' configuration files and its API write them."""
+
+import contextlib
+import json
+import re
+from decimal import Decimal
+from typing import Any, Final
+
+SECOND: Final = 10**9  # the API counts in nanoseconds
+
+_NANOSECONDS: Final = {
+    "ns": 1, "us": 10**3, "\N{MICRO SIGN}s": 10**3, "ms": 10**6, "s": SECOND, "m": 60 * SECOND, "h": 3600 * SECOND,
+}  # fmt: skip
+_DURATION_PART: Final = re.compile(rf"(\d+(?:\.\d*)?|\.\d+)({'|'.join(_NANOSECONDS)})")
+_SIZE: Final = re.compile(r"(\d{1,18})([kmgt])(i?b?)", re.IGNORECASE)
+
+
+def nanoseconds(text: str) -> int:
+    """Return a duration such as 1m30s, or a bare number of nanoseconds. Raises ValueError."""
+    if not text or _DURATION_PART.sub("", text):
+        return int(text)
+    return sum(int(Decimal(amount) * _NANOSECONDS[unit]) for amount, unit in _DURATION_PART.findall(text))
+
+
+def duration_text(duration_ns: int) -> str:
+    """Return a duration in the largest unit that divides it."""
+    unit = max((unit for unit, size in _NANOSECONDS.items() if duration_ns % size == 0), key=_NANOSECONDS.__getitem__)
+    return f"{duration_ns // _NANOSECONDS[unit]}{unit}"
+
+
+def size_in_bytes(text: str) -> int:
+    """Return a size, of which 1K is 1,000 bytes and 1KB is 1,024. Raises ValueError."""
+    if (size := _SIZE.fullmatch(text)) is None:
+        return int(text)
+    base, exponent = 1024 if size[3] else 1000, "kmgt".index(size[2].lower()) + 1
+    return int(int(size[1]) * base**exponent)
+
+
+def api_value(text: str) -> Any:
+    """Return a setting as NATS' API takes it: JSON as it is, a duration in nanoseconds, and a size in bytes."""
+    with contextlib.suppress(ValueError):
+        return json.loads(text)
+    for parse in (nanoseconds, size_in_bytes) if text[-1:].isalpha() else ():
+        with contextlib.suppress(ValueError):
+            return parse(text)
+    return text

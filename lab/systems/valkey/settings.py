@@ -1,0 +1,100 @@
+"""The settings of Valkey and Redis that the lab reasons about: those of the servers, the Sentinels and the clients."""
+
+import re
+from typing import Any, Final
+
+from lab.settings.declared import Declarations, Deviation, Scope, Setting
+from lab.settings.resolved import Resolved
+from lab.systems.valkey.download import SERVER
+from lab.systems.versions import version_numbers
+
+SENTINEL: Final = "sentinel"
+OF_A_MASTER: Final = (
+    "quorum", "down-after-milliseconds", "failover-timeout", "parallel-syncs", "master-reboot-down-after-period",
+    "notification-script", "client-reconfig-script", "auth-pass", "auth-user",
+)  # fmt: skip
+"""What a Sentinel sets for each master. The names of its other settings begin with "sentinel."."""
+
+_BYTES: Final = {"k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30, "b": 1}
+_SYNONYMS: Final = {"true": "yes", "false": "no", "slave": "replica"}
+_FOR_AOF: Final = "to store messages in an append-only file instead of snapshots"
+_FOR_SPEED: Final = "to fail over and resynchronize within seconds"
+
+
+def usual_key(key: str) -> str:
+    """Return a key in lower case, and in the spelling that both Valkey and Redis accept."""
+    key = key.lower().replace("slave", "replica").replace("primary-reboot", "master-reboot")
+    bare = key.removeprefix("sentinel.")
+    return bare if bare in OF_A_MASTER else key
+
+
+def is_of_sentinel(name: str) -> bool:
+    """Return whether the setting with this name belongs into sentinel.conf."""
+    return name in OF_A_MASTER or name.startswith("sentinel.")
+
+
+def normalized(value: str) -> str:
+    """Return a value in one form for all that mean the same to a server: sizes in bytes, and yes for true."""
+    value = re.sub(r"\b(\d+)([kmg]b?|b)\b", lambda size: str(int(size[1]) * _BYTES[size[2]]), value.lower())
+    return " ".join(_SYNONYMS.get(word, word) for word in re.sub("[\"']", "", value).split())
+
+
+def _majority_of_sentinels(settings: Resolved) -> str:
+    """A majority of the Sentinels."""
+    roles = settings.context.roles
+    return str((roles.get(SENTINEL) or roles.get("broker", 1)) // 2 + 1)
+
+
+def _server(name: str, default: str, **details: Any) -> Setting:
+    spellings = [name.replace("replica", "slave")] if "replica" in name else []
+    return Setting(name, default, spellings=spellings, meaning=normalized, **details)
+
+
+def _sentinel(name: str, default: str | None = None, **details: Any) -> Setting:
+    return Setting(name, default, spellings=[f"sentinel.{name}"], role=SENTINEL, **details)
+
+
+def _secret(name: str, *spellings: str) -> Setting:
+    return Setting(name, spellings=spellings, secret=True, deciding=False, meaning=lambda text: text.strip("\"'"))
+
+
+DECLARED: Final = Declarations(
+    # Persistence
+    _server("appendonly", "no", lab=Deviation("yes", _FOR_AOF)),
+    _server("appendfsync", "everysec"),
+    _server("no-appendfsync-on-rewrite", "no"),
+    _server("save", "3600 1 300 100 60 10000", lab=Deviation("", _FOR_AOF)),
+    _server("aof-load-truncated", "yes", deciding=False),
+    _server("stop-writes-on-bgsave-error", "yes", deciding=False),
+    _server("maxmemory-policy", "noeviction"),
+    # Replication
+    _server("min-replicas-to-write", "0"),
+    _server("min-replicas-max-lag", "10"),
+    _server("replica-read-only", "yes", deciding=False),
+    _server("replica-serve-stale-data", "yes", deciding=False),
+    _server("repl-diskless-load", "disabled", deciding=False),
+    _server("repl-diskless-sync-delay", "5", lab=Deviation("0", _FOR_SPEED), deciding=False),
+    _server("repl-timeout", "60", deciding=False),
+    # Failover
+    _server("replica-priority", "100", per_node=True),
+    _sentinel("quorum", lab=Deviation(_majority_of_sentinels, "where a value is required", with_files=True)),
+    _sentinel("down-after-milliseconds", "30000", lab=Deviation("2000", _FOR_SPEED)),
+    _sentinel("failover-timeout", "180000", lab=Deviation("5000", _FOR_SPEED)),
+    # Clients
+    Setting("wait", "0", spellings=["client.wait"], scope=Scope.CLIENT),  # WAIT for so many replicas after each XADD
+    Setting("client.maxlen", spellings=["maxlen"]),  # XADD trims the stream to this length
+    Setting("client.noack", "false", spellings=["noack"]),  # true: a delivery counts as the acknowledgement
+    Setting("client.count", "10", spellings=["count"], deciding=False),  # how many messages a consumer takes at once
+    Setting("client.min-idle-time", "5000", spellings=["min-idle-time"]),  # until a pending message is claimed, in ms
+    # Access
+    _server("protected-mode", "yes", lab=Deviation("no", "to admit its clients", with_files=True), deciding=False),
+    _secret("requirepass"),
+    _secret("masterauth", "primaryauth"),
+    _secret("tls-key-file-pass"),
+    _secret("tls-client-key-file-pass"),
+    _secret("auth-pass", "sentinel.auth-pass"),
+    _secret("sentinel.sentinel-pass", "sentinel-pass"),
+    _secret("client.password"),
+    version=version_numbers(SERVER.default_version),
+    usual_key=usual_key,
+)
