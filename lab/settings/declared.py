@@ -63,6 +63,7 @@ class Setting:
     role: Computed = None  # the role whose value counts for the whole cluster, if that role has nodes
     per_node: bool = False
     """Nodes may differ in it: "1,2" gives 1 to the first node of a role, and 2 to all further ones."""
+    modes: Sequence[str] = ()  # the modes of a cluster in which it has an effect, if not in all
     secret: bool = False  # its value is never shown
     deciding: bool = True  # results list it, and the nodes of one role must agree on it
     meaning: Callable[[str], object] = str.casefold

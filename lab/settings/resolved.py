@@ -92,6 +92,11 @@ class Resolved:
         role = self._computed(self.declared[key].role) or ""
         return role if self.context.roles.get(role) else ""
 
+    def applies(self, key: str) -> bool:
+        """Return whether a setting has an effect in the cluster's mode."""
+        modes = self.declared[key].modes
+        return not modes or self.context.mode in modes
+
     def key_to_change(self, key: str) -> str:
         """Return the key with which --set changes the value in force, spelled as the user has spelled it."""
         value = self.in_force(key)
@@ -125,7 +130,8 @@ class Resolved:
         """Return the values in force of the deciding settings and of all that are assigned, each once. A setting has
         several if roles have their own."""
         values: list[Assignment | None] = []
-        for name in (*(setting.name for setting in self.declared if setting.deciding), *self._by_name):
+        deciding = (setting.name for setting in self.declared if setting.deciding and self.applies(setting.name))
+        for name in (*deciding, *self._by_name):
             values.append(self.in_force(name))
             roles = (one.role for one in self._by_name.get(name, ()) if one.role)
             values += [self.in_force(name, role) for role in roles]

@@ -48,7 +48,8 @@ def shown_settings(settings: Resolved) -> tuple[ShownSetting, ...]:
     shown = []
     for value in settings.listed():
         setting, text = settings.declared[value.key], shown_text(settings, value.key, value.text)
-        shown.append(ShownSetting(setting.name, text, value.origin, value.role, setting.deciding))
+        is_deciding = setting.deciding and settings.applies(setting.name)
+        shown.append(ShownSetting(setting.name, text, value.origin, value.role, is_deciding))
     return tuple(shown)
 
 

@@ -85,6 +85,7 @@ class Reading:
         self.version, self.has_version = version or default_version, bool(version)
         self.topic, self.overruled = topic, overruled  # what --topic and --set say, if anything
         self.tables: dict[str, dict[str, Any]] = {"cluster": {}}
+        self.roles: Mapping[str, int] = {}  # as in `Context`, for a system whose roles are not those of [cluster]
         self.origins: dict[str, list[Location]] = {}
         self.value_origins: dict[Slot, Origin] = {}
         self.assumed: list[str] = []
@@ -146,11 +147,10 @@ class Reading:
     def settings(self) -> Resolved:
         """The values in force with what has been read so far, and with --set."""
         cluster = self.tables["cluster"]
-        first_role = "master" if "master" in self.tables else "broker"
         context = Context(
             version=version_numbers(self.version),
             mode=cluster.get("mode", ""),
-            roles={first_role: cluster.get("replicas", 1), **cluster.get("roles", {})},
+            roles=self.roles or {"broker": cluster.get("replicas", 1), **cluster.get("roles", {})},
             library=self.tables.get("load", {}).get("client", Context().library),
         )
         return Resolved(self.declared, [*assignments_in(self.tables, self.value_origins), *self._options], context)

@@ -30,7 +30,8 @@ from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, TRIMS_SINCE
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import broker_texts, cluster_of_files, refuse_examples
-from lab.systems.rocketmq.deployment.lab_clusters import LabCluster, lab_clusters
+from lab.systems.rocketmq.deployment.lab_clusters import LabCluster, lab_clusters, unbuildable_groups
+from lab.systems.rocketmq.setting_values import roles_of
 from nodes.config.properties import parse_properties
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES, value_in_rocketmq
 
@@ -51,24 +52,7 @@ RULES: Final = Rules(
     },
     matters=r"brokerRole|.*([fF]lush|[sS]ync|[sS]lave|[eE]lect|[hH]eartbeat|Replica|transientStore|NotActive).*"
     r"|ha[A-Z]\w+|storeType|fileReservedTime|duplicationEnable",
-    defaults={
-        "brokerRole": "ASYNC_MASTER",
-        "flushDiskType": "ASYNC_FLUSH",
-        "allAckInSyncStateSet": "false",
-        "enableAutoInSyncReplicas": "false",
-        "enableElectUncleanMaster": "false",
-        "enableSlaveActingMaster": "false",
-        "fileReservedTime": "72",
-        "inSyncReplicas": "1",
-        "minInSyncReplicas": "1",
-        "slaveReadEnable": "false",
-        "transientStorePoolEnable": "false",
-    },
 )
-ADVISED: Final = (
-    "brokerRole", "flushDiskType", "inSyncReplicas", "minInSyncReplicas", "allAckInSyncStateSet",
-    "transientStorePoolEnable", "enableAutoInSyncReplicas", "enableSlaveActingMaster", "fileReservedTime",
-)  # fmt: skip
 NAME_SERVER_KEYS: Final = re.compile(
     r"(?m)^\s*(enableControllerInNamesrv|controllerDLeger\w+|jRaft\w+|kvConfigPath|scanNotActiveBrokerInterval"
     r"|enableElectUncleanMaster|supportActingMaster)\s*[=:]"
@@ -117,14 +101,13 @@ def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:
     """Return the lab's cluster for the groups, or for the one that --topic names. All must replicate alike."""
     if reading.topic in cluster.groups:
         cluster = Cluster(name_server=cluster.name_server, broker=tuple(cluster.groups[reading.topic]))
-    clusters, notes = lab_clusters(cluster, ROCKETMQ)
-    known = len(reading.mistakes)
-    for note in notes:
-        if "is not built" in note:
-            name = note.partition(" is not built")[0]
-            reading.refuse(places_text(broker.file for broker in cluster.groups[name]), f"the group {note}")
+    clusters, _ = lab_clusters(cluster, ROCKETMQ)
+    refused = unbuildable_groups(cluster, ROCKETMQ)
+    for name, reason in refused.items():
+        files = places_text(broker.file for broker in cluster.groups[name])
+        reading.refuse(files, f"the group {name} is not built: {reason}")
     shapes = {(_mode(members), members[0].members or len(members)): name for name, members in cluster.groups.items()}
-    if len(shapes) > 1 and len(reading.mistakes) == known:
+    if len(shapes) > 1 and not refused:
         told = ", ".join(f"{name}: {mode}, {many(size, 'node')}" for (mode, size), name in shapes.items())
         reading.refuse(str(reading.source), f"the groups differ ({told}); --topic GROUP assesses one of them")
     if len(shapes) > 1 or not clusters:
@@ -145,6 +128,7 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
         name_servers = len(addresses) or name_servers
         reading.assumed.append("The lab runs each controller in a name server, so there are as many of both.")
     reading.tables["cluster"] |= {"mode": built.mode, "groups": groups, "namesrvs": name_servers}
+    reading.roles = roles_of([size] * groups, name_servers)
     replication = "without a slave" if (built.mode, size) == (MASTER_SLAVE, 1) else MODE_NAMES[built.mode]
     reading.set_nodes(
         size,
@@ -185,17 +169,22 @@ def _apply_brokers(reading: Reading, brokers: Sequence[Broker], built: LabCluste
         slaves = [without(part, ("brokerRole",)) for broker, part in parts if not broker.master]
         reading.apply("master", masters, rules)
         reading.apply("slave", slaves, rules)
-        of_masters, of_slaves = reading.tables.get("master", {}), reading.tables.get("slave", {})
-        for name, value in [*of_masters.items()]:
-            if name != "brokerRole" and (not slaves or of_slaves.get(name) == value):
-                reading.put("broker", name, of_masters.pop(name))
-                of_slaves.pop(name, None)
-    for name in ADVISED:  # a slave needs them too, once it is promoted
-        reading.belongs(name, masters if name == "brokerRole" else [*masters, *slaves])
-    if not any("registerNameServerPeriod" in part.entries for _, part in parts):
-        reading.put("broker", "registerNameServerPeriod", "30000")  # the lab prefers 10 s
-    if not any("autoCreateTopicEnable" in part.entries for _, part in parts):
-        reading.assumed.append("The lab creates the topic, and sets autoCreateTopicEnable=false.")
+        _move_common_settings(reading, has_slaves=bool(slaves))
+    for setting in reading.declared:
+        if setting.deciding and not setting.role:  # a slave needs an advised setting too, once it is promoted
+            reading.belongs(setting.name, masters if setting.name == "brokerRole" else [*masters, *slaves])
+    reading.keep_vendors_defaults()
+
+
+def _move_common_settings(reading: Reading, *, has_slaves: bool) -> None:
+    """Move the values that masters and slaves share to [broker], with their place in the file of a master."""
+    of_masters, of_slaves = reading.tables.get("master", {}), reading.tables.get("slave", {})
+    for name, value in [*of_masters.items()]:
+        if name != "brokerRole" and (not has_slaves or of_slaves.get(name) == value):
+            reading.tables.setdefault("broker", {})[name] = of_masters.pop(name)
+            reading.value_origins["broker", name] = reading.value_origins.pop(("master", name))
+            of_slaves.pop(name, None)
+            reading.value_origins.pop(("slave", name), None)
 
 
 def _part(reading: Reading, broker: Broker) -> Part:

@@ -6,8 +6,10 @@ from typing import Final
 
 from lab.plans.mistakes import SYSTEM, Mistake
 from lab.plans.plan import Plan, names_folder
+from lab.settings.declared import Declarations
 from lab.systems.product import Review
 from lab.systems.rocketmq.own_releases import code_folder
+from lab.systems.rocketmq.own_settings import DECLARED
 from lab.systems.rocketmq.product import RocketMQProduct
 
 
@@ -24,6 +26,9 @@ class OwnNodes(RocketMQProduct):
         from lab.version import VERSION  # under this system's name, a plan has the version of the interpreter
 
         return plan.cluster.version or VERSION
+
+    def declared_settings(self) -> Declarations:
+        return DECLARED
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         version, place = plan.cluster.version, ("cluster", "version")

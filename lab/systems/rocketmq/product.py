@@ -7,9 +7,6 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE, names_folder
-from lab.settings.assignments import assignments_in
-from lab.settings.resolved import Resolved
-from lab.systems.plan_settings import context_of, setting_tables
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 
 if TYPE_CHECKING:
@@ -22,6 +19,7 @@ if TYPE_CHECKING:
     from lab.plans.topology import Topology
     from lab.recording.rundir import RunDir
     from lab.settings.assignments import Origins
+    from lab.settings.resolved import Resolved
     from lab.systems.contract import System
     from nemesis.catalogue import FaultSpec
 
@@ -50,11 +48,9 @@ class RocketMQProduct(Product):
         return tables
 
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
-        cluster = plan.cluster
-        masters = len(cluster.nodes)
-        roles = {"master": masters, "slave": sum(cluster.nodes) - masters, "namesrv": cluster.namesrvs}
-        context = context_of(plan, self.version(plan), roles | {"proxy": cluster.proxies})
-        return Resolved(self.declared_settings(), assignments_in(setting_tables(plan), origins), context)
+        from lab.systems.rocketmq.setting_values import resolved
+
+        return resolved(plan, origins)
 
     def table_of_setting(self, key: str) -> str:
         from lab.plans.plan_keys import property_table

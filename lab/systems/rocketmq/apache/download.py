@@ -6,12 +6,13 @@ from pathlib import Path
 from lab.errors import PlanError, SetupError
 from lab.systems.downloading import VERSION, Download
 from lab.systems.rocketmq.apache import release
+from lab.systems.rocketmq.settings import DEFAULT_VERSION
 
 
 class ReleaseDownload(Download):
     """The jars of a release, in a folder for each part."""
 
-    default_version = "5.3.3"
+    default_version = DEFAULT_VERSION
     origin = "from Maven Central; needs Java and Maven"
     parts = tuple(release.PARTS)
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
+from lab.settings.declared import Declarations
 from lab.systems.known_losses import KnownLoss
 from lab.systems.product import RELEASE_TIME_LIMIT, Choices, IdleFeature, Review
 from lab.systems.rocketmq.apache.download import ReleaseDownload
@@ -17,6 +18,7 @@ from lab.systems.rocketmq.apache.jvm_programs import TIMER_WHEEL
 from lab.systems.rocketmq.apache.known_losses import KNOWN_LOSSES
 from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.product import RocketMQProduct
+from lab.systems.rocketmq.settings import DECLARED
 
 if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
@@ -63,6 +65,9 @@ class ApacheRocketMQ(RocketMQProduct):
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         return {"time_limit": RELEASE_TIME_LIMIT} | super().default_tables(choices)
+
+    def declared_settings(self) -> Declarations:
+        return DECLARED
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         return super().mistakes(self._with_release(plan))

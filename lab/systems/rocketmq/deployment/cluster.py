@@ -16,6 +16,7 @@ from lab.plans.mistakes import Mistake, refusal
 from lab.plans.planfile import tables_text
 from lab.plans.synonyms import nearest
 from lab.plans.toml_reader import BYTES_MAX, read_source
+from lab.systems.rocketmq.setting_values import with_defaults
 from nodes.config.rocketmq_keys import OTHER_SPELLINGS
 from nodes.remoting.client import split_address
 
@@ -88,6 +89,11 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     def release(self) -> tuple[int, ...]:
         """The release that the broker runs, such as (4, 9, 7). Empty if it is unknown."""
         return release_numbers(self.version)
+
+    @property
+    def values(self) -> dict[str, str]:
+        """Its settings, together with the declared defaults of its release."""
+        return with_defaults(self.settings, self.release)
 
     @property
     def is_4(self) -> bool:

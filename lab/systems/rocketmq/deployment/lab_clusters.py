@@ -7,12 +7,12 @@ from typing import Any, Final
 
 from lab.plans.plan import CONTROLLER, DLEDGER, DLEDGER_SIZES, MASTER_SLAVE, ROCKETMQ
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
+from lab.systems.rocketmq.settings import DEFAULT_VERSION
 
 BROKERS_MAX: Final = 12
 """The largest number of brokers in the lab. With more of them the load of the lab itself looks like a fault. Groups
 with equal settings can represent each other."""
 NAME_SERVERS_MAX: Final = 5
-OLD: Final = "4"
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,25 +30,30 @@ class LabCluster:
     name_servers: int
 
 
-def lab_clusters(cluster: Cluster, system: str = "") -> tuple[list[LabCluster], list[str]]:
-    """Return the lab clusters that together represent the audited cluster, and remarks about groups that are left out.
-    Brokerlab's own nodes have no controllers."""
-    alike: dict[tuple[Any, ...], list[list[Broker]]] = {}
-    notes: list[str] = []
+def unbuildable_groups(cluster: Cluster, system: str = "") -> dict[str, str]:
+    """Return the groups that the lab cannot build with this system, each with the reason. Brokerlab's own nodes have no
+    controllers."""
+    reasons = {}
     for name, members in cluster.groups.items():
-        first = members[0]
+        first, masters = members[0], sum(broker.master for broker in members)
         if first.members and first.members not in DLEDGER_SIZES:
-            notes.append(f"{name} is not built: the lab has DLedger groups of {', '.join(map(str, DLEDGER_SIZES))}")
+            reasons[name] = f"the lab has DLedger groups of {', '.join(map(str, DLEDGER_SIZES))}"
+        elif first.appointed and system != ROCKETMQ:
+            reasons[name] = f"only a release of RocketMQ has controllers; --system rocketmq --version {DEFAULT_VERSION}"
+        elif not first.members and not first.appointed and masters != 1:
+            reasons[name] = f"it has {masters or 'no'} master{'s' if masters else ''}"
+    return reasons
+
+
+def lab_clusters(cluster: Cluster, system: str = "") -> tuple[list[LabCluster], list[str]]:
+    """Return the lab clusters that together represent the audited cluster, and remarks about the groups left out."""
+    alike: dict[tuple[Any, ...], list[list[Broker]]] = {}
+    refused = unbuildable_groups(cluster, system)
+    notes = [f"{name} is not built: {reason}" for name, reason in refused.items()]
+    for name, members in cluster.groups.items():
+        if name in refused:
             continue
-        if first.appointed and system != ROCKETMQ:
-            notes.append(
-                f"{name} is not built: only a release of RocketMQ has controllers; --system rocketmq --version 5.3.3"
-            )
-            continue
-        masters = sum(broker.master for broker in members)
-        if not first.members and not first.appointed and masters != 1:
-            notes.append(f"{name} is not built: it has {masters or 'no'} master{'s' if masters else ''}")
-            continue
+        first = members[0]
         promise = tuple(sorted((table, *pair) for table, keys in _settings(members).items() for pair in keys.items()))
         mode = CONTROLLER if first.appointed else DLEDGER if first.members else MASTER_SLAVE
         alike.setdefault((mode, first.members or (len(members) if first.appointed else 0), promise), []).append(members)
@@ -82,7 +87,7 @@ def lab_clusters(cluster: Cluster, system: str = "") -> tuple[list[LabCluster], 
 def _settings(members: Sequence[Broker]) -> dict[str, dict[str, str]]:
     """Return those settings of a group that decide what a failure costs, as tables of a plan."""
     first = members[0]
-    flush = first.settings.get("flushDiskType", "ASYNC_FLUSH")
+    flush = first.values["flushDiskType"]
     if first.members:
         return {"broker": {"flushDiskType": flush}}
     if first.appointed:
@@ -91,8 +96,6 @@ def _settings(members: Sequence[Broker]) -> dict[str, dict[str, str]]:
             "broker": {"flushDiskType": flush} | {key: first.settings[key] for key in promises if key in first.settings}
         }
     master = {"brokerRole": first.role if len(members) > 1 else "ASYNC_MASTER"}
-    if master["brokerRole"] == "SYNC_MASTER":
-        old = first.version.lstrip("V").startswith(OLD)
-        if not old:  # by default, 5.x does not wait for slaves
-            master["inSyncReplicas"] = first.settings.get("inSyncReplicas", "1")
+    if master["brokerRole"] == "SYNC_MASTER" and not first.is_4:  # unlike our nodes, 5.x by default waits for no slave
+        master["inSyncReplicas"] = first.values["inSyncReplicas"]
     return {"broker": {"flushDiskType": flush}, "master": master}

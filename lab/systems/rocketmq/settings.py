@@ -1,0 +1,60 @@
+"""The settings of Apache RocketMQ that the lab reasons about. `own_settings` has those of brokerlab's own nodes.
+
+The defaults are those of the classes BrokerConfig, MessageStoreConfig, NamesrvConfig and ControllerConfig.
+"""
+
+from typing import Final
+
+from lab.plans.plan import CONTROLLER, MASTER_SLAVE
+from lab.plans.topology import NAMESRV
+from lab.settings.declared import ByVersion, Declarations, Deviation, Setting
+from lab.systems.versions import version_numbers
+
+DEFAULT_VERSION: Final = "5.3.3"
+NAMES_IN_4: Final = {"haMaxGapNotInSync": "haSlaveFallbehindMax"}
+"""Keys of 5.x that have another name in 4.x. A plan may use either with any release."""
+_USUAL_KEYS: Final = {old: new for new, old in NAMES_IN_4.items()} | {"preferredLeaderIds": "preferredLeaderId"}
+_WITH_SLAVES: Final = (MASTER_SLAVE, CONTROLLER)
+
+
+def _since_5(default: str) -> ByVersion:
+    return ByVersion({(5,): default})
+
+
+DECLARED: Final = Declarations(
+    # What SEND_OK waits for.
+    Setting("brokerRole", "ASYNC_MASTER", modes=[MASTER_SLAVE]),
+    Setting("inSyncReplicas", _since_5("1"), modes=_WITH_SLAVES, meaning=int),
+    Setting("minInSyncReplicas", _since_5("1"), modes=_WITH_SLAVES, meaning=int),
+    Setting("allAckInSyncStateSet", _since_5("false"), modes=[CONTROLLER]),
+    Setting("enableAutoInSyncReplicas", _since_5("false"), modes=[MASTER_SLAVE]),
+    Setting("enableSlaveActingMaster", _since_5("false"), modes=[MASTER_SLAVE]),
+    Setting("flushDiskType", "ASYNC_FLUSH", modes=_WITH_SLAVES),
+    Setting("transientStorePoolEnable", "false"),
+    # Who takes over, and when. Times are in milliseconds.
+    Setting("enableElectUncleanMaster", _since_5("false"), modes=[CONTROLLER], role=NAMESRV),
+    Setting("controllerHeartBeatTimeoutMills", ByVersion({(5, 1): "10000"}), modes=[CONTROLLER], meaning=int),
+    Setting("scanNotActiveBrokerInterval", _since_5("5000"), role=NAMESRV, deciding=False, meaning=int),
+    Setting("syncBrokerMetadataPeriod", _since_5("5000"), modes=[CONTROLLER], deciding=False, meaning=int),
+    Setting("haMaxTimeSlaveNotCatchup", _since_5("15000"), modes=[CONTROLLER], meaning=int),
+    Setting("checkSyncStateSetPeriod", _since_5("5000"), modes=[CONTROLLER], deciding=False, meaning=int),
+    Setting(
+        "registerNameServerPeriod",
+        "30000",
+        lab=Deviation("10000", "so that routes return sooner after a fault"),
+        deciding=False,
+        meaning=int,
+    ),
+    # What consumers can read.
+    Setting("slaveReadEnable", "false"),
+    Setting("fileReservedTime", "72", meaning=int),
+    Setting(
+        "autoCreateTopicEnable",
+        "true",
+        lab=Deviation("false", "since it creates the topic itself", with_files=True),
+        deciding=False,
+    ),
+    Setting("timerWheelEnable", _since_5("true"), deciding=False),
+    version=version_numbers(DEFAULT_VERSION),
+    usual_key=lambda key: _USUAL_KEYS.get(key, key),
+)
