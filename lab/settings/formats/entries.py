@@ -32,3 +32,11 @@ class Part(NamedTuple):
     def where(self, name: str) -> str:
         """Return the place of a setting, or the file if that lacks it."""
         return self.entries[name].where if name in self.entries else self.file.name
+
+
+class FormatError(ValueError):
+    """A file cannot be read. The text quotes nothing of it, since any line may have a password."""
+
+    def __init__(self, where: str, words: str) -> None:
+        super().__init__(words)
+        self.where = where

@@ -1,15 +1,23 @@
 """Turns Spring Boot's application.yml or application.properties into the settings of Kafka's Java clients."""
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
-import yaml
-
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.spring import (
+    PLACEHOLDER,
+    Document,
+    active_documents,
+    active_profiles,
+    documents_in,
+    filled_value,
+    merged,
+    uniform_key,
+)
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import NAMES, Entry, Part, Reading
 from lab.systems.kafka.configuration.kinds import plain_value
-from nodes.config.properties import parse_properties
 
 PREFIX: Final = "spring.kafka."
 AUTO_COMMIT: Final = "enable.auto.commit"
@@ -32,10 +40,6 @@ JAVA_NAMES: Final = {
 """The Java client's name for each of Spring's own properties, which are spelled here without case and dashes."""
 MILLISECONDS: Final = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 BYTES: Final = {"b": 1, "kb": 2**10, "mb": 2**20, "gb": 2**30}
-PLACEHOLDER: Final = re.compile(r"\$\{([\w.-]+)(?::([^{}]*))?\}")
-PROFILE_KEYS: Final = ("spring.config.activate.onprofile", "spring.profiles")
-ENTRIES_MAX: Final = 50_000
-"""Of one file. YAML's aliases can make a short file stand for millions of values."""
 
 
 def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collection[str]) -> dict[str, list[Part]]:
@@ -46,7 +50,7 @@ def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collectio
     """
     applications = []
     for folder in dict.fromkeys(file.path.parent for file in files):
-        entries = _in_force(reading, [file for file in files if file.path.parent == folder])
+        entries = _application_properties(reading, [file for file in files if file.path.parent == folder])
         _note_others(reading, entries)
         applications += [(entry.file, entries) for key, entry in entries.items() if key.startswith(PREFIX)][:1]
     clients: dict[str, list[Part]] = {}
@@ -59,99 +63,33 @@ def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collectio
     return clients
 
 
-def _in_force(reading: Reading, files: Sequence[TextFile]) -> dict[str, Entry]:
+def _application_properties(reading: Reading, files: Sequence[TextFile]) -> dict[str, Entry]:
     """Return the properties of an application with its active profiles, by their names in Spring's uniform spelling."""
-    documents: list[tuple[str, TextFile, dict[str, Entry]]] = []
-    for file in sorted(files, key=lambda file: file.name.endswith(".properties")):  # properties overrule YAML
-        reading.used.add(file.name)
-        of_file = "".join(re.findall(r"^(?:application|bootstrap)-(.+)\.\w+$", file.path.name))
-        for document in _documents(reading, file):
-            profile = next((document[key].value for key in PROFILE_KEYS if key in document), of_file)
-            documents.append((profile, file, document))
-    entries = {key: entry for profile, _, document in documents if not profile for key, entry in document.items()}
-    with_kafka = [one for one in documents if one[0] and any(".kafka." in key for key in one[2])]
-    active = re.findall(r"[\w-]+", _resolved(entries.get("spring.profiles.active"), entries)) or ["default"]
-    if len({profile for profile, _, _ in with_kafka}) == 1 and not any(".kafka." in key for key in entries):
-        active = [with_kafka[0][0]]
-    for name in active:
-        for profile, _, document in documents:
-            entries |= document if name in re.split(r"[\s,|]+", profile) else {}
-    if with_kafka and not any(".kafka." in key for key in entries):
-        reading.refuse(with_kafka[0][1].name, "only profiles configure Kafka, and spring.profiles.active names none")
-    for profile, file, _ in with_kafka:
-        if set(re.split(r"[\s,|]+", profile)) & set(active):
-            reading.assumed.append(f"Spring's profile {profile} is active.")
-        else:
-            reading.leave_out(f"the profile {profile}", file.name, "spring.profiles.active does not name it")
-    return entries
-
-
-def _documents(reading: Reading, file: TextFile) -> Iterator[dict[str, Entry]]:
-    text = "\n".join(file.lines)
+    reading.used |= {file.name for file in files}
     try:
-        if file.name.lower().endswith((".yml", ".yaml")):
-            text = re.sub(r"(?m)(?<=: )@[\w.-]+@", lambda found: f"'{found[0]}'", text)  # Maven fills these in
-            text = re.sub("[\x80-\x9f]", "?", text)  # bytes of a comment in GBK or Shift JIS, which YAML forbids
-            roots = [root for root in yaml.compose_all(text, yaml.SafeLoader) if root is not None]
-            documents = [_flattened(file, root) for root in roots]
+        documents = documents_in(files)
+        with_kafka = [document for document in documents if any(".kafka." in key for key in document.properties)]
+        active = active_documents(documents, active_profiles(documents))
+        conditions = {document.condition for document in with_kafka}
+        if len(conditions) == 1 and set(active).isdisjoint(with_kafka):  # no other profile can be meant
+            active = active_documents(documents, active_profiles(documents, re.findall(r"[\w.-]+", conditions.pop())))
+    except FormatError as error:
+        reading.refuse(error.where, str(error))
+        return {}
+    _note_profiles(reading, with_kafka, set(active))
+    return merged(active)
+
+
+def _note_profiles(reading: Reading, with_kafka: Sequence[Document], active: set[Document]) -> None:
+    """Say which of the profiles that configure Kafka count."""
+    if with_kafka and active.isdisjoint(with_kafka):
+        reading.refuse(with_kafka[0].file.name, "only profiles configure Kafka, and spring.profiles.active names none")
+    for document in (document for document in with_kafka if document.condition):
+        if document in active:
+            reading.assumed.append(f"Spring's profile {document.condition} is active.")
         else:
-            ends = [number for number, line in enumerate(file.lines, 1) if line in ("#---", "!---")]
-            documents = [[] for _ in range(len(ends) + 1)]
-            for key, value, line in parse_properties(text, inline_comments=False):
-                documents[sum(end < line for end in ends)].append(Entry(key, value, file, line))
-    except yaml.YAMLError as error:  # its text quotes the line, which may have a password
-        mark = getattr(error, "problem_mark", None)
-        reading.refuse(f"{file.name}:{mark.line + 1}" if mark else file.name, "this is not valid YAML")
-    except (ValueError, RecursionError):
-        reading.refuse(file.name, "it has a wrong escape, or more values or levels than the lab reads")
-    else:
-        yield from ({_uniform(entry.key): entry for entry in document} for document in documents)
-
-
-def _flattened(file: TextFile, root: yaml.Node) -> list[Entry]:
-    """Return the values of a YAML document under dotted keys; a list is one value with commas. Raises ValueError."""
-    entries: list[Entry] = []
-    visits = 0
-
-    def visit(key: str, node: yaml.Node, line: int) -> None:
-        nonlocal visits
-        if (visits := visits + 1) > ENTRIES_MAX:
-            raise ValueError("too many values")
-        if isinstance(node, yaml.MappingNode):
-            for name, inner in sorted(node.value, key=lambda pair: pair[0].value != "<<"):
-                if name.value == "<<":
-                    for merged in reversed(inner.value) if isinstance(inner, yaml.SequenceNode) else [inner]:
-                        visit(key, merged, line)
-                elif isinstance(name, yaml.ScalarNode):
-                    visit(f"{key}.{name.value}".lstrip("."), inner, name.start_mark.line + 1)
-        else:
-            items = node.value if isinstance(node, yaml.SequenceNode) else [node]
-            value = ",".join(item.value for item in items if isinstance(item, yaml.ScalarNode))
-            if node.tag.endswith(":bool"):
-                value = str(yaml.SafeLoader.bool_values[value.lower()]) if value.isalpha() else value
-            entries.append(Entry(key, value, file, line))
-
-    visit("", root, 1)
-    return entries
-
-
-def _uniform(key: str) -> str:
-    """Return a key without case, dashes and underscores. What stands below "properties" is Kafka's, and stays."""
-    head, separator, rest = re.sub(r"\.?\[([^]]*)]", r".\1", key).partition(".properties.")
-    return re.sub("[-_]", "", head.lower()) + separator + rest
-
-
-def _resolved(entry: Entry | None, entries: dict[str, Entry]) -> str:
-    """Return a value in which each placeholder has given way to the property that it names, or to its default."""
-
-    def filled(found: re.Match[str]) -> str:
-        named = entries.get(_uniform(found[1]))
-        return named.value if named else found[0] if found[2] is None else found[2]
-
-    value = entry.value if entry else ""
-    for _ in range(3):
-        value = PLACEHOLDER.sub(filled, value)[:1000]
-    return plain_value(value)
+            why = "spring.profiles.active does not name it"
+            reading.leave_out(f"the profile {document.condition}", document.file.name, why)
 
 
 def _settings(reading: Reading, entries: dict[str, Entry], side: str) -> dict[str, Entry]:
@@ -161,14 +99,14 @@ def _settings(reading: Reading, entries: dict[str, Entry], side: str) -> dict[st
         for key, entry in entries.items():
             if not key.startswith(prefix):
                 continue
-            name, value = key.removeprefix(prefix), _resolved(entry, entries)
+            name, value = key.removeprefix(prefix), plain_value(filled_value(entry, entries))
             if prefix.endswith(".properties.") or name.startswith(("ssl.", "security.")):
                 settings[name] = entry._replace(value=value)
             elif name in JAVA_NAMES and value:
                 settings[JAVA_NAMES[name]] = entry._replace(value=_converted(JAVA_NAMES[name], value))
     for name, entry in settings.items():
         is_decisive = re.fullmatch(r"acks|retries|enable\.(idempotence|auto\.commit)|auto\.offset\.reset", name)
-        if is_decisive and PLACEHOLDER.search(entries[_uniform(entry.key)].value) and "$" not in entry.value:
+        if is_decisive and PLACEHOLDER.search(entries[uniform_key(entry.key)].value) and "$" not in entry.value:
             reading.assumed.append(f"No variable of the environment overrules {entry.key} ({entry.where}).")
     return settings
 

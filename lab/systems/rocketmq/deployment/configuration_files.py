@@ -11,21 +11,16 @@ from typing import Final
 import msgspec
 
 from lab.errors import PlanError
-from lab.settings.formats.embedded_files import embedded_files
+from lab.settings.formats.compose_files import composed_containers, run_containers
+from lab.settings.formats.embedded_files import CONFIG_MAP, embedded_files
+from lab.settings.formats.kubernetes_files import is_manifest, pod_containers, resources_of
 from lab.settings.formats.text_files import TextFile, paths_below, places_text, text_files
 from lab.settings.formats.yaml_documents import documents_of
 from lab.systems.rocketmq.deployment.application_files import clients_of
 from lab.systems.rocketmq.deployment.brokers import with_dledger_groups, with_ids
 from lab.systems.rocketmq.deployment.cluster import Cluster, Unread, name_servers
-from lab.systems.rocketmq.deployment.compose_files import composed_containers, run_containers
 from lab.systems.rocketmq.deployment.containers import Container
-from lab.systems.rocketmq.deployment.kubernetes_files import (
-    CONFIG_MAP,
-    is_manifest,
-    operator_containers,
-    pod_containers,
-    resources_of,
-)
+from lab.systems.rocketmq.deployment.operator_resources import operator_containers
 from lab.systems.rocketmq.deployment.source_files import SOURCES, clients_in, source_of
 from lab.systems.rocketmq.deployment.started_brokers import BrokerText, started_brokers
 from lab.systems.rocketmq.deployment.unread_files import CONTAINERS, is_document, unread_file
@@ -124,16 +119,16 @@ def broker_texts(file: TextFile) -> Iterator[BrokerText]:
 def _containers(file: TextFile) -> Iterator[Container]:
     """Yield the containers that a file describes."""
     if _is_shell_script(file):
-        yield from run_containers(file.text, file.name)
+        yield from run_containers(file.text, file.name, Container)
     if not _may_contain_others(file) or not re.search("mq|namesrv|broker_?role", file.text, re.IGNORECASE):
         return
     for document in documents_of(file.text):
         if is_manifest(document):
             for resource in resources_of(document):
-                yield from pod_containers(resource, file.name)
+                yield from pod_containers(resource, file.name, Container)
                 yield from operator_containers(resource, file.name)
         else:
-            yield from composed_containers(document, file.name)
+            yield from composed_containers(document, file.name, Container)
 
 
 def refuse_examples(paths: Iterable[Path]) -> None:

@@ -9,11 +9,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from lab.errors import PlanError
+from lab.settings.formats.containers import Mount
+from lab.settings.formats.embedded_files import CONFIG_MAP
 from lab.systems.rocketmq.deployment.broker_file import BYTE_ORDER_MARK, BrokerFile, read_broker_file
 from lab.systems.rocketmq.deployment.brokers import CONTROLLED, ELECTS, STORE_KEYS, broker_fields, is_on
 from lab.systems.rocketmq.deployment.cluster import Broker, Unread, release_numbers
-from lab.systems.rocketmq.deployment.containers import Container, Mount
-from lab.systems.rocketmq.deployment.kubernetes_files import CONFIG_MAP
+from lab.systems.rocketmq.deployment.containers import Container
 from lab.systems.rocketmq.deployment.unread_files import has_template_marks, is_script, script, template
 from nodes.config.properties import parse_properties
 

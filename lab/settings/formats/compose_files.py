@@ -6,8 +6,8 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from lab.settings.formats.containers import AnyContainer, Mount
 from lab.settings.formats.yaml_documents import count_of, line_of, list_of, table_of, words_of
-from lab.systems.rocketmq.deployment.containers import Container, Mount
 
 VOLUME: Final = re.compile(r"(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):(?P<target>/[^:]*)(?::[\w,]+)?")
 """`source:target:options`. The source may begin with a drive of Windows."""
@@ -19,7 +19,7 @@ FLAGS: Final = frozenset(
 """Options of `docker run` without a value."""
 
 
-def composed_containers(document: Mapping[Any, Any], file: str) -> Iterator[Container]:
+def composed_containers(document: Mapping[Any, Any], file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
     """Yield the containers of a compose file. ``file`` is its name in reports; paths in the result begin where its path
     does."""
     services = table_of(document.get("services")) or (table_of(document) if "version" not in document else {})
@@ -35,7 +35,7 @@ def composed_containers(document: Mapping[Any, Any], file: str) -> Iterator[Cont
         ]
         host_name = str(service.get("hostname") or service.get("container_name") or name)
         for number in range(replicas):
-            yield Container(
+            yield kind(
                 host_name if replicas == 1 else f"{host_name}-{number + 1}",
                 f"{file}:{line_of(service)}",
                 " ".join(map(words_of, (service.get("entrypoint"), service.get("command")))),
@@ -49,7 +49,7 @@ def composed_containers(document: Mapping[Any, Any], file: str) -> Iterator[Cont
             )
 
 
-def run_containers(text: str, file: str) -> Iterator[Container]:
+def run_containers(text: str, file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
     """Yield the containers that a shell script starts with `docker run`."""
     joined = re.sub(r"\\\r?\n", lambda match: " " * 2 + "\0", text)  # keeps the number of lines
     line = 1
@@ -60,11 +60,11 @@ def run_containers(text: str, file: str) -> Iterator[Container]:
                 words = shlex.split(match["rest"].replace("\0", ""), comments=True)
             except ValueError:
                 words = []
-            yield from _run_container(words, f"{file}:{line}")
+            yield from _run_container(words, f"{file}:{line}", kind)
         line += 1 + command.count("\0")
 
 
-def _run_container(words: list[str], where: str) -> Iterator[Container]:
+def _run_container(words: list[str], where: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
     options: dict[str, list[str]] = {}
     rest = iter(words)
     image = ""
@@ -79,7 +79,7 @@ def _run_container(words: list[str], where: str) -> Iterator[Container]:
     name = (options.get("--hostname") or options.get("-h") or options.get("--name") or [""])[0]
     volumes = [*options.get("-v", []), *options.get("--volume", [])]
     if image:
-        yield Container(
+        yield kind(
             name or where,
             where,
             " ".join([*entrypoint, *rest]),

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from lab.settings.formats.embedded_files import CONFIG_MAP as CONFIG_MAP
+from lab.settings.formats.containers import POD_NAMES, AnyContainer, Mount
+from lab.settings.formats.embedded_files import CONFIG_MAP
 from lab.settings.formats.yaml_documents import count_of, line_of, list_of, table_of, words_of
-from lab.systems.rocketmq.deployment.containers import POD_NAMES, Container, Mount
 
 WORKLOADS: Final = ("StatefulSet", "Deployment", "ReplicaSet", "Pod")
 
@@ -23,7 +23,7 @@ def is_manifest(document: Mapping[Any, Any]) -> bool:
     return "kind" in document and "apiVersion" in document
 
 
-def pod_containers(resource: Mapping[Any, Any], file: str) -> Iterator[Container]:
+def pod_containers(resource: Mapping[Any, Any], file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
     """Yield the containers of a workload, for each of its replicas."""
     if resource.get("kind") not in WORKLOADS:
         return
@@ -49,7 +49,7 @@ def pod_containers(resource: Mapping[Any, Any], file: str) -> Iterator[Container
                 for variable in map(table_of, list_of(container.get("env")))
                 if "name" in variable and (variable.get("value") is not None or variable["name"] not in POD_NAMES)
             }
-            yield Container(
+            yield kind(
                 pod_name,
                 f"{file}:{line_of(container) + 1}",
                 " ".join(map(words_of, (container.get("command"), container.get("args")))),
@@ -60,24 +60,6 @@ def pod_containers(resource: Mapping[Any, Any], file: str) -> Iterator[Container
                 names=(pod_name,),
                 has_scripts=bool(pod.get("initContainers")),
             )
-
-
-def operator_containers(resource: Mapping[Any, Any], file: str) -> Iterator[Container]:
-    """Yield one container that stands for all brokers of an operator's resource, with the ConfigMaps that they get."""
-    kind = str(resource.get("kind"))
-    if "rocketmq" not in str(resource.get("apiVersion")) or not kind.lower().endswith(("broker", "cluster", "mq")):
-        return
-    specification = table_of(resource.get("spec"))
-    name = str(table_of(resource.get("metadata")).get("name", ""))
-    config_maps = (table_of(table_of(volume).get("configMap")) for volume in list_of(specification.get("volumes")))
-    is_volatile = specification.get("storageMode") == "EmptyDir"
-    yield Container(
-        name,
-        f"{file}:{line_of(resource) + 1}",
-        mounts=tuple(Mount("/", f"{CONFIG_MAP}/{one['name']}") for one in config_maps if "name" in one),
-        resource=f"a {kind} resource of the RocketMQ operator"
-        + (" (with storageMode EmptyDir, all its messages are lost with their pods)" if is_volatile else ""),
-    )
 
 
 def _mounts(
