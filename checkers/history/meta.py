@@ -66,6 +66,15 @@ class Progress(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 GRACE_MOST_S: Final = 5.0
 
 
+class StartedSetting(msgspec.Struct, frozen=True):
+    """The value of a setting with which a cluster began."""
+
+    name: str
+    value: str
+    source: str  # for people: "the default", "--set", or a file and a line
+    role: str | None = None  # the only role that has this value
+
+
 class Started(msgspec.Struct, frozen=True):
     """When and how the run was started.
 
@@ -76,6 +85,8 @@ class Started(msgspec.Struct, frozen=True):
     clock_ns: int | None = None
     utc: str = ""
     command: str = ""
+    settings: list[StartedSetting] = msgspec.field(default_factory=list)
+    """Those that decide, and all that were given; empty in older recordings."""
 
 
 class Routing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -19,7 +19,7 @@ from checkers.facts.facts import Facts, gather
 from checkers.facts.text import describe_event
 from checkers.history.builder import load_history
 from checkers.history.columns import History
-from checkers.history.meta import Meta
+from checkers.history.meta import Meta, StartedSetting
 from checkers.report.assets import assets, pack_data, templates
 from checkers.report.charts import timeline
 from checkers.report.first_screen import first_screen
@@ -126,6 +126,7 @@ def _run_properties(
         ("started", description.date),
         ("changed in its plan", "nothing" if changed == "" else changed or ""),
         ("settings of nodes", description.settings_line),
+        ("settings in force", ", ".join(map(_setting_text, meta.started.settings))),
         ("versions", ", ".join(f"{key} {value}" for key, value in description.versions.items())),
         ("run", verdict.run),
         ("seed", str(verdict.seed)),
@@ -140,6 +141,11 @@ def _run_properties(
         ("left out of the drain", ", ".join(sorted(excluded_nodes(history))) or "no node"),
     ]
     return [(name, value) for name, value in (*rows, *_group_rows(meta, verdict.claimed_by)) if value]
+
+
+def _setting_text(setting: StartedSetting) -> str:
+    whose = f" on each {setting.role}" if setting.role else ""
+    return f"{setting.name}={setting.value}{whose} ({setting.source})"
 
 
 def _group_rows(meta: Meta, claimed_by: str) -> Iterator[tuple[str, str]]:

@@ -19,7 +19,15 @@ from checkers.safe_files import read_regular
 
 PLAN_BYTES: Final = 1 << 20
 SOURCE_CHARS: Final = 40_000
-SETTINGS: Final = {"namesrv": "", "broker": "", "master": "", "slave": "", "topic": "topic.", "client": "client."}
+SETTINGS: Final = {
+    "namesrv": "",
+    "broker": "",
+    "master": "",
+    "slave": "",
+    "topic": "topic.",
+    "client": "client.",
+    "role": "role.",
+}
 """The tables of a plan with the settings of the system, each with the prefix of their names in `--set`."""
 
 STAMP_CHARS: Final = len("20260102T030405Z")

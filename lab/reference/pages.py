@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
-from lab.reference import checks, faults, flaws, monitor, nodes, plan_keys, system_files
+from lab.reference import broker_settings, checks, faults, flaws, monitor, nodes, plan_keys, system_files
 from lab.reference.table import Table
 
 FOLDER: Final = Path(__file__).resolve().parents[2] / "docs" / "reference"
@@ -14,6 +14,7 @@ PAGES: Final[Mapping[str, tuple[str, Callable[[], Iterable[Table]]]]] = {
     "faults.md": ("Faults", faults.tables),
     "checks.md": ("Checks and findings", checks.tables),
     "system-files.md": ("System files", system_files.tables),
+    "broker-settings.md": ("Settings that the lab reasons about", broker_settings.tables),
     "flaws.md": ("Planted flaws", flaws.tables),
     "requests.md": ("Requests that our nodes serve", nodes.request_tables),
     "settings.md": ("Settings of our nodes", nodes.setting_tables),

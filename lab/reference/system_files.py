@@ -5,8 +5,11 @@ import inspect
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from checkers.claims import Remedy
 from lab.reference.source_code import attribute_docstrings
 from lab.reference.table import Table, code
+from lab.settings.declared import ByVersion, Declarations, Deviation, Scope, Setting
+from lab.settings.resolved import Resolved
 from lab.systems.files import api
 from lab.systems.files.optional_members import OptionalAttributes, OptionalClientMethods, OptionalMethods
 from lab.systems.programs import Habit, ProgramGuide
@@ -23,7 +26,7 @@ PROTOCOLS: Final[Mapping[str, type]] = {
 """What the file defines, by the heading of its table."""
 VALUES: Final = (
     api.Node, api.Settings, api.Program, api.Promise, api.Limit, api.Status, api.Role, api.Words, api.Delivery,
-    api.Stored, ProgramGuide, Habit,
+    api.Stored, ProgramGuide, Habit, Remedy, Declarations, Setting, Scope, Deviation, ByVersion, Resolved,
 )  # fmt: skip
 EXCEPTIONS: Final = (api.NotStored, api.NoSuchTopic, api.NeverComplete)
 
@@ -48,10 +51,10 @@ def _members(kind: type) -> Iterator[tuple[str, str, str]]:
     assert isinstance(definition, ast.ClassDef)
     for statement in definition.body:
         match statement:
-            case ast.AnnAssign(target=ast.Name(name), value=default):
+            case ast.AnnAssign(target=ast.Name(name), value=default) if not name.startswith("_"):
                 comment = source.splitlines()[statement.lineno - 1].partition("  # ")[2]
                 yield code(name), _default(default), _markdown(docstrings.get(name, comment))
-            case ast.FunctionDef(name=name, args=arguments, decorator_list=decorators):
+            case ast.FunctionDef(name=name, args=arguments, decorator_list=decorators) if not name.startswith("_"):
                 call = f"{name}({', '.join(argument.arg for argument in arguments.args)})"
                 yield code(name if decorators else call), "", _markdown(ast.get_docstring(statement))
 

@@ -48,7 +48,7 @@ class LabJournal:
         if value.get("simulated"):  # the virtual calendar is the same in every run
             start["utc"] = datetime.now(UTC).isoformat(timespec="milliseconds")
         held_back, self._before_meta = self._before_meta or [], None
-        for f, event_value in (("meta", {**value, "started": start}), *held_back):
+        for f, event_value in (("meta", {**value, "started": {**start, **value.get("started", {})}}), *held_back):
             self._write(f, event_value)
 
     def phase(self, name: str) -> None:

@@ -12,6 +12,7 @@ from lab.plans.plan import FAST_HEAL, Plan
 from lab.plans.topology import NAMESRV, site_latencies
 from lab.recording.event import FORMAT
 from lab.run.testcluster import TestCluster
+from lab.settings.sentences import shadowed_sentences, shown_settings
 
 LINUX_TCP: Final = "Downtimes include the back-off of Linux's own TCP, which may be as long as the cut before it."
 
@@ -27,6 +28,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
     has_faults = plan.fault or plan.nemesis.faults
     claims = cluster.system.claims(replicas)
     caveats = [*claims.caveats, *([] if plan.cluster.tcp == FAST_HEAL else [LINUX_TCP])]
+    caveats += shadowed_sentences(cluster.settings)
     if claims.transactions != "checked-back" and (open_s := plan.load.transaction_time.s):
         caveats.append(f"Latencies and downtimes include the {open_s:g} s for which each transaction stays open.")
     claims = msgspec.structs.replace(claims, caveats=caveats)
@@ -38,6 +40,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         "claims": claims.to_json(),
         "words": dataclasses.asdict(declaration.words),
         "seed": seed,
+        "started": {"settings": [setting.to_json() for setting in shown_settings(cluster.settings)]},
         **({} if plan.cluster.tcp == FAST_HEAL else {"tcp": plan.cluster.tcp}),
         "roles": {role: list(nodes) for role, nodes in topology.roles.items()},
         "supervised": [node for node in topology.nodes if declaration.restarts(node, topology.role_of(node))],

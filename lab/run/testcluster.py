@@ -62,6 +62,7 @@ class TestCluster:
         infrastructure: Infrastructure | None = None,
     ) -> None:
         self.plan = plan = checked.plan
+        self.settings = checked.settings
         self.topology = topology = checked.topology
         self.folder = folder
         if infrastructure is None:

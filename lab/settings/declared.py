@@ -19,7 +19,7 @@ Computed: TypeAlias = "str | Callable[[Resolved], str | None] | None"
 
 
 class Scope(StrEnum):
-    """What a setting configures."""
+    """What a setting configures: ``Scope.SERVER``, ``Scope.TOPIC`` or ``Scope.CLIENT``."""
 
     SERVER = "server"
     TOPIC = "topic"

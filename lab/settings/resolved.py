@@ -28,7 +28,7 @@ class Shadowed(NamedTuple):
 
 
 class Resolved:
-    """The settings of one cluster. Each method takes any key of a setting.
+    """The settings of one cluster. ``settings[key]`` is the text in force, and every method takes any key.
 
     Of several assignments to one setting, that of the highest `Layer` counts. Within a layer, one for a single role
     comes before one for all, and then the order of `Setting.keys` decides; of two options the later one counts.

@@ -33,6 +33,7 @@ class ShownSetting:
             "role": self.role or None,
             "deciding": self.is_deciding,
             "origin": self.origin.layer.name.lower(),
+            "source": str(self.origin),
             "file": self.origin.file or None,
             "line": self.origin.line or None,
         }

@@ -1,6 +1,7 @@
 """Connects the resolver of `lab.settings` with plans."""
 
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
@@ -38,7 +39,7 @@ def origins_in(source: Source, tables: Mapping[str, Any]) -> dict[Slot, Origin]:
         elif slot in source.origins:
             origins[slot] = source.origins[slot]
         else:
-            origins[slot] = Origin(Layer.PLAN, source.name, source.lines.get(slot, 0))
+            origins[slot] = Origin(Layer.PLAN, Path(source.name).name, source.lines.get(slot, 0))
     return origins
 
 

@@ -116,7 +116,7 @@ class Processes:
         return self.started.count(node)
 
     def spec(self, node):
-        return SimpleNamespace(container=None)
+        return SimpleNamespace(container=None, port=7000)
 
     def state(self, node):
         return self.states.get(node, NodeState.ABSENT)
