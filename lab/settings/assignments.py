@@ -121,9 +121,9 @@ def replaced_slots(tables: Mapping[str, Any], key: str, declared: Declarations) 
     """Return the slots whose values give way if this key is set: those of the same setting in any spelling, and for any
     role unless the key names one."""
     role, key = role_and_key(key)
-    name = declared.name_of(key)
+    names = {declared.name_of(one) for one in (key, *declared.narrower_keys(key))}
     return [
         assignment.slot
         for assignment in assignments_in(tables)
-        if assignment.slot and role in ("", assignment.role) and declared.name_of(assignment.key) == name
+        if assignment.slot and role in ("", assignment.role) and declared.name_of(assignment.key) in names
     ]

@@ -64,6 +64,8 @@ class Setting:
     per_node: bool = False
     """Nodes may differ in it: "1,2" gives 1 to the first node of a role, and 2 to all further ones."""
     modes: Sequence[str] = ()  # the modes of a cluster in which it has an effect, if not in all
+    feature: bool = False
+    """It is the level of a feature: an upgrade keeps it, until the fault finalize raises it to the new default."""
     secret: bool = False  # its value is never shown
     deciding: bool = True  # results list it, and the nodes of one role must agree on it
     meaning: Callable[[str], object] = str.casefold
@@ -93,13 +95,19 @@ class Declarations:
     """The declared settings of one system. Raises ValueError if they contradict each other.
 
     ``version`` is assumed where a plan names none. ``usual_key`` maps the ways to write any key, declared or not, to
-    one of them, for example by lowering its case.
+    one of them, for example by lowering its case. ``narrower_keys`` returns the keys that give a setting to only a part
+    of those whom this key reaches, so that --set replaces their values, too.
     """
 
     def __init__(
-        self, *settings: Setting, version: tuple[int, ...] = (), usual_key: Callable[[str], str] = str
+        self,
+        *settings: Setting,
+        version: tuple[int, ...] = (),
+        usual_key: Callable[[str], str] = str,
+        narrower_keys: Callable[[str], Sequence[str]] = lambda key: (),
     ) -> None:
         self.version, self.usual_key = version, usual_key
+        self.narrower_keys = narrower_keys
         self._settings = settings
         self._by_key: dict[str, Setting] = {}
         self._overriding: dict[str, Setting] = {}

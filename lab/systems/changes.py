@@ -1,6 +1,6 @@
 """The versions and settings that the nodes of a run have over time, if its plan has rolls that change them."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -50,3 +50,14 @@ def later_plans(plan: Plan, changed: Callable[[Plan, Change], Plan]) -> list[Pla
     for _, change in changes_of(plan):
         plans.append(changed(plans[-1], change))
     return plans[1:]
+
+
+def with_features(plan: Plan, levels: Mapping[str, str | None], declared: Declarations) -> Plan:
+    """Return the plan of a cluster with these levels of features. None stands for the default of the plan's version."""
+    tables = setting_tables(plan)
+    for name, level in levels.items():
+        for table, replaced_key in replaced_slots(tables, name, declared):
+            del tables[table][replaced_key]
+        if level is not None:
+            tables["broker"][name] = level
+    return replace(plan, **tables)
