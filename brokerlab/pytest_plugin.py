@@ -33,8 +33,8 @@ NEEDS: Final = {
     "needs_java": (("java",), "runs releases of Apache RocketMQ, or another program in Java"),
 }
 """The markers, each with the abilities that it stands for, in the terms of `lab doctor`."""
-REPORT_LINE: Final = "report: "
 LACKS: Final = "this machine lacks"
+SKIP_REASON: Final = "brokerlab_skip_reason"  # an attribute of a test's report, which pytest-xdist passes on
 IMPORT_ERRORS: Final = ("ImportError", "ModuleNotFoundError", "AttributeError: module")
 _LACKING: Final = "lab.commands.missing_abilities"
 _SETUP_FAILED: Final = 4
@@ -202,6 +202,8 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if call.excinfo is not None and not item.config.getoption("fulltrace"):
         _cut_traceback_at_test(call.excinfo)
     report: pytest.TestReport = yield
+    if call.excinfo is not None and isinstance(call.excinfo.value, _MachineLacks):
+        setattr(report, SKIP_REASON, call.excinfo.value.msg)
     clusters = item.config.stash.get(_CLUSTERS, None)
     if clusters is not None and report.failed:
         clusters.test_failed()
@@ -210,14 +212,9 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
             report.sections += [
                 ("cluster", _without_repeated_loss(story, report.longreprtext)) for story in clusters.stories
             ]
-            pages = (
-                line.removeprefix(REPORT_LINE)
-                for story in clusters.stories
-                for line in story.splitlines()
-                if line.startswith(REPORT_LINE)
-            )
-            item.user_properties += [("brokerlab report", page) for page in pages]  # written to --junit-xml
+            item.user_properties += [("brokerlab report", str(page)) for page in clusters.pages]  # for --junit-xml
         clusters.stories.clear()
+        clusters.pages.clear()
     return report
 
 
@@ -251,9 +248,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
         for clash in clashes():
             terminalreporter.write_line(f"brokerlab: {clash}", yellow=True)
     reasons = Counter(
-        report.longrepr[2].removeprefix("Skipped: ")
-        for report in terminalreporter.stats.get("skipped", ())
-        if isinstance(report.longrepr, tuple) and LACKS in report.longrepr[2]
+        reason for report in terminalreporter.stats.get("skipped", ()) if (reason := getattr(report, SKIP_REASON, None))
     )
     for reason, count in reasons.items():
         terminalreporter.write_line(
@@ -288,7 +283,11 @@ def _lacking(config: pytest.Config, names: tuple[str, ...]) -> str:
     return lacking_by_ability[names]
 
 
+class _MachineLacks(pytest.skip.Exception):  # type: ignore[misc,name-defined]
+    """Skips a test that needs something which this machine lacks."""
+
+
 def _skip_or_fail(config: pytest.Config, lacking: str) -> NoReturn:
     if config.getoption("--brokerlab-no-skip"):
         pytest.fail(f"{LACKS} {lacking}: nothing was tested", pytrace=False)
-    pytest.skip(f"{LACKS} {lacking}")
+    raise _MachineLacks(f"{LACKS} {lacking}")

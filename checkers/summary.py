@@ -27,6 +27,17 @@ class ExitCode(IntEnum):
     NOBODY_READS = BROKEN_PIPE  # its name in earlier releases
 
 
+class RecoveryState:
+    """The values of `state` in a recovery time of the fault table."""
+
+    NONE_VISIBLE: Final = "none visible"
+    RECOVERED: Final = "recovered"
+    AFTER_HEAL: Final = "after heal"
+    NEVER_BACK: Final = "never"
+    NO_DATA: Final = "no data"
+    CENSORED: Final = "censored"  # only in verdicts of earlier releases
+
+
 RECOVERY_VERSION: Final = 3
 """The version of the check recovery-time. Version 1 took weaker answers than SEND_OK for service. Versions 1 and 2 cut
 an outage at the healing and at the next fault (the state `censored`)."""
@@ -188,14 +199,14 @@ def worst_recovery(faults: Iterable[Mapping[str, Any]], column: str = "rto") -> 
     A recovery that was never seen has no upper bound. Nor has one that an earlier release measured only up to the next
     fault, if it is the longest.
     """
-    measured = [row[column] for row in faults if row.get(column) and row[column].get("state") != "no data"]
+    measured = [row[column] for row in faults if row.get(column) and row[column].get("state") != RecoveryState.NO_DATA]
     if not measured:
         return None
     away = [time_away(rto) for rto in measured]
     lower = max(interval[0] for interval in away)
     upper = max((interval[1] for interval in away if interval[1] is not None), default=0.0)
     endless = any(
-        interval[1] is None and (rto["state"] != "censored" or rto.get("with_later_faults"))
+        interval[1] is None and (rto["state"] != RecoveryState.CENSORED or rto.get("with_later_faults"))
         for interval, rto in zip(away, measured, strict=True)
     )
     return lower, None if endless or lower > upper else upper
@@ -204,7 +215,7 @@ def worst_recovery(faults: Iterable[Mapping[str, Any]], column: str = "rto") -> 
 def time_away(rto: Mapping[str, Any]) -> Interval:
     """Return for how long the service was down after a fault, from the fault table of any release."""
     lower, upper = rto.get("with_later_faults") or rto["rto"]
-    if rto.get("state") == "censored" and upper is not None and upper < rto.get("gap", 0):
+    if rto.get("state") == RecoveryState.CENSORED and upper is not None and upper < rto.get("gap", 0):
         return lower, None  # the release measured a later, shorter outage
     return lower, upper
 

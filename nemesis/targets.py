@@ -128,6 +128,22 @@ class TargetError(MissedError):
     """No node fits the word now; the message says why."""
 
 
+class UnknownTargetError(TargetError):
+    """`word` is neither the name of a node nor a word for targets."""
+
+    def __init__(self, word: str) -> None:
+        super().__init__(f"{word} is neither a node nor one of {', '.join(WORDS)}")
+        self.word = word
+
+
+class VacantTargetError(TargetError):
+    """`word` is a word for targets, but none of the nodes in `reports` has that role."""
+
+    def __init__(self, word: str, reports: Sequence[RoleReport]) -> None:
+        super().__init__(f"nobody is {word} now: {_describe(reports)}")
+        self.word = word
+
+
 def needs_leader(word: str) -> bool:
     """Whether the word means a leader, so that no node fits it during an election."""
     last = [part.strip().rpartition("/")[2] for part in word.split("+")]
@@ -179,7 +195,7 @@ def _resolve_part(part: str, roles: Mapping[str, RoleReport], rng: random.Random
             raise TargetError(f"no {'site' if is_data_centre(group) else 'broker group'} is called {group}")
     matching_reports = _by_word(word, reports, rng)
     if not matching_reports:
-        raise TargetError(f"nobody is {part} now: {_describe(reports)}")
+        raise VacantTargetError(part, reports)
     return [report.node for report in matching_reports]
 
 
@@ -210,7 +226,7 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
         if ROLE_WORDS[singular] is Role.MASTER:
             members = [report for report in members if _newest(report, members)]
     else:
-        raise TargetError(f"{word} is neither a node nor one of {', '.join(WORDS)}")
+        raise UnknownTargetError(word)
     return members if word.endswith("s") else rng.sample(members, min(1, len(members)))
 
 

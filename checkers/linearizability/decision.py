@@ -149,6 +149,8 @@ class Decision:
     promise: str = "linearizable"
     """What a valid verdict says about the history: `linearizable`, or the isolation level."""
     _explanation: Explanation | None = None
+    is_vacuous: bool = False
+    """Whether the verdict is valid only because no operation observed the object."""
 
     def __bool__(self) -> bool:
         """Tell whether it is valid: `assert check(…)` must not pass for an object that is merely there."""

@@ -57,4 +57,4 @@ def with_vacuity_note(decision: Decision) -> Decision:
     """Return the decision, with a note if it is valid only because nothing was observed."""
     if decision.validity is not Validity.VALID or observed(decision.operations, decision.model):
         return decision
-    return replace(decision, notes=(*decision.notes, NOTE))
+    return replace(decision, notes=(*decision.notes, NOTE), is_vacuous=True)

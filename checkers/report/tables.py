@@ -132,7 +132,7 @@ def _terms(details: Mapping[str, Any], words: Words) -> Table:
     bad: set[int] = set()
     for row in details.get("terms", ()):
         overlap = overlaps.get((row["group"], row["term"]))
-        if ", " in row["leader"]:
+        if row.get("disputed"):
             bad.add(len(table_rows))
         table_rows.append(
             (row["group"], term_text(row["term"]), row["leader"], _seconds(row["first"]), _seconds(row["last"]),

@@ -11,7 +11,7 @@ from checkers.check_names import name_of
 from checkers.report.escaping import visible_line
 from checkers.report.tables import tables
 from checkers.report.text_tables import column_widths, render_columns
-from checkers.summary import outage_text, time_away
+from checkers.summary import RecoveryState, outage_text, time_away
 from checkers.verdict import Metric, Record, Severity, Validity, Verdict
 from checkers.words import Words
 
@@ -92,13 +92,13 @@ def claims_text(verdict: Verdict) -> str:
 
 def recovery_text(row: Mapping[str, Any] | None) -> str:
     """Return a recovery time of the fault table as text."""
-    if row is None or row.get("state") == "no data":
+    if row is None or row.get("state") == RecoveryState.NO_DATA:
         return "no data"
     away = time_away(row)
     figure = outage_text(away)
-    if row.get("state") == "none visible":
+    if row.get("state") == RecoveryState.NONE_VISIBLE:
         return f"none seen ({figure})" if away[1] else "none seen"
-    if row.get("state") == "never":
+    if row.get("state") == RecoveryState.NEVER_BACK:
         return f"not back ({figure})"
     return f"{figure}, same outage" if row.get("shared_with") or row.get("with_later_faults") else figure
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from lab.audit.finding import Finding, Severity
+from lab.audit.finding import Finding, Severity, joined_places
 from lab.systems.rocketmq.deployment.brokers import STORE_KEYS
 from lab.systems.rocketmq.deployment.cluster import Cluster
 
@@ -23,7 +23,7 @@ def folders_lost_with_containers(cluster: Cluster) -> Iterator[Finding]:
             Severity.LOSS,
             f"{'consumer progress and topics' if has_log else 'all messages'} of {broker.name} are lost with its "
             "container: they lie outside of its volumes",
-            f"{broker.container}, {broker.where(key)}",
+            joined_places((broker.container, broker.place(key))),
             "when the container is replaced, consumers begin anew: some messages come again, or never"
             if has_log
             else "when the container is replaced, by an update for example, this copy is gone",

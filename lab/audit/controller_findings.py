@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from lab.audit.finding import Finding, Severity
 from lab.plans.topology import majority
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, host_of
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, SettingPlace, host_of
 from lab.systems.rocketmq.send_ok import in_sync_copies
 
 
@@ -25,7 +25,7 @@ def appointed(cluster: Cluster) -> Iterator[Finding]:
             configured = member.settings.get("controllerAddr", "").split(";")
             controllers.setdefault(tuple(sorted(filter(None, map(str.strip, configured)))), member)
     for addresses, first_broker in controllers.items():
-        yield from _controllers(addresses, first_broker.where("controllerAddr"))
+        yield from _controllers(addresses, first_broker.place("controllerAddr"))
 
 
 def _promise(name: str, master: Broker, count: int) -> Iterator[Finding]:
@@ -38,7 +38,7 @@ def _promise(name: str, master: Broker, count: int) -> Iterator[Finding]:
             "appointed-without-copy",
             Severity.LOSS,
             f"{name} answers SEND_OK when {copies} of its {count} brokers {'has' if copies == 1 else 'have'} it",
-            master.where("allAckInSyncStateSet"),
+            master.place("allAckInSyncStateSet"),
             "the next master may lack acknowledged messages, and these are then lost",
             "allAckInSyncStateSet=true and minInSyncReplicas=2 in the file of every broker",
             subject=name,
@@ -48,14 +48,14 @@ def _promise(name: str, master: Broker, count: int) -> Iterator[Finding]:
             "one-copy-in-sync",
             Severity.LOSS,
             f"{name} answers SEND_OK from its master alone while no other broker is in sync",
-            master.where("minInSyncReplicas"),
+            master.place("minInSyncReplicas"),
             "if the master's disk is lost then, so are these messages",
             "minInSyncReplicas=2: then it refuses messages until another broker is in sync",
             subject=name,
         )
 
 
-def _controllers(addresses: tuple[str, ...], where: str) -> Iterator[Finding]:
+def _controllers(addresses: tuple[str, ...], where: SettingPlace) -> Iterator[Finding]:
     count = len(addresses)
     advice = "three controllers on three hosts, all of them in controllerAddr of every broker"
     if not count:

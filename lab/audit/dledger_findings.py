@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from lab.audit.finding import Finding, Severity
+from lab.audit.finding import Finding, Severity, joined_places
 from lab.systems.rocketmq.deployment.brokers import ELECTS, dledger_members
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
 from nodes.config.rocketmq_keys import OTHER_SPELLINGS
@@ -37,7 +37,7 @@ def groups_that_do_not_elect(cluster: Cluster) -> Iterator[Finding]:
                 "no-dledger-group",
                 Severity.LOSS,
                 f"{name} is not a DLedger group, but {masters}: {reason}",
-                ", ".join(broker.where(ELECTS) for broker in members),
+                joined_places(broker.place(ELECTS) for broker in members),
                 "no message has a second copy, and nobody takes over"
                 + ("; name servers know only the master that registered last" if len(members) > 1 else ""),
                 f"RocketMQ spells it {', '.join(dict.fromkeys(keys))}, without a second d"
@@ -58,7 +58,7 @@ def members_that_disagree(cluster: Cluster) -> Iterator[Finding]:
                 Severity.LOSS,
                 f"the members of the DLedger group {name} have {len(broker_names)} names: "
                 f"{', '.join(sorted(broker_names))}",
-                ", ".join(broker.where(NAME) for broker in members),
+                joined_places(broker.place(NAME) for broker in members),
                 "followers copy topics and consumer progress from the master of their own name, and find none: after "
                 "an election both are missing",
                 f"brokerName={name} in every file",
@@ -69,7 +69,7 @@ def members_that_disagree(cluster: Cluster) -> Iterator[Finding]:
                 "dledger-groups-differ",
                 Severity.OUTAGE,
                 f"the members of {name} name {len(group_names)} groups: {', '.join(sorted(group_names)) or 'none'}",
-                ", ".join(broker.where("dLegerGroup") for broker in members),
+                joined_places(broker.place("dLegerGroup") for broker in members),
                 "members refuse each other's requests, so they find no majority",
                 "write the same dLegerGroup into every file",
             )
@@ -78,7 +78,7 @@ def members_that_disagree(cluster: Cluster) -> Iterator[Finding]:
                 "peers-differ",
                 Severity.OUTAGE,
                 f"members of {name} name different members",
-                ", ".join(broker.where("dLegerPeers") for broker in members),
+                joined_places(broker.place("dLegerPeers") for broker in members),
                 "they may not agree on a leader, or on two",
                 "write the same dLegerPeers into every file",
             )
@@ -101,7 +101,7 @@ def members_that_do_not_start(cluster: Cluster) -> Iterator[Finding]:
                     "no-member",
                     Severity.OUTAGE,
                     f"a member of {name} does not start: {problem}",
-                    broker.where("dLegerSelfId" if peers else "dLegerPeers"),
+                    broker.place("dLegerSelfId" if peers else "dLegerPeers"),
                     "the group has one member less than it seems",
                     f"one of {', '.join(peers)}" if peers else "dLegerPeers=n0-HOST:40911;n1-HOST:40911;n2-HOST:40911",
                 )
@@ -111,8 +111,8 @@ def members_that_do_not_start(cluster: Cluster) -> Iterator[Finding]:
                     "same-member",
                     Severity.OUTAGE,
                     f"{count} brokers of {name} are its member {own_id}",
-                    ", ".join(
-                        broker.where("dLegerSelfId")
+                    joined_places(
+                        broker.place("dLegerSelfId")
                         for broker in members
                         if broker.settings.get("dLegerSelfId", "") == own_id
                     ),
@@ -132,7 +132,7 @@ def group_sizes(cluster: Cluster) -> Iterator[Finding]:
                 "even-members",
                 Severity.OUTAGE,
                 f"the DLedger group {name} has {count} members",
-                members[0].where("dLegerPeers"),
+                members[0].place("dLegerPeers"),
                 f"it needs {count // 2 + 1} of them, so it survives the loss of {spare or 'none'}: as many as "
                 f"{count - 1} would",
                 f"add one, on a third host or room: {count + 1} survive the loss of {count // 2}",
@@ -142,7 +142,7 @@ def group_sizes(cluster: Cluster) -> Iterator[Finding]:
                 "members-missing",
                 Severity.DOUBT,
                 f"{name} has {count} members, and {len(members)} {'was' if len(members) == 1 else 'were'} seen",
-                members[0].where("dLegerPeers"),
+                members[0].place("dLegerPeers"),
                 "the settings of the others are unknown",
                 "add their files",
             )

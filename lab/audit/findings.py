@@ -20,13 +20,13 @@ from lab.audit.dledger_findings import (
     members_that_do_not_start,
     reason_without_group,
 )
-from lab.audit.finding import Finding, Severity
+from lab.audit.finding import Finding, Severity, is_unset, joined_places
 from lab.audit.host_findings import shared_folders, shared_ports
 from lab.audit.promise_findings import copies_before_send_ok, on_5, weak_promises
 from lab.audit.replication_findings import replicas_that_copy_nothing
 from lab.plans.topology import majority
 from lab.settings.formats.text_files import places_text
-from lab.systems.rocketmq.deployment.cluster import SHARED, SLAVE, Broker, Cluster, NameServer, by_domain
+from lab.systems.rocketmq.deployment.cluster import SHARED, SLAVE, Broker, Cluster, NameServer, SettingPlace, by_domain
 
 WHERE: Final = {"host": "on one host,", "disk": "on one disk,", "line": "behind one link,", "room": "in one room,"}
 GROUP: Final = "\0"
@@ -41,7 +41,7 @@ def findings(cluster: Cluster) -> tuple[Finding, ...]:
     if from_files and (cluster.silent or any(remark.advice for remark in cluster.unread)):
         all_findings = [
             replace(finding, problem=f"{finding.problem}, as far as the files were read")
-            if finding.kind in ABOUT_ABSENCE or finding.where.endswith("is not set")
+            if finding.kind in ABOUT_ABSENCE or is_unset(finding.place)
             else finding
             for finding in all_findings
         ]
@@ -56,15 +56,15 @@ def findings(cluster: Cluster) -> tuple[Finding, ...]:
 def _with_subject(finding: Finding, subject: str, where: str) -> Finding:
     """Return the same finding for another subject, in another place."""
     if not finding.subject:
-        return replace(finding, where=where)
+        return replace(finding, place=where)
     texts = {name: getattr(finding, name).replace(finding.subject, subject) for name in ("problem", "cost", "change")}
-    return replace(finding, **texts, where=where, subject=subject)
+    return replace(finding, **texts, place=where, subject=subject)
 
 
 def _merge_equal(key: Finding, equal: Sequence[Finding]) -> Finding:
     """Merge equal findings about several groups, or in several lines."""
     if len(equal) == 1:
-        return replace(equal[0], where=places_text([equal[0].where], limit=None))
+        return replace(equal[0], place=places_text([equal[0].where], limit=None))
     subjects = [*dict.fromkeys(finding.subject for finding in equal)]
     subject = f"each of {', '.join(subjects)}" if len(subjects) > 1 else subjects[0]
     return _with_subject(key, subject, places_text(finding.where for finding in equal))
@@ -85,7 +85,9 @@ def _repeated_broker_ids(cluster: Cluster) -> Iterator[Finding]:
                 continue
             master = broker_id == 0
             kind = "masters" if master else "slaves"
-            places = [broker.where("brokerId" if "brokerId" in broker.lines else "brokerName") for broker in brokers]
+            places: list[SettingPlace | str] = [
+                broker.place("brokerId" if "brokerId" in broker.lines else "brokerName") for broker in brokers
+            ]
             one_file = len({*places}) < len(places)
             if one_file:
                 places += [broker.container for broker in brokers]
@@ -95,7 +97,7 @@ def _repeated_broker_ids(cluster: Cluster) -> Iterator[Finding]:
                 f"{len(brokers)} processes start with one file, and are {len(brokers)} {kind} of {name}"
                 if one_file
                 else f"{len(brokers)} {kind} of {name} have brokerId {broker_id}",
-                ", ".join(dict.fromkeys(places)),
+                joined_places(places),
                 "name servers know only the one that registered last: messages on the other are not found, or lost"
                 if master
                 else "name servers know one of them at a time",
@@ -116,7 +118,7 @@ def _slaves_without_id(cluster: Cluster) -> Iterator[Finding]:
                     "slave-without-id",
                     Severity.LOSS,
                     f"a slave of {name} does not start: {problem}",
-                    broker.where("brokerId"),
+                    broker.place("brokerId"),
                     "the master has one copy less than it seems, or is alone",
                     "brokerId=1, or another number that no other slave of the group has",
                     subject=name,
@@ -130,7 +132,7 @@ def _groups_without_master(cluster: Cluster) -> Iterator[Finding]:
                 "no-master",
                 Severity.OUTAGE,
                 f"{name} has no master, only {'a slave' if len(members) == 1 else 'slaves'}",
-                members[0].where("brokerRole"),
+                members[0].place("brokerRole"),
                 "it takes no messages; or the files of its master are missing in this audit",
                 "start the master, or add its file",
                 subject=name,
@@ -147,7 +149,7 @@ def _masters_without_slave(cluster: Cluster) -> Iterator[Finding]:
                 "master-alone",
                 Severity.LOSS,
                 f"{name} has no slave",
-                broker.where("brokerName"),
+                broker.place("brokerName"),
                 "if its disk is lost, so are its messages; until it is back its queues stand still",
                 "add a broker on another host: the same brokerName and controllerAddr"
                 if broker.appointed
@@ -161,7 +163,7 @@ def _masters_without_slave(cluster: Cluster) -> Iterator[Finding]:
                     "sync-without-slave",
                     Severity.OUTAGE,
                     f"{name} is SYNC_MASTER without a slave",
-                    broker.where("brokerRole"),
+                    broker.place("brokerRole"),
                     f"it answers every send with {'SLAVE_NOT_AVAILABLE' if broker.is_4 else 'FLUSH_SLAVE_TIMEOUT'}, "
                     "never with SEND_OK",
                     "add a slave, or say brokerRole=ASYNC_MASTER",
@@ -226,7 +228,7 @@ def _slaves_that_refuse_reads(cluster: Cluster) -> Iterator[Finding]:
                 "slave-refuses-reads",
                 Severity.OUTAGE,
                 f"{name} has no slave that serves consumers{on_5(slaves[0])}",
-                slaves[0].where("slaveReadEnable"),
+                slaves[0].place("slaveReadEnable"),
                 "while the master is away consumers get nothing, though the slave has the messages",
                 "slaveReadEnable=true on slaves",
                 subject=name,

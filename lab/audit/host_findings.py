@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import combinations
 from typing import Final
 
-from lab.audit.finding import Finding, Severity
+from lab.audit.finding import Finding, Severity, joined_places
 from lab.systems.rocketmq.deployment.brokers import STORE_KEYS, dledger_members
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, by_domain
 
@@ -49,7 +49,7 @@ def shared_ports(cluster: Cluster) -> Iterator[Finding]:
                         "port-of-a-name-server",
                         Severity.OUTAGE,
                         f"{broker.name} and a name server want port {port} of {host}",
-                        broker.where("listenPort"),
+                        broker.place("listenPort"),
                         f"the broker uses it {what}; the one that starts second does not start",
                         "another listenPort",
                     )
@@ -63,7 +63,7 @@ def _same_address(first: Broker, second: Broker) -> Iterator[Finding]:
             "one-address",
             Severity.LOSS if first.group == second.group else Severity.OUTAGE,
             f"{first.name} and {second.name} announce one address, {first.address}",
-            f"{first.where('listenPort')}, {second.where('listenPort')}",
+            joined_places((first.place("listenPort"), second.place("listenPort"))),
             "clients and slaves reach only one of them",
             "another listenPort for each, published under the same number",
         )
@@ -76,7 +76,7 @@ def _port_finding(host: str, port: int, first: Broker, second: Broker) -> Findin
         "one-port",
         Severity.LOSS if first.group == second.group else Severity.OUTAGE,
         f"{second.name} and {first.name} cannot run together: both want port {port} of {host}",
-        f"{first.where('listenPort')}, {second.where('listenPort')}",
+        joined_places((first.place("listenPort"), second.place("listenPort"))),
         f"{uses[0]}, {uses[1]}; the one that starts second does not start" + ("" if same_address else CONTAINERS),
         f"listenPorts that are {APART} or more apart",
     )
@@ -94,7 +94,7 @@ def shared_folders(cluster: Cluster) -> Iterator[Finding]:
                     Severity.LOSS if first.container else Severity.DOUBT,
                     f"{first.name} and {second.name} keep their messages in one folder of {host}, "
                     f"{folder_of(first, key)}",
-                    f"{first.where(key)}, {second.where(key)}",
+                    joined_places((first.place(key), second.place(key))),
                     (
                         "the one that starts second does not start"
                         if key == STORE_KEYS[0]

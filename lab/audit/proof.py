@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.safe_files import read_regular, replace_file
+from checkers.summary import RecoveryState
 from lab.audit.failure_domains import FailureDomain, file_name, plan_tables_of
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell, worst_run
@@ -129,7 +130,7 @@ def with_queue_counts(outcome: Outcome) -> Outcome:
     )
     scopes = details.get("recoveries", ())
     queues = [scope for scope in scopes if scope["fault"] == FAULT and scope["scope"].count("/") >= 2]
-    affected = [scope for scope in queues if scope["state"] not in ("none visible", "no data")]
+    affected = [scope for scope in queues if scope["state"] not in (RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)]
     noticed = next((fault.get("noticed") for fault in verdict["faults"] if fault["id"] == FAULT), None)
     return replace(outcome, examined={"affected": len(affected), "queues": len(queues), "noticed": noticed})
 
@@ -168,13 +169,13 @@ def _noticed_text(row: dict[str, Any] | None) -> str:
 
 def outage_of(recovery: dict[str, Any]) -> tuple[str, float | None]:
     """Return how long sends to the worst queue failed, as text and in seconds."""
-    state = recovery.get("state", "no data")
-    if state in ("none visible", "no data"):
+    state = recovery.get("state", RecoveryState.NO_DATA)
+    if state in (RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA):
         return "not at all", 0.0
     lower, upper = recovery["rto"]
-    if state == "recovered" and upper is not None:
+    if state == RecoveryState.RECOVERED and upper is not None:
         return ("a moment" if upper < MOMENT_S else f"{lower:.1f}–{upper:.1f} s"), upper
-    return "longer than it was gone" if state == "never" else "until it is back", None
+    return "longer than it was gone" if state == RecoveryState.NEVER_BACK else "until it is back", None
 
 
 def remedy_for(domain: FailureDomain, *, lost: bool, stays: bool) -> str:

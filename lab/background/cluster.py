@@ -155,6 +155,7 @@ class Cluster:
         self._findings_reported = 0
         self._loss_text = ""  # the explanation of lost messages
         self._judgement: list[str] = []  # cause, advice and the place of the report; empty until that is written
+        self.report: Path | None = None  # the page about what the programs reported, once it is written
         self._sent: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
 
     # --- for tests
@@ -548,6 +549,7 @@ class Cluster:
         if isinstance(result, str):
             self._judgement = [f"no report: {result}"]
             return
+        self.report = self._folder.report
         shown_elsewhere = (SentenceKind.RESULT, SentenceKind.CAVEAT)
         causes = [one.text for one in result.sentences if has_loss and one.kind not in shown_elsewhere]
         advice = [f"try: {command}" for command in result.advice]

@@ -68,6 +68,7 @@ class ClusterPool:
         self._lent: list[Cluster] = []
         self._losses: list[Lost] = []
         self.stories: list[str] = []
+        self.pages: list[Path] = []  # the HTML reports of the clusters in `stories`
         """The reports of clusters whose test has failed, until the pytest plugin takes them."""
 
     def cluster(
@@ -100,7 +101,12 @@ class ClusterPool:
         a fixture."""
         for cluster in self._lent:
             cluster.failed = True
-            self.stories.append(cluster.story())
+            self._collect_report(cluster)
+
+    def _collect_report(self, cluster: Cluster) -> None:
+        self.stories.append(cluster.story())
+        if cluster.report is not None:
+            self.pages.append(cluster.report)
 
     def refuse_unnoticed(self) -> None:
         """Raise ProgramError if a program failed in a cluster that a fixture keeps open, and the test has not asked how
@@ -154,7 +160,7 @@ class ClusterPool:
             self._losses += cluster.losses
             cluster.losses.clear()
             if cluster.failed:
-                self.stories.append(cluster.story())
+                self._collect_report(cluster)
                 cluster.close()
             else:
                 cluster.end_programs()

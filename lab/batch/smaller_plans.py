@@ -249,14 +249,7 @@ def render_step(step: FaultStep) -> str:
 def render_size(plan: Plan) -> str:
     """Return the numbers of nodes and clients in one line."""
     load, cluster = plan.load, plan.cluster
-    return ", ".join(
-        many(count, word)
-        for count, word in (
-            (sum(cluster.nodes), "broker"),
-            (len(topology_of(plan).namesrvs), "name server"),
-            (load.clients, "producer"),
-            (load.consumers, "consumer"),
-            (load.hosts, "client host"),
-        )
-        if count or word != "name server"
-    )
+    name_servers = len(topology_of(plan).namesrvs)
+    servers = [many(sum(cluster.nodes), "broker"), *([many(name_servers, "name server")] if name_servers else [])]
+    clients = [many(load.clients, "producer"), many(load.consumers, "consumer"), many(load.hosts, "client host")]
+    return ", ".join([*servers, *clients])

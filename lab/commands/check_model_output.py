@@ -16,7 +16,7 @@ from checkers.api import (
     Operation,
     witness_operations,
 )
-from checkers.linearizability import picture, vacuous
+from checkers.linearizability import picture
 from checkers.linearizability.decision import InterpretationVerdict
 from checkers.linearizability.sentences import value_text
 from checkers.summary import Summary
@@ -107,7 +107,7 @@ def _verdict_text(decision: Decision) -> str:
     """Render the verdict, with the kind of anomaly if there is one."""
     verdict = decision.verdict
     promise_text = {"valid": decision.promise, "invalid": f"not {decision.promise}", "unknown": "not decided"}[verdict]
-    head = f"{promise_text} as {decision.model}{', but vacuous' if vacuous.NOTE in decision.notes else ''}"
+    head = f"{promise_text} as {decision.model}{', but vacuous' if decision.is_vacuous else ''}"
     witness = decision.witness if verdict == "invalid" else None
     return head if witness is None or witness.anomaly in f"{verdict}: {head}" else f"{head}: {witness.anomaly}"
 

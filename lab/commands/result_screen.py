@@ -18,7 +18,7 @@ from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.report.escaping import visible
 from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, own_nodes_text, render_check, render_text
-from checkers.summary import Summary, outage_text, time_away
+from checkers.summary import RecoveryState, Summary, outage_text, time_away
 from checkers.verdict import Validity, Verdict
 from lab.recording.rundir import RunDir
 from lab.run.judging import summary_of
@@ -213,13 +213,13 @@ def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str]) ->
 
 def _recovery_text(rto: Mapping[str, Any] | None) -> tuple[str, float]:
     """Return how long the service was down, as text and in seconds for sorting."""
-    if rto is None or rto.get("state") == "no data":
+    if rto is None or rto.get("state") == RecoveryState.NO_DATA:
         return "–", 0.0
     low, high = time_away(rto)
     figure = outage_text((low, high), digits=1)
-    if rto["state"] == "none visible" and high is not None and high < NOTICEABLE_S:
+    if rto["state"] == RecoveryState.NONE_VISIBLE and high is not None and high < NOTICEABLE_S:
         return "no", 0.0
-    if rto["state"] == "never":
+    if rto["state"] == RecoveryState.NEVER_BACK:
         return f"{figure}, not back", float("inf")
     return f"{figure}, same outage" if rto.get("shared_with") else figure, low if high is None else high
 

@@ -26,6 +26,7 @@ from lab.plans.other_system import for_system
 from lab.plans.plan import Plan
 from lab.plans.planfile import nearest, plan_tables, stands_for_default_plan
 from lab.plans.shipped_plans import find_plan
+from lab.plans.synonyms import did_you_mean, meant_word
 from lab.plans.toml_reader import read_source
 from lab.recording.merge import merge_again
 from lab.recording.rundir import RunDir
@@ -223,8 +224,8 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
         raise PlanError(f"unknown checker {check!r}{nearest(check, known_words(), ', '.join(NAMES.values()))}")
     name = run or "latest"
     path = Path(RunPath().convert(name, None, None))
-    if not path.exists() and check is None and "did you mean" in (suggestion := nearest(name, known_words(), "")):
-        raise PlanError(f"no run and no check is called {name}{suggestion}")
+    if not path.exists() and check is None and (meant := meant_word(name, known_words())):
+        raise PlanError(f"no run and no check is called {name}{did_you_mean(meant)}")
     return (path if path.exists() else require_run(name, RUNS).path), check
 
 

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from lab.plans.duration import Duration
+from lab.plans.duration import Duration, DurationError
 from lab.plans.mistakes import Mistake, refusal
 from lab.plans.plan_keys import takes
 from lab.plans.synonyms import nearest
@@ -161,8 +161,8 @@ def _struct(kind: type[Struct], table: Any, place: tuple[str, ...], mistakes: li
             good[key] = msgspec.convert(value, annotation, dec_hook=_decode, strict=True)
         except msgspec.ValidationError as error:
             expected = takes(msgspec.inspect.type_info(annotation))
-            reason = str(error).partition(" - at ")[0]
-            mistake_text = reason if "length of time" in reason else f"{value!r}: {expected} is expected here"
+            is_duration = isinstance(error.__cause__, DurationError)
+            mistake_text = str(error.__cause__) if is_duration else f"{value!r}: {expected} is expected here"
             mistakes.append(Mistake(f"{'.'.join(at)}: {mistake_text}", at))
     return kind(**good)
 

@@ -12,7 +12,7 @@ from nemesis.catalogue import FaultSpec, effects_of, without_pattern
 from nemesis.effects import Effect
 from nemesis.fault import FaultError
 from nemesis.reach import check_reach
-from nemesis.targets import MOMENT_WORDS, THAT_NODE
+from nemesis.targets import MOMENT_WORDS, THAT_NODE, UnknownTargetError, VacantTargetError
 from nemesis.world import Part, Role, RoleReport
 
 DRAWS: Final = 256
@@ -33,24 +33,30 @@ def why_unreachable(spec: FaultSpec, plan: Plan, topology: Topology) -> str:
         return ""
     texts = [*(step.kind for step in plan.fault), *plan.nemesis.faults]
     members_change = sum(effects_of(text).has(*MEMBER_EFFECTS) for text in texts) > spec.effects.has(*MEMBER_EFFECTS)
-    rng, reasons, clients = random.Random(0), [], client_reports(plan, topology)
+    rng, errors, clients = random.Random(0), [], client_reports(plan, topology)
     for _ in range(DRAWS):
         roles = _drawn_roles(topology, clients, rng, members_change=members_change)
         try:
             check_reach(spec.fault(), topology.hosts, roles, rng, all_have_stores=disk_of(plan) != "folder")
         except FaultError as error:
-            reasons.append(str(error))
+            errors.append(error)
         else:
             return ""
     if re.search(rf"{NAMESRV}/(leader|master|follower|slave)", spec.asked) and not topology.has_controllers:
         return f"name servers have no leader, except in mode controller; write {NAMESRV}, {NAMESRV}s or a name"
-    name = reasons[0].partition(" is neither a node ")[0]
-    if name in groups:
+    return _refusal_text(errors[0], topology)
+
+
+def _refusal_text(error: FaultError, topology: Topology) -> str:
+    """Return why a fault found no target, as it holds for the whole run and not for one drawn set of roles."""
+    if isinstance(error, VacantTargetError):
+        return f"nobody is {error.word} in this cluster"
+    name = error.word if isinstance(error, UnknownTargetError) else None
+    if any(group.name == name for group in topology.groups):
         return f"{name} is a group; name nodes of it, as in {name}/leader or {name}/brokers"
     if name in topology.hosts:
         return f"{name} is no part of the cluster at any time of this plan"
-    nobody, _, others = reasons[0].partition(" now: ")
-    return f"{nobody} in this cluster" if others else nobody
+    return str(error)
 
 
 def _drawn_roles(

@@ -18,6 +18,10 @@ _NUMBER: Final = r"[0-9]{1,20}(?:\.[0-9]{1,20})?"
 _PART: Final = re.compile(rf"({_NUMBER})\s*([^\W\d]+)\s*")
 
 
+class DurationError(ValueError):
+    """A value is not a length of time; the message says how to write one."""
+
+
 @final
 class Duration:
     """A duration in whole nanoseconds. A number without a unit means seconds."""
@@ -33,13 +37,13 @@ class Duration:
         if isinstance(value, Duration):
             return value
         if isinstance(value, bool):
-            raise ValueError(f"{value!r} is not a length of time; write for example 30s or 250ms")
+            raise DurationError(f"{value!r} is not a length of time; write for example 30s or 250ms")
         text = str(value).strip().lower() if isinstance(value, int | float | str) else ""
         text += "s" if re.fullmatch(_NUMBER, text) else ""
         parts = _PART.findall(text)
         sizes = [_SPELLINGS.get(unit, 0) for _, unit in parts]
         if not parts or _PART.sub("", text) or 0 in sizes or sizes != sorted(set(sizes), reverse=True):
-            raise ValueError(f"{value!r} is not a length of time; write for example 30s, 250ms or 2m")
+            raise DurationError(f"{value!r} is not a length of time; write for example 30s, 250ms or 2m")
         return cls(sum(round(float(number) * size) for (number, _), size in zip(parts, sizes, strict=True)))
 
     def remark_on(self, given: object) -> str:

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
-from lab.plans.duration import Duration
+from lab.plans.duration import Duration, DurationError
 from lab.plans.mistakes import Mistake, Place
 from lab.plans.plan import (
     CONTROLLER,
@@ -22,9 +22,9 @@ from lab.plans.plan import (
     Load,
     Plan,
 )
-from lab.plans.plan_keys import plan_keys, property_table, takes
+from lab.plans.plan_keys import plan_keys, property_table, takes, value_types
 from lab.plans.spellings import as_meant
-from lab.plans.synonyms import OTHER_WORDS, nearest
+from lab.plans.synonyms import OTHER_WORDS, did_you_mean, meant_word, nearest
 from nemesis.suggest import synonym
 
 UNREADABLE: Final = object()
@@ -150,7 +150,7 @@ def _read_value(kind: Any, value: Any, place: Place, mistakes: list[Mistake]) ->
         try:
             return msgspec.convert(value, kind, dec_hook=_decode, strict=True)
         except msgspec.ValidationError as error:
-            mistakes.append(Mistake(f"{place_text(place)}{_wrong_value_text(kind, value, str(error))}", place))
+            mistakes.append(Mistake(f"{place_text(place)}{_wrong_value_text(kind, value, error)}", place))
             return UNREADABLE
     mistakes.append(
         Mistake(f"{place_text(place)} = {_value_text(value)}: {_expected_text(kind)} is expected here", place)
@@ -158,12 +158,14 @@ def _read_value(kind: Any, value: Any, place: Place, mistakes: list[Mistake]) ->
     return UNREADABLE
 
 
-def _wrong_value_text(kind: Any, value: Any, refusal: str) -> str:
-    if "length of time" in refusal:
-        return f": {refusal.partition(' - at ')[0]}"
+def _wrong_value_text(kind: Any, value: Any, refusal: msgspec.ValidationError) -> str:
+    if isinstance(refusal.__cause__, DurationError):
+        return f": {refusal.__cause__}"
     expected = _expected_text(kind)
-    number = "number" in expected and isinstance(value, str) and value.replace(".", "", 1).isdecimal()
-    truth = expected == "true or false" and str(value).lower() in ("true", "false", "yes", "no")
+    types = value_types(msgspec.inspect.type_info(kind))
+    takes_numbers = msgspec.inspect.IntType in types or msgspec.inspect.FloatType in types
+    number = takes_numbers and isinstance(value, str) and value.replace(".", "", 1).isdecimal()
+    truth = msgspec.inspect.BoolType in types and str(value).lower() in ("true", "false", "yes", "no")
     return f" = {_value_text(value)}: {expected} is expected here{', without quotes' if number or truth else ''}"
 
 
@@ -184,13 +186,13 @@ def _unknown_key(key: str, value: Any, fields: list[str], place: Place) -> Mista
     tables_with_key = [plan_key.table for plan_key in plan_keys() if plan_key.name == key]
     other_table = tables_with_key[0] if tables_with_key else property_table(key)
     if meant := synonym(key, fields, OTHER_WORDS):
-        hint, meant_place = f"; did you mean {meant!r}?", (*place, meant)
+        hint, meant_place = did_you_mean(meant), (*place, meant)
     elif other_table is not None and other_table != table and not isinstance(value, Mapping | list):
         destination = f"into [{other_table}]" if other_table else "at the top of the file, above all tables"
         hint, meant_place = f"; it belongs {destination}", (other_table, key) if other_table else (key,)
     else:
         hint = nearest(key, fields)
-        meant_place = (*place, hint.split("'")[1]) if "did you mean" in hint else (*place, key)
+        meant_place = (*place, meant_word(key, fields) or key)
     return Mistake(f"unknown key {key!r}{where}{hint}", (*place, key), meant=meant_place)
 
 

@@ -38,6 +38,7 @@ class Key:
     least: Duration | None = None
     most: Duration | None = None
     without: str = ""  # what applies if the key is left out, if that depends on more than the default
+    is_duration: bool = False
 
     @property
     def path(self) -> str:
@@ -67,9 +68,19 @@ def _keys(table: str, struct: Any) -> Iterator[Key]:
             continue
         schema, extra = field.type.extra_json_schema, dict(field.type.extra)
         default = field.default if field.default_factory is NODEFAULT else field.default_factory()
+        extra["is_duration"] = inspect.CustomType in value_types(field.type)
         yield Key(
             table, field.encode_name, takes(field.type), schema["description"], schema["examples"][0], default, **extra
         )
+
+
+def value_types(kind: Any) -> set[type]:
+    """Return msgspec's classes for the values that a type takes, such as `IntType`; of a union, for each member."""
+    if isinstance(kind, inspect.Metadata):
+        return value_types(kind.type)
+    if isinstance(kind, inspect.UnionType):
+        return {value_type for member in kind.types for value_type in value_types(member)}
+    return {type(kind)}
 
 
 def takes(kind: Any) -> str:
@@ -93,7 +104,7 @@ def takes(kind: Any) -> str:
         most = None if kind.le is None or kind.le >= 2**53 else kind.le
         return f"{number} from {kind.ge} {f'to {most}' if most is not None else 'on'}"
     if isinstance(kind, inspect.VarTupleType):
-        return f"a list of {'strings in quotes' if takes(kind.item_type) == BARE[inspect.StrType] else 'whole numbers'}"
+        return f"a list of {'strings in quotes' if inspect.StrType in value_types(kind.item_type) else 'whole numbers'}"
     if isinstance(kind, inspect.DictType):
         return "a table"
     return BARE[type(kind)]

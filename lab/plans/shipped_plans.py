@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.errors import PlanError
-from lab.plans.planfile import nearest
+from lab.plans.synonyms import did_you_mean, meant_word
 from lab.plans.system_names import ENTRIES, OWN_NODES
 
 SHIPPED: Final = (Path(__file__).parent / "library").resolve()
@@ -87,8 +87,8 @@ def _name(path: Path) -> str:
 
 
 def _near(name: Path) -> str:
-    hint = nearest(_name(name), shipped_plans())
-    return hint if "did you mean" in hint else "; `lab new --list` names the plans that ship with the lab"
+    meant = meant_word(_name(name), shipped_plans())
+    return did_you_mean(meant) if meant else "; `lab new --list` names the plans that ship with the lab"
 
 
 def _tables(path: Path) -> Mapping[str, Any]:

@@ -30,6 +30,16 @@ OTHER_WORDS: Final[Synonyms] = {
 """Names that other tools use, with the keys and values of a plan that they mean."""
 
 
+def meant_word(word: str, known: Iterable[str]) -> str | None:
+    """Return the known word that was probably meant; None if none is similar."""
+    return suggestion(word, known, OTHER_WORDS)
+
+
+def did_you_mean(meant: str | None) -> str:
+    """Return the end of an error message that suggests a word; empty for None."""
+    return f"; did you mean {meant!r}?" if meant else ""
+
+
 def nearest(
     word: str,
     known: Iterable[str],
@@ -42,4 +52,4 @@ def nearest(
     ``summary`` replaces a list that is too long."""
     names = sorted(known)
     meant = suggestion(word, names, synonyms, grave)
-    return f"; did you mean {meant!r}?" if meant else f"; known: {summary or ', '.join(names)}"
+    return did_you_mean(meant) if meant else f"; known: {summary or ', '.join(names)}"

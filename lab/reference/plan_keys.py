@@ -47,7 +47,7 @@ def tables() -> Iterator[Table]:
 def _key_row(key: Key) -> tuple[str, ...]:
     if key.words:
         takes = codes(word for word in key.words if word)
-    elif "length of time" in key.takes:
+    elif key.is_duration:
         takes = f"time{f', from {key.least.words}' if key.least else ''}{f' to {key.most.words}' if key.most else ''}"
     else:
         takes = key.takes.removeprefix("a ").removeprefix("whole ").replace(" in quotes", "")

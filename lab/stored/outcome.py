@@ -11,7 +11,7 @@ from checkers.check_names import name_of
 from checkers.history import older_verdicts
 from checkers.report.escaping import markdown_cell
 from checkers.safe_files import read_regular
-from checkers.summary import RECOVERY_VERSION, Interval, Summary, worst_recovery
+from checkers.summary import RECOVERY_VERSION, Interval, RecoveryState, Summary, worst_recovery
 
 SURVIVAL: Final = "C1"
 RECOVERY: Final = "C14"
@@ -140,7 +140,7 @@ def read_outcome(path: Path) -> Outcome:
     outcome = decode_outcome(text)
     too_short = outcome.outdated and (
         (outcome.check(RECOVERY).version == 1 and outcome.check(SURVIVAL).counts.get("weaker status"))
-        or any(fault.rto and fault.rto.get("state") == "censored" for fault in outcome.faults)
+        or any(fault.rto and fault.rto.get("state") == RecoveryState.CENSORED for fault in outcome.faults)
     )
     return replace(outcome, rto_s=(outcome.rto_s[0], None)) if too_short and outcome.rto_s else outcome
 

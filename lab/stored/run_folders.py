@@ -99,12 +99,9 @@ def require_run(name: str, runs: Path) -> RunDir:
         raise PlanError(f"there are no runs in {runs}; `lab run demo` creates one")
     if name == PREVIOUS:
         raise PlanError(f"there is only one run in {runs}")
-    from lab.plans.synonyms import nearest  # a slow import, needed only for this error
+    from lab.plans.synonyms import did_you_mean, meant_word  # a slow import, needed only for this error
 
-    suggestion = nearest(name, names, "")
-    raise PlanError(
-        f"no run is called {name}{suggestion if 'did you mean' in suggestion else ''}; `lab runs` lists them"
-    )
+    raise PlanError(f"no run is called {name}{did_you_mean(meant_word(name, names))}; `lab runs` lists them")
 
 
 def _run_folder(runs: Path, path: Path) -> RunFolder:

@@ -125,7 +125,7 @@ def _unescape(text: str, number: int) -> str:
         if mark == "u":
             digits = text[pos : pos + 4]
             if not re.fullmatch(r"[0-9a-fA-F]{4}", digits):
-                raise ValueError(f"line {number}: \\u wants four hexadecimal digits, not {digits!r}")
+                raise ValueError(f"line {number}: \\u wants four hexadecimal digits")  # no quote: it may be a password
             out.append(chr(int(digits, 16)))
             pos += 4
         else:

@@ -80,6 +80,7 @@ def test_a_comparison_says_what_was_lost(pytester):
 class StandIn:
     """A cluster that only tells its story."""
 
+    report = Path("report.html")
     failed = False
 
     def __init__(self, plan, topics, out):
@@ -126,8 +127,9 @@ def test_a_cluster_of_a_fixture_tells_its_story_when_a_test_fails(pytester, monk
             assert not cluster.topics
         """
     )
-    found = pytester.runpytest_inprocess()
+    found = pytester.runpytest_inprocess("--junit-xml=junit.xml")
     found.assert_outcomes(passed=1, failed=1)
+    assert (pytester.path / "junit.xml").read_text().count('name="brokerlab report" value="report.html"') == 1
     assert str(found.stdout).count("f1 kill:leader, while orders were sent") == 1
 
 

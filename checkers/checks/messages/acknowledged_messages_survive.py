@@ -131,6 +131,7 @@ def status_table(facts: Facts) -> list[dict[str, object]]:
                 {
                     "status": word,
                     "promise": "must survive" if promise else "must not appear" if kind == FAIL else "nothing",
+                    "promised": promise,
                     "sent": int(np.count_nonzero(mine)),
                     "kept": int(np.count_nonzero(mine & ~lost & ~undecided & (seen | (kind == OK)))),
                     "lost": int(np.count_nonzero(mine & lost)) if kind == OK else 0,

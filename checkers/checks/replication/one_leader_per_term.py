@@ -78,6 +78,7 @@ def _row(term: Term) -> dict[str, Any]:
         "group": term.group,
         "term": term.number,
         "leader": ", ".join(term.leaders),
+        **({"disputed": True} if len(term.leaders) > 1 else {}),
         "first": None if term.first is None else round(term.first / 1e9, 3),
         "last": None if term.last is None else round(term.last / 1e9, 3),
         "acknowledged": term.acks,

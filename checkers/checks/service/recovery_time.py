@@ -47,19 +47,13 @@ from checkers.facts.send_answers import (
 )
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import HANDLE, INFO, NEVER, OK, POLL, READ, Int, Mask
-from checkers.summary import RECOVERY_VERSION, Interval, outage_text
+from checkers.summary import RECOVERY_VERSION, Interval, RecoveryState, outage_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = "C14"
 TITLE: Final = "time to recover"
 
 ALL_SENDS: Final = "send"
-
-NONE_VISIBLE: Final = "none visible"
-RECOVERED: Final = "recovered"
-AFTER_HEAL: Final = "after heal"
-NEVER_BACK: Final = "never"
-NO_DATA: Final = "no data"
 
 NOTABLE_WAIT_S: Final = 3.0
 NOTABLE_WAIT_SHARE: Final = 0.25
@@ -100,7 +94,7 @@ class Recovery:
     @property
     def has_outage(self) -> bool:
         """Tell whether an operation failed or waited."""
-        return self.state not in (NONE_VISIBLE, NO_DATA)
+        return self.state not in (RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)
 
     @property
     def interval(self) -> Interval:
@@ -123,7 +117,7 @@ class Recovery:
             "refused": self.answers[0],
             "weaker": self.answers[1],
             "unanswered": self.answers[2],
-            "after_heal": _plain(after_heal) if self.state == AFTER_HEAL else None,
+            "after_heal": _plain(after_heal) if self.state == RecoveryState.AFTER_HEAL else None,
             "with_later_faults": list(self.interval) if self.has_later_faults else None,
             "cut_short": self.cut_short,
             "since": round(max(0, self.possible[0] - window.inject_begin) / 1e9, 3) if self.has_outage else 0.0,
@@ -232,7 +226,9 @@ def recoveries(
         gap = _longest_gap(scope, period, last_send)
         whole_gap = _longest_gap(scope, replace(period, begin=scope.success_before(period.begin)), last_send)
         nothing = (period.begin, period.begin)
-        row = Recovery(window, scope.name, NONE_VISIBLE, nothing, whole_gap, gap, (refused, weaker, unanswered))
+        row = Recovery(
+            window, scope.name, RecoveryState.NONE_VISIBLE, nothing, whole_gap, gap, (refused, weaker, unanswered)
+        )
         own, older_end = outages_of(period, found), 0
         if standstills is not None:
             older_end = max((one.possible[1] for one in own if standstills.began_before(one, window)), default=0)
@@ -241,9 +237,11 @@ def recoveries(
             gap = _longest_gap(scope, replace(period, begin=min(older_end, last_send)), last_send) if older_end else gap
             row = _with_outages(replace(row, gap=gap), own, next_fault, load[1])
         elif older_end:
-            row = replace(row, state=NO_DATA, possible=(period.begin, older_end), gap=nothing, began_before=True)
+            row = replace(
+                row, state=RecoveryState.NO_DATA, possible=(period.begin, older_end), gap=nothing, began_before=True
+            )
         elif last_begin < period.begin:
-            row = replace(row, state=NO_DATA, possible=(period.begin, int(NEVER)))
+            row = replace(row, state=RecoveryState.NO_DATA, possible=(period.begin, int(NEVER)))
         result.append(row)
     return result
 
@@ -269,7 +267,11 @@ def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_en
     gaps = [row.gap] if row.scope in (ALL_SENDS, DELIVERY) else []
     return replace(
         row,
-        state=NEVER_BACK if back == NEVER else AFTER_HEAL if outlasts else RECOVERED,
+        state=RecoveryState.NEVER_BACK
+        if back == NEVER
+        else RecoveryState.AFTER_HEAL
+        if outlasts
+        else RecoveryState.RECOVERED,
         certain=max((outage.certain for outage in own), key=_seconds),
         possible=max([longest.possible, *gaps], key=_seconds),
         has_later_faults=longest.possible[0] < next_fault < back,
@@ -284,7 +286,7 @@ def service_recovery(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> Recove
     measured = (
         [row for row in candidates if row.has_outage]
         or [row for row in candidates if row.began_before]
-        or [row for row in candidates if row.state != NO_DATA]
+        or [row for row in candidates if row.state != RecoveryState.NO_DATA]
         or candidates
     )
     if not measured:

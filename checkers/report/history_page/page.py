@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.api import Decision, History, HistoryLike, ModelLike, check, loaded_history
-from checkers.linearizability import vacuous
 from checkers.linearizability.formats.fields import Fields
 from checkers.linearizability.garbage_collection import garbage_collection_paused
 from checkers.report.assets import history_assets, pack_data, templates
@@ -94,7 +93,7 @@ def _verdict_text(decision: Decision) -> str:
 def _headline(decision: Decision) -> str:
     if decision.verdict == "unknown":
         return "the file can be read in several ways" if decision.readings else "not decided"
-    return decision.promise + (", but nothing was observed" if vacuous.NOTE in decision.notes else "")
+    return decision.promise + (", but nothing was observed" if decision.is_vacuous else "")
 
 
 def _sentence(checked: CheckedHistory, viewer: ViewerData) -> str:

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from checkers.report.terminal import loss_text, recovery_text
 from checkers.report.text_tables import render_markdown
-from checkers.summary import outage_text
+from checkers.summary import RecoveryState, outage_text
 from checkers.words import Words
 from lab.campaigns.compared.cells import Cell, Comparison
 from lab.campaigns.compared.results import Result
@@ -73,7 +73,7 @@ def rto_text(row: Mapping[str, Any] | None) -> str:
 
     If they failed until the fault was healed, the time from the healing on is named, too.
     """
-    if row is None or row["state"] != "after heal":
+    if row is None or row["state"] != RecoveryState.AFTER_HEAL:
         return recovery_text(row)
     if row["rto"][1] is not None:
         return f"{recovery_text(row)}, of which {outage_text(row['after_heal'])} after the healing"

@@ -57,11 +57,15 @@ def for_privileges() -> str:
     return f"needs root: {sudo_lab()}" if _may_use_sudo() else PRIVILEGED
 
 
+class MissingProgramError(Exception):
+    """A program is not installed; the message names its package."""
+
+
 def for_device(error: Exception, module: str) -> str:
     """Return the reason and the remedy for a failed mount that needs root and this module of the kernel."""
     if not is_root():
         return f"needs the machine's root: {sudo_lab() if _may_use_sudo() else 'sudo podman run --privileged …'}"
-    if " is missing; " in str(error):  # a program; the message names its package
+    if isinstance(error, MissingProgramError):
         return str(error)
     if in_container():
         return f"{error}; needs `modprobe {module}` outside, then: docker run --privileged -v /dev:/dev …"

@@ -35,6 +35,10 @@ class DiskError(Exception):
     """A disk could not be made or mounted; the message says which command failed and how."""
 
 
+class MissingDiskToolError(DiskError, remedies.MissingProgramError):
+    """A program that makes or mounts disks is not installed."""
+
+
 class FileSystem(StrEnum):
     """The file system in an image."""
 
@@ -178,7 +182,7 @@ def _command(*argv: str) -> None:
     try:
         done = subprocess.run(argv, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S, check=False)
     except FileNotFoundError:
-        raise DiskError(f"{argv[0]} is missing; {remedies.install('e2fsprogs xfsprogs mount')}") from None
+        raise MissingDiskToolError(f"{argv[0]} is missing; {remedies.install('e2fsprogs xfsprogs mount')}") from None
     except subprocess.TimeoutExpired:
         raise DiskError(f"{' '.join(argv)}: no end within {COMMAND_TIMEOUT_S:g} s") from None
     if done.returncode:

@@ -58,6 +58,7 @@ class Project:
     options: Mapping[str, Any] = field(repr=False)  # the file's own table x-brokerlab
     without_image: Mapping[str, Service]  # those that are left out because their image is missing
     remarks: tuple[str, ...]  # where the lab differs from the file
+    omissions: tuple[str, ...]  # the remarks about missing services and variables, which may explain a failed start
     secrets: tuple[str, ...] = field(repr=False)
     digest: str  # of the file, its mounted files and its images, without the passwords
 
@@ -129,15 +130,14 @@ def read_project(path: Path) -> Project:
         digest.update(json.dumps(masked(string, secrets)).encode())
     if (system_file := _system_file(path, options)) is not None:
         digest.update(source_of(system_file))
-    remarks = (
-        *tables[ABOUT_FILES],
+    left_out = (
         *([f"left out, as {EXTENSION} says: {joined(ignored)}"] if ignored else []),
         *(f"left out: {key}, because its image {image} is missing" for key, image in without_image.items()),
-        *_differences(kept),
-        *_old_data(services),
     )
+    unset = [unset_text(tables[UNSET])] if tables[UNSET] else []
+    remarks = (*tables[ABOUT_FILES], *left_out, *_differences(kept), *unset, *_old_data(services))
     absent = {key: outline_of(key, wanted[key], image, own[key]) for key, image in without_image.items()}
-    return Project(path, services, options, absent, remarks, secrets, digest_of(digest.digest()))
+    return Project(path, services, options, absent, remarks, (*left_out, *unset), secrets, digest_of(digest.digest()))
 
 
 def _container(service: Service) -> Container:
@@ -313,7 +313,5 @@ def _differences(tables: Table) -> Iterator[str]:
         ]
         if len(users) > 1:
             yield f"{joined(users)} do not share the volume {volume}; each has its own copy"
-    if unset := tables[UNSET]:
-        yield unset_text(unset)
     if external := [name for name, volume in tables.get("volumes", {}).items() if volume.get("external")]:
         yield f"external volumes begin empty: {joined(external)}"

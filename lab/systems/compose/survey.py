@@ -126,8 +126,7 @@ class Surveyor:
 
     def _message(self, complaint: str, *states: str) -> str:
         """Return the message that no cluster can be tested. It begins with the failures, which explain the rest."""
-        remarks = [remark for remark in self._project.remarks if remark.startswith(("left out", "these variables"))]
-        lines = [*map(self._order.failure_text, self._failed()), complaint, *states, *remarks]
+        lines = [*map(self._order.failure_text, self._failed()), complaint, *states, *self._project.omissions]
         return f"{self._project.path.name}: " + "\n  ".join(dict.fromkeys(filter(None, lines)))
 
     async def _offer(self, running: RunningService, port: int) -> None:

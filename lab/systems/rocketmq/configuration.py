@@ -226,7 +226,7 @@ def _apply_name_servers(reading: Reading, built: LabCluster) -> None:
         try:
             settings = parse_properties(file.text, inline_comments=False)
         except ValueError as error:
-            reading.refuse(file.name, str(error).partition(", not")[0])
+            reading.refuse(file.name, str(error))
             continue
         part = Part(file, {key: Entry(key, value.strip(), file, line) for key, value, line in settings})
         if part.value("controllerType", "DLedger") != "DLedger":

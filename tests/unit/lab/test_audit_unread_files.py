@@ -165,6 +165,13 @@ def test_apaches_image_takes_no_name_from_the_environment(tmp_path: Path) -> Non
     assert "RocketMQ does not read BROKER_ROLE from the environment" in problems
 
 
+@pytest.mark.parametrize(("line", "is_certain"), [("flushDiskType=ASYNC_FLUSH\n", True), ("", False)])
+def test_a_missing_setting_may_be_among_what_was_not_read(tmp_path: Path, line: str, is_certain: bool) -> None:
+    files = f"--- a.conf\nbrokerName=a\nbrokerId=0\n{line}--- slave.conf.j2\nbrokerName={{{{ name }}}}\n"
+    (flush,) = (finding for finding in findings(cluster_of(tmp_path, files)) if finding.kind == "async-flush")
+    assert flush.problem.endswith("as far as the files were read") is not is_certain
+
+
 def test_a_slave_may_be_among_what_was_not_read(tmp_path: Path) -> None:
     first, *_ = findings(cluster_of(tmp_path, f"{MASTER}--- slave.conf.j2\nbrokerName={{{{ name }}}}\n"))
     assert first.problem == "a has no slave, as far as the files were read"

@@ -3,6 +3,7 @@
 import pytest
 
 from lab.cluster.privileges import remedies
+from lab.cluster.storage.disks import MissingDiskToolError
 
 
 @pytest.fixture
@@ -48,5 +49,5 @@ def test_only_a_user_is_told_to_use_sudo(root, command, machine):
 
 def test_a_missing_program_is_not_blamed_on_the_kernel(machine):
     machine(root=True)
-    assert "modprobe" not in remedies.for_device(OSError("mkfs.xfs is missing; on Debian: apt install x"), "loop")
+    assert remedies.for_device(MissingDiskToolError("install mkfs.xfs"), "loop") == "install mkfs.xfs"
     assert remedies.for_device(OSError("mount failed"), "loop").endswith("modprobe loop")

@@ -23,7 +23,7 @@ class ReleaseDownload(Download):
         try:
             releases = [release.resolve(version, part) for part in parts or release.USUAL_PARTS]
         except release.ReleaseMissing as missing:
-            raise SetupError(str(missing).removeprefix(f"{missing.ability}: ")) from None
+            raise SetupError(missing.advice) from None
         return releases[0].lib.parent
 
     def cached_parts(self, folder: Path) -> list[str]:

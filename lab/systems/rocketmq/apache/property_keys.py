@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from lab.errors import PlanError
-from lab.plans.planfile import nearest
+from lab.plans.synonyms import did_you_mean, meant_word
 from lab.systems.rocketmq.apache.release import Release
 from nodes.differences import STRICT_KEY
 
@@ -102,14 +102,10 @@ def translated(release: Release, kind: str, settings: Mapping[str, str]) -> dict
             continue
         release_key = spellings.get(key, key)
         if release_key not in known_keys:
-            raise PlanError(f"RocketMQ {release.version} has no {kind} setting {key!r}{_suggestion(key, known_keys)}")
+            hint = did_you_mean(meant_word(key, known_keys))
+            raise PlanError(f"RocketMQ {release.version} has no {kind} setting {key!r}{hint}")
         result[release_key] = value
     return result
-
-
-def _suggestion(key: str, known_keys: frozenset[str]) -> str:
-    hint = nearest(key, known_keys)
-    return hint if "did you mean" in hint else ""
 
 
 def differences(wanted: Mapping[str, str], effective: Mapping[str, str]) -> list[str]:

@@ -58,6 +58,7 @@ class ReleaseMissing(Exception):
     def __init__(self, ability: str, advice: str) -> None:
         super().__init__(f"{ability}: {advice}")
         self.ability = ability
+        self.advice = advice
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +132,7 @@ def release_of(plan: Plan, part: str = "server") -> Release:
     try:
         return release(plan.cluster.version, part)
     except ReleaseMissing as missing:
-        raise SetupError(str(missing).removeprefix("published: ")) from None
+        raise SetupError(missing.advice) from None
 
 
 def resolve(version: str, part: str) -> Release:

@@ -46,6 +46,16 @@ class NameServer(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     where: str = ""
 
 
+class SettingPlace(Struct, frozen=True):
+    """Where a setting stands, for a reader. If it `is_unset`, the text names the file or broker that lacks it."""
+
+    text: str
+    is_unset: bool = False
+
+    def __str__(self) -> str:
+        return self.text
+
+
 class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """One broker. ``members`` is the size of its DLedger group, or 0 for other groups.
 
@@ -116,14 +126,18 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         """Whether controllers appoint the master of this broker's group."""
         return self.role == APPOINTED
 
-    def where(self, key: str) -> str:
-        """Return the file and line of a setting, or say that it is not set."""
+    def place(self, key: str) -> SettingPlace:
+        """Return the file and line of a setting, or that it is not set."""
         line = self.lines.get(key) or next((self.ignored[word] for word in self.ignored if spelled(word) == key), 0)
         if line:
-            return f"{self.file}:{line}"
+            return SettingPlace(f"{self.file}:{line}")
         if key in self.settings:
-            return f"{self.address}: {key}={self.settings[key]}"
-        return f"{self.file or self.address}: {key} is not set"
+            return SettingPlace(f"{self.address}: {key}={self.settings[key]}")
+        return SettingPlace(f"{self.file or self.address}: {key} is not set", is_unset=True)
+
+    def where(self, key: str) -> str:
+        """Return the place of a setting as text."""
+        return self.place(key).text
 
 
 class Client(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -78,7 +78,7 @@ def setting_mistakes(plan: Plan) -> tuple[list[Mistake], list[str]]:
         if place is None:
             mistakes.append(Mistake(refusal))
             break
-        mistakes.append(Mistake(re.sub(r"^settings of the \w+: ", "", refusal), place))
+        mistakes.append(Mistake(refusal, place))
         kept = {
             table: {key: value for key, value in getattr(plan, table).items() if key != place[1]} for table in TABLES
         }
@@ -114,7 +114,7 @@ def _load(path: Path, settings: Mapping[str, str], load: Callable[[Path], list[s
         problem = error.problems[0]  # `setting_mistakes` finds the others in further calls
         if problem.startswith(str(path)):
             problem = problem[len(str(path)) :].lstrip(":0123456789 ")
-        raise PlanError(f"settings of the {path.stem}: {problem}") from None
+        raise PlanError(problem) from None
 
 
 def _broker(path: Path) -> list[str]:
