@@ -23,6 +23,7 @@ from typing import Any
 import pytest
 import zstandard
 
+from checkers.reasons import ReasonKind, SentenceKind
 from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.plans.shipped_plans import shipped_text
 from tests.live.repeated_runs import made_again
@@ -44,8 +45,6 @@ simulated_and_real = pytest.mark.parametrize(
 )
 """For a test of behaviour: `make test` runs it in virtual time, and `make test-all` on a real cluster, too."""
 UNKNOWN = 3
-BUGS = ("the checker crashed", "could not be worked out", "could not be explained", "broken-history")
-"""Texts in a verdict that show a bug of the lab; a slow machine does not explain them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,8 +134,11 @@ def _why(judged: Judged) -> str:
     verdict = judged.run / "verdict.json"
     if not verdict.exists():  # a search over several runs
         return judged.err[-200:]
-    verdict_text = verdict.read_text()
-    assert not any(bug in verdict_text for bug in BUGS), str(judged)
+    # A slow machine does not explain these bugs of the lab.
+    assert all(sentence["kind"] != SentenceKind.CRASH for sentence in judged.verdict["sentences"]), str(judged)
+    for reason in (reason for record in judged.verdict["records"] for reason in record["typed_reasons"]):
+        assert reason["kind"] != ReasonKind.CRASHED, str(judged)
+        assert reason["finding"] != "broken-history", str(judged)
     return " ".join(judged.verdict["why"])
 
 

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from checkers.judgement import judge
+from checkers.reasons import SentenceKind
 from tests.unit.checkers.phrases import Teller
 from tests.unit.checkers.story import GROUP, QUEUE, Story, value
 
@@ -131,7 +132,7 @@ def test_a_topic_is_lost_only_if_every_node_denies_it(answering, verdict, tmp_pa
     told.step("D10")
     judged = judge(told.finish().history(), tmp_path)
     assert judged.valid.word == verdict
-    assert ("The topic is gone" in " ".join(judged.told)) is (verdict == "invalid")
+    assert bool(judged.summary.sentences_of(SentenceKind.TOPIC_GONE)) is (verdict == "invalid")
 
 
 def test_the_verdict_has_none_of_rocketmqs_words():

@@ -15,6 +15,7 @@ from checkers.facts.facts import gather
 from checkers.history.event import EventType
 from checkers.judgement import judge
 from checkers.linearizability.operations import Operation
+from checkers.reasons import ReasonKind
 from checkers.verdict import Record, Severity, Validity
 from tests.examples import examples
 from tests.unit.checkers.linearizability.histories import KINDS, changed, history, shape
@@ -247,4 +248,4 @@ def test_a_crash_before_the_first_question_is_unknown_and_not_a_crash(monkeypatc
     record = judge(Story().tell(SENT).events).record("C4")
     assert record is not None
     assert record.valid is Validity.UNKNOWN
-    assert "the checker crashed" in record.reasons[0]
+    assert record.typed_reasons[0].kind is ReasonKind.CRASHED
