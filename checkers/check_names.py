@@ -8,34 +8,67 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+
+class CheckCode:
+    """The code of each check; that of `delivery` is its name."""
+
+    HISTORY_SOUND: Final = "C0"
+    ACKNOWLEDGED_SURVIVE: Final = "C1"
+    SET_KEEPS_ELEMENTS: Final = "C2"
+    SET_ELEMENTS_STAY: Final = "C3"
+    FIRST_IN_FIRST_OUT: Final = "C4"
+    LOG_FOLLOWS_TIME: Final = "C5"
+    READ_AS_WRITTEN: Final = "C6"
+    REPLICAS_AGREE: Final = "C7"
+    ONE_LEADER_PER_TERM: Final = "C8"
+    POSITIONS_GO_FORWARD: Final = "C9"
+    ACKNOWLEDGEMENT_LEVELS_HOLD: Final = "C10"
+    CONSUMER_OFFSETS_KEPT: Final = "C11"
+    NO_DIRTY_READS: Final = "C12"
+    REGISTERS_LINEARIZABLE: Final = "C13"
+    RECOVERY_TIME: Final = "C14"
+    PROGRESS_WITH_QUORUM: Final = "C15"
+    LOSS_PER_FAULT: Final = "C16"
+    LATENCY: Final = "C17"
+    ROUTES_LEAD_TO_LEADERS: Final = "C18"
+    FAULTS_PROVEN: Final = "C19"
+    PROCESSES_HEALTHY: Final = "C20"
+    MONITORING_NOTICES: Final = "C21"
+    NODES_STAY_STEADY: Final = "C22"
+    TRANSACTIONS_HOLD: Final = "C23"
+    RECEIVED_UNTIL_ACKNOWLEDGED: Final = "C24"
+    INVARIANTS_HOLD: Final = "C25"
+    PROGRAMS_GO_ON: Final = "C26"
+
+
 NAMES: Final[Mapping[str, str]] = {
-    "C0": "history-sound",
-    "C1": "acknowledged-survive",
-    "C2": "set-keeps-elements",
-    "C3": "set-elements-stay",
-    "C4": "first-in-first-out",
-    "C5": "log-follows-time",
-    "C6": "read-as-written",
-    "C7": "replicas-agree",
-    "C8": "one-leader-per-term",
-    "C9": "positions-go-forward",
-    "C10": "acknowledgement-levels-hold",
-    "C11": "consumer-offsets-kept",
-    "C12": "no-dirty-reads",
-    "C13": "registers-linearizable",
-    "C14": "recovery-time",
-    "C15": "progress-with-quorum",
-    "C16": "loss-per-fault",
-    "C17": "latency",
-    "C18": "routes-lead-to-leaders",
-    "C19": "faults-proven",
-    "C20": "processes-healthy",
-    "C21": "monitoring-notices",
-    "C22": "nodes-stay-steady",
-    "C23": "transactions-hold",
-    "C24": "received-until-acknowledged",
-    "C25": "invariants-hold",
-    "C26": "programs-go-on",
+    CheckCode.HISTORY_SOUND: "history-sound",
+    CheckCode.ACKNOWLEDGED_SURVIVE: "acknowledged-survive",
+    CheckCode.SET_KEEPS_ELEMENTS: "set-keeps-elements",
+    CheckCode.SET_ELEMENTS_STAY: "set-elements-stay",
+    CheckCode.FIRST_IN_FIRST_OUT: "first-in-first-out",
+    CheckCode.LOG_FOLLOWS_TIME: "log-follows-time",
+    CheckCode.READ_AS_WRITTEN: "read-as-written",
+    CheckCode.REPLICAS_AGREE: "replicas-agree",
+    CheckCode.ONE_LEADER_PER_TERM: "one-leader-per-term",
+    CheckCode.POSITIONS_GO_FORWARD: "positions-go-forward",
+    CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: "acknowledgement-levels-hold",
+    CheckCode.CONSUMER_OFFSETS_KEPT: "consumer-offsets-kept",
+    CheckCode.NO_DIRTY_READS: "no-dirty-reads",
+    CheckCode.REGISTERS_LINEARIZABLE: "registers-linearizable",
+    CheckCode.RECOVERY_TIME: "recovery-time",
+    CheckCode.PROGRESS_WITH_QUORUM: "progress-with-quorum",
+    CheckCode.LOSS_PER_FAULT: "loss-per-fault",
+    CheckCode.LATENCY: "latency",
+    CheckCode.ROUTES_LEAD_TO_LEADERS: "routes-lead-to-leaders",
+    CheckCode.FAULTS_PROVEN: "faults-proven",
+    CheckCode.PROCESSES_HEALTHY: "processes-healthy",
+    CheckCode.MONITORING_NOTICES: "monitoring-notices",
+    CheckCode.NODES_STAY_STEADY: "nodes-stay-steady",
+    CheckCode.TRANSACTIONS_HOLD: "transactions-hold",
+    CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED: "received-until-acknowledged",
+    CheckCode.INVARIANTS_HOLD: "invariants-hold",
+    CheckCode.PROGRAMS_GO_ON: "programs-go-on",
     "delivery": "delivery",
 }
 """The name of each check by its code."""

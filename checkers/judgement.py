@@ -14,7 +14,7 @@ from typing import Final
 
 from checkers.check_budget import DEFAULT_BUDGET, record_within_budget
 from checkers.check_budget import Budget as Budget
-from checkers.check_names import NAMES, code_of, known_words
+from checkers.check_names import NAMES, CheckCode, code_of, known_words
 from checkers.checks.consumers.consumer_offsets_kept import check_consumer_offsets
 from checkers.checks.consumers.delivery_to_consumer_groups import check_delivery
 from checkers.checks.consumers.received_until_acknowledged import check_received
@@ -99,42 +99,70 @@ def has_answer(*names: str) -> Callable[[Facts], bool]:
 
 
 CHECKERS: Final[tuple[Checker, ...]] = (
-    Checker("C0", "history and activity", check_history_sound),
-    Checker("C19", "faults are proven", check_fault_proof),
-    Checker("C1", "acknowledged messages survive", check_acknowledged_survive),
-    Checker("C25", "invariants hold at every step", check_invariants, has(BROKEN, TOTALS)),
-    Checker("C2", "a set keeps its elements", check_set, has("add")),
-    Checker("C3", "elements of a set stay once known", check_set_full, has("add")),
-    Checker("C4", "queues give first what was put in first", check_first_in_first_out, has_streams),
-    Checker("C5", "order of the log agrees with real time", check_log_follows_time),
-    Checker("C6", "queues read as they were written", check_read_as_written),
-    Checker("C7", "replicas agree", check_replicas_agree),
-    Checker("C8", "one leader a term, and deposed ones are silent", check_leaders, has_terms),
-    Checker("C9", "positions only go forward", check_positions, is_raft),
-    Checker("C10", "each level of acknowledgement holds", check_acknowledgement_levels),
-    Checker("C11", "consumer offsets are found again", check_consumer_offsets, has_answer("fetch-offset")),
-    Checker("C12", "nothing read is taken back", check_dirty_reads),
-    Checker("C13", "registers are linearizable", check_registers, has(*REGISTER_OPERATIONS)),
-    Checker("C14", "time to recover", check_recovery_time),
-    Checker("C15", "progress whenever a quorum is reachable", check_progress, owes_progress),
-    Checker("C16", "data lost per fault", check_loss),
-    Checker("C17", "latency", check_latency),
-    Checker("C18", "routes lead to who serves", check_routes, has("route")),
-    Checker("C20", "processes stay healthy", check_process_health),
-    Checker("C21", "the monitoring notices", check_monitoring, is_watched),
-    Checker("C22", "nodes without faults stay steady", check_nodes_steady, has(SAMPLES)),
-    Checker("C23", "transactions hold", check_transactions, lambda facts: facts.history.meta.has_transactions),
-    Checker("C24", "messages come until they are acknowledged", check_received, has("receive")),
-    Checker("C26", "programs go on, and handle every message", check_programs, has(PROGRAM_FINDING)),
+    Checker(CheckCode.HISTORY_SOUND, "history and activity", check_history_sound),
+    Checker(CheckCode.FAULTS_PROVEN, "faults are proven", check_fault_proof),
+    Checker(CheckCode.ACKNOWLEDGED_SURVIVE, "acknowledged messages survive", check_acknowledged_survive),
+    Checker(CheckCode.INVARIANTS_HOLD, "invariants hold at every step", check_invariants, has(BROKEN, TOTALS)),
+    Checker(CheckCode.SET_KEEPS_ELEMENTS, "a set keeps its elements", check_set, has("add")),
+    Checker(CheckCode.SET_ELEMENTS_STAY, "elements of a set stay once known", check_set_full, has("add")),
+    Checker(
+        CheckCode.FIRST_IN_FIRST_OUT, "queues give first what was put in first", check_first_in_first_out, has_streams
+    ),
+    Checker(CheckCode.LOG_FOLLOWS_TIME, "order of the log agrees with real time", check_log_follows_time),
+    Checker(CheckCode.READ_AS_WRITTEN, "queues read as they were written", check_read_as_written),
+    Checker(CheckCode.REPLICAS_AGREE, "replicas agree", check_replicas_agree),
+    Checker(CheckCode.ONE_LEADER_PER_TERM, "one leader a term, and deposed ones are silent", check_leaders, has_terms),
+    Checker(CheckCode.POSITIONS_GO_FORWARD, "positions only go forward", check_positions, is_raft),
+    Checker(CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD, "each level of acknowledgement holds", check_acknowledgement_levels),
+    Checker(
+        CheckCode.CONSUMER_OFFSETS_KEPT,
+        "consumer offsets are found again",
+        check_consumer_offsets,
+        has_answer("fetch-offset"),
+    ),
+    Checker(CheckCode.NO_DIRTY_READS, "nothing read is taken back", check_dirty_reads),
+    Checker(CheckCode.REGISTERS_LINEARIZABLE, "registers are linearizable", check_registers, has(*REGISTER_OPERATIONS)),
+    Checker(CheckCode.RECOVERY_TIME, "time to recover", check_recovery_time),
+    Checker(CheckCode.PROGRESS_WITH_QUORUM, "progress whenever a quorum is reachable", check_progress, owes_progress),
+    Checker(CheckCode.LOSS_PER_FAULT, "data lost per fault", check_loss),
+    Checker(CheckCode.LATENCY, "latency", check_latency),
+    Checker(CheckCode.ROUTES_LEAD_TO_LEADERS, "routes lead to who serves", check_routes, has("route")),
+    Checker(CheckCode.PROCESSES_HEALTHY, "processes stay healthy", check_process_health),
+    Checker(CheckCode.MONITORING_NOTICES, "the monitoring notices", check_monitoring, is_watched),
+    Checker(CheckCode.NODES_STAY_STEADY, "nodes without faults stay steady", check_nodes_steady, has(SAMPLES)),
+    Checker(
+        CheckCode.TRANSACTIONS_HOLD,
+        "transactions hold",
+        check_transactions,
+        lambda facts: facts.history.meta.has_transactions,
+    ),
+    Checker(
+        CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED,
+        "messages come until they are acknowledged",
+        check_received,
+        has("receive"),
+    ),
+    Checker(CheckCode.PROGRAMS_GO_ON, "programs go on, and handle every message", check_programs, has(PROGRAM_FINDING)),
     Checker("delivery", "consumers get every promised message", check_delivery),
 )
 """All checkers in the order they run."""
 
-NO_HANG: Final = Checker("C15", "progress whenever a quorum is reachable", check_no_hang, lambda f: bool(hangs(f)))
+NO_HANG: Final = Checker(
+    CheckCode.PROGRESS_WITH_QUORUM, "progress whenever a quorum is reachable", check_no_hang, lambda f: bool(hangs(f))
+)
 """Takes the place of C15 in a run to which that does not apply, if a group never served again."""
 
-REQUIRED: Final = ("C0", "C1", "C5", "C6", "C7", "C16", "C19", "C20")
-ALWAYS: Final = ("C0", "C1", "C19")
+REQUIRED: Final = (
+    CheckCode.HISTORY_SOUND,
+    CheckCode.ACKNOWLEDGED_SURVIVE,
+    CheckCode.LOG_FOLLOWS_TIME,
+    CheckCode.READ_AS_WRITTEN,
+    CheckCode.REPLICAS_AGREE,
+    CheckCode.LOSS_PER_FAULT,
+    CheckCode.FAULTS_PROVEN,
+    CheckCode.PROCESSES_HEALTHY,
+)
+ALWAYS: Final = (CheckCode.HISTORY_SOUND, CheckCode.ACKNOWLEDGED_SURVIVE, CheckCode.FAULTS_PROVEN)
 """Checks that are required even if a run declares them as not applicable."""
 
 
@@ -144,11 +172,11 @@ def required_checkers(history: History) -> tuple[str, ...]:
     abilities = history.meta.abilities
     fails_over = abilities.one_leader_per_term or abilities.owes_progress
     by_ability = {
-        "C8": abilities.durable_terms,
-        "C9": abilities.commits_by_majority,
-        "C10": fails_over,
-        "C12": fails_over,
-        "C15": abilities.owes_progress,
+        CheckCode.ONE_LEADER_PER_TERM: abilities.durable_terms,
+        CheckCode.POSITIONS_GO_FORWARD: abilities.commits_by_majority,
+        CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: fails_over,
+        CheckCode.NO_DIRTY_READS: fails_over,
+        CheckCode.PROGRESS_WITH_QUORUM: abilities.owes_progress,
     }
     names += [name for name, is_required in by_ability.items() if is_required]
     if history.meta.consumer_groups:

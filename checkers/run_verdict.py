@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.check_budget import crash_text
-from checkers.check_names import code_of, name_of
+from checkers.check_names import CheckCode, code_of, name_of
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain, names_of_undecided
 from checkers.explanation.promise import promise_text
@@ -57,7 +57,11 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         run=history.meta.run,
         headline=_headline(records, valid) + (" (simulated)" if history.meta.simulated else ""),
         required=required,
-        not_applicable={code: why for code, why in not_applicable(history).items() if code != "C15" or code not in ran},
+        not_applicable={
+            code: why
+            for code, why in not_applicable(history).items()
+            if code != CheckCode.PROGRESS_WITH_QUORUM or code not in ran
+        },
         **about_system(history.meta),
         told=() if is_history_broken else explanation.why,
         sentences=explanation.sentences,
@@ -115,7 +119,7 @@ def _explained(
 
 def _headline(records: Sequence[Record], valid: Validity) -> str:
     """Return the headline of the verdict: its result, and in which mode C5 judged the order."""
-    order = _record_of(records, "C5")
+    order = _record_of(records, CheckCode.LOG_FOLLOWS_TIME)
     mode = f" — order: {order.mode}" if order is not None and order.mode else ""
     return f"{valid.word}{mode}"
 
@@ -127,10 +131,10 @@ def _why(
     interrupted = (INTERRUPTED,) if facts.span.interrupted else ()
     reasons: list[Sentence | str] = list(interrupted if valid is not Validity.INVALID else ())
     if broken:
-        soundness = _record_of(records, "C0")
+        soundness = _record_of(records, CheckCode.HISTORY_SOUND)
         detail = f": {soundness.reasons[0]}" if soundness is not None and soundness.reasons else ""
         reasons.append(f"the history is broken, so nothing it shows can be relied on{detail}")
-    reasons.extend(_survival(_record_of(records, "C1"), valid, facts.history.meta.words))
+    reasons.extend(_survival(_record_of(records, CheckCode.ACKNOWLEDGED_SURVIVE), valid, facts.history.meta.words))
     reasons.extend(differences_of(facts.history))
     for level in (Validity.INVALID, Validity.UNKNOWN):
         for record in records:
@@ -169,11 +173,11 @@ def _details_of(records: Sequence[Record], code: str) -> Mapping[str, Any]:
 
 def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, Any]]:
     """Return a row for each fault: what was done, its proofs, its RTO and its RPO."""
-    recovery = _details_of(records, "C14")
+    recovery = _details_of(records, CheckCode.RECOVERY_TIME)
     service = recovery.get("service", {})
     consumers = {row["fault"]: row for row in recovery.get("recoveries", ()) if row["scope"] == "delivery"}
-    losses = {row["fault"]: row for row in _details_of(records, "C16").get("losses", ())}
-    notices = {row["fault"]: row for row in _details_of(records, "C21").get("notices", ())}
+    losses = {row["fault"]: row for row in _details_of(records, CheckCode.LOSS_PER_FAULT).get("losses", ())}
+    notices = {row["fault"]: row for row in _details_of(records, CheckCode.MONITORING_NOTICES).get("notices", ())}
     waiting = backlogs(facts) if facts.history.meta.claims.consuming_removes else {}
     return [
         {

@@ -12,6 +12,7 @@ from typing import Any, Final
 import numpy as np
 from msgspec.structs import replace
 
+from checkers.check_names import CheckCode
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.crash_state_text import crash_state_text
 from checkers.explanation.formatting import joined
@@ -47,7 +48,7 @@ from checkers.verdict import Record, Severity, Validity
 LOSSES_EXPLAINED: Final = 3
 """How many losses are explained in sentences; the report shows the others."""
 
-MONITORING: Final = "C21"
+MONITORING: Final = CheckCode.MONITORING_NOTICES
 """The only check that judges the monitoring and not the cluster."""
 FRESH_NS: Final = 1_000_000_000
 
@@ -81,7 +82,9 @@ def explain(
 
     `missing` are the codes of required checks that did not run; `folder` is the run's, whose plan the advice may name.
     """
-    explained = explained_losses(facts) if any(record.checker == "C1" for record in records) else []
+    explained = (
+        explained_losses(facts) if any(record.checker == CheckCode.ACKNOWLEDGED_SURVIVE for record in records) else []
+    )
     other_reasons, folded_sentence = separate_consequences(facts, records)
     unhandled = explain_unhandled(facts, records)
     other_reasons = [pair for pair in other_reasons if not _has_own_explanation(*pair)]
@@ -90,7 +93,11 @@ def explain(
     if failures and not (len(facts.lost.lost) or len(facts.lost.vanished) or unhandled.count):
         result, about_starts = about_starts[:2], [*about_starts[2:], messages_text(facts)]
     is_broken = are_transactions_broken(facts, records)
-    of_transactions = [pair for pair in other_reasons if is_broken and pair[0].checker == "C23" and not is_open(*pair)]
+    of_transactions = [
+        pair
+        for pair in other_reasons
+        if is_broken and pair[0].checker == CheckCode.TRANSACTIONS_HOLD and not is_open(*pair)
+    ]
     undecided_checks = names_of_undecided(other_reasons)
     short = "" if _has_stalled_group(records) else shortfall_text(facts)
     loss_sentences = _loss_texts(facts.history.meta, explained)
@@ -210,7 +217,10 @@ def _machine_pause_text(facts: Facts) -> str:
 def _processor_wait_text(records: Sequence[Record]) -> str:
     """Return a sentence about the longest time for which a node waited for a processor during an outage."""
     outages = (
-        row for record in records if record.checker == "C14" for row in record.details.get("service", {}).values()
+        row
+        for record in records
+        if record.checker == CheckCode.RECOVERY_TIME
+        for row in record.details.get("service", {}).values()
     )
     waits = [row["processor_wait"] for row in outages if "processor_wait" in row]
     return processor_wait_text(max(waits, key=lambda wait: wait["s"])) if waits else ""
@@ -220,7 +230,7 @@ def _has_stalled_group(records: Sequence[Record]) -> bool:
     """Tell whether a group stalled without a fault. Then the stall, and not an overload, kept clients from sending."""
     return any(
         anomaly.type == "stall" and anomaly.severity is Severity.VIOLATION
-        for record in records if record.checker == "C15"
+        for record in records if record.checker == CheckCode.PROGRESS_WITH_QUORUM
         for anomaly in record.anomalies
     )  # fmt: skip
 
@@ -286,7 +296,7 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         beginning = f"{missing} may be lost, and" if undecided else "No acknowledged message is known to be lost, but"
         if failing == [MONITORING]:
             return f"{beginning} the monitoring did not keep its bound."
-        if failing == ["C26"]:
+        if failing == [CheckCode.PROGRAMS_GO_ON]:
             return f"{beginning} the programs did not handle or store each message as often as demanded."
         if are_transactions_broken(facts, records):
             return f"{beginning} transactions are broken."

@@ -10,16 +10,17 @@ from typing import Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.explanation.formatting import joined
 from checkers.facts.facts import Facts
 from checkers.reasons import Reason, ReasonKind
 from checkers.verdict import Anomaly, Record, Severity, Validity
 
 FOLLOWS: Final = {
-    "C1": ("lost", "vanished"),
-    "C4": ("order",),
-    "C5": ("unreliable-offsets", "order"),
-    "C6": (
+    CheckCode.ACKNOWLEDGED_SURVIVE: ("lost", "vanished"),
+    CheckCode.FIRST_IN_FIRST_OUT: ("order",),
+    CheckCode.LOG_FOLLOWS_TIME: ("unreliable-offsets", "order"),
+    CheckCode.READ_AS_WRITTEN: (
         "inconsistent-offsets",
         "lost-write",
         "nonmonotonic-send",
@@ -27,9 +28,9 @@ FOLLOWS: Final = {
         "poll-skip",
         "int-poll-skip",
     ),
-    "C7": ("stranded", "under-replicated"),
-    "C10": ("lost-promised",),
-    "C12": ("dirty-read", "vanished-read", "unacked-dirty-read", "unacked-vanished-read"),
+    CheckCode.REPLICAS_AGREE: ("stranded", "under-replicated"),
+    CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: ("lost-promised",),
+    CheckCode.NO_DIRTY_READS: ("dirty-read", "vanished-read", "unacked-dirty-read", "unacked-vanished-read"),
 }
 """The findings of each check that a loss can cause: the offsets of lost messages are assigned to other messages, and
 consumers may have read the lost messages before."""
@@ -57,7 +58,11 @@ def separate_consequences(facts: Facts, records: Sequence[Record]) -> tuple[list
                 continue
             unrelated = [reason for reason in record.typed_reasons if not lost_messages.loss(record, reason)]
             other_reasons += [(record, reason) for reason in unrelated]
-            if len(unrelated) < len(record.reasons) and record.checker != "C1" and level is Validity.INVALID:
+            if (
+                len(unrelated) < len(record.reasons)
+                and record.checker != CheckCode.ACKNOWLEDGED_SURVIVE
+                and level is Validity.INVALID
+            ):
                 folded_checks.append(record.name)
     if not folded_checks:
         return other_reasons, ""

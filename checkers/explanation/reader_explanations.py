@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.explanation.formatting import many
 from checkers.facts.facts import Facts
 from checkers.facts.message_order import skipping_reads
@@ -16,7 +17,7 @@ def late_messages_texts(facts: Facts, records: Sequence[Record]) -> tuple[str, .
     """Return sentences if a reader went past messages that were still being sent, and the final read found them, or
     a limit of the topic had removed them."""
     history, words = facts.history, facts.history.meta.words
-    skips = (found for record in records if record.checker == "C6" for found in record.anomalies)
+    skips = (found for record in records if record.checker == CheckCode.READ_AS_WRITTEN for found in record.anomalies)
     if not any(skip.type.endswith("poll-skip") and skip.severity is Severity.VIOLATION for skip in skips):
         return ()
     lost = facts.lost

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.verdict import Record
 
@@ -16,7 +17,7 @@ def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     """Yield a sentence about a long standstill of the consumers that began with no fault, and one about a long outage
     in which no progress was owed."""
     details = {record.checker: record.details for record in records}
-    standstill = details.get("C14", {}).get("standstill")
+    standstill = details.get(CheckCode.RECOVERY_TIME, {}).get("standstill")
     if (
         standstill
         and standstill["seconds"][1] is None
@@ -32,4 +33,4 @@ def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
             f"Consumers stood still from {begin:.1f} s {until} while messages waited"
             + (f"; that began {cause}." if facts.windows else ".")
         )
-    yield from details.get("C15", {}).get("not owed", ())[:1]
+    yield from details.get(CheckCode.PROGRESS_WITH_QUORUM, {}).get("not owed", ())[:1]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from checkers.check_names import CheckCode
 from checkers.explanation.formatting import many
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -13,7 +14,9 @@ from checkers.verdict import Record, Validity
 
 def are_transactions_broken(facts: Facts, records: Sequence[Record]) -> bool:
     """Tell whether the check of transactions has found a violation in a run with transactors."""
-    is_invalid = any(record.checker == "C23" and record.valid is Validity.INVALID for record in records)
+    is_invalid = any(
+        record.checker == CheckCode.TRANSACTIONS_HOLD and record.valid is Validity.INVALID for record in records
+    )
     return is_invalid and facts.history.meta.claims.transactions != "checked-back"
 
 

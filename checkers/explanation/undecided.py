@@ -7,7 +7,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.check_names import name_of
+from checkers.check_names import CheckCode, name_of
 from checkers.checks.soundness.faults_proven import has_effective_fault
 from checkers.drain_rules import DrainRule
 from checkers.explanation.formatting import at, joined, many
@@ -21,15 +21,22 @@ from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind
 from checkers.verdict import Record, Validity
 
 _COVERED: Final[Mapping[str, tuple[str, ...]]] = {
-    "C0": ("insufficient-activity",),
-    "C19": ("missing-fault", "no-target", "unfinished-roll", "unhealed", "unproven-heal", "unproven-injection"),
+    CheckCode.HISTORY_SOUND: ("insufficient-activity",),
+    CheckCode.FAULTS_PROVEN: (
+        "missing-fault",
+        "no-target",
+        "unfinished-roll",
+        "unhealed",
+        "unproven-heal",
+        "unproven-injection",
+    ),
 }
 """Findings of the checks that the sentences of this module already cover."""
 
 _UNREAD: Final[Mapping[str, tuple[str, ...]]] = {
-    "C1": ("lost", "vanished", "undecidable"),
-    "C6": ("unseen",),
-    "C10": ("promised-undecided",),
+    CheckCode.ACKNOWLEDGED_SURVIVE: ("lost", "vanished", "undecidable"),
+    CheckCode.READ_AS_WRITTEN: ("unseen",),
+    CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: ("promised-undecided",),
 }
 """Findings that follow from queues which were not read to their end."""
 
@@ -103,7 +110,7 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
 
 
 def _lacks_faults(facts: Facts, records: Sequence[Record]) -> bool:
-    return any(record.checker == "C19" for record in records) and not has_effective_fault(facts)
+    return any(record.checker == CheckCode.FAULTS_PROVEN for record in records) and not has_effective_fault(facts)
 
 
 def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.soundness.history_sound import last_change, send_groups, unanswered_outside_faults
 from checkers.explanation.formatting import at, between, joined, many
 from checkers.facts.client_waits import SECOND, ClientWaits
@@ -43,7 +44,7 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
 
 def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     """Yield a text for each kind of gate that is not met: what is missing, and what would decide the next run."""
-    record = next((record for record in records if record.checker == "C0"), None)
+    record = next((record for record in records if record.checker == CheckCode.HISTORY_SOUND), None)
     gates: Sequence[Gate] = record.details.get("gates", ()) if record is not None else ()
     reported: set[str] = set()
     for gate in gates:

@@ -13,7 +13,7 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
-from checkers.check_names import name_of
+from checkers.check_names import CheckCode, name_of
 from checkers.facts.drain import excluded_nodes
 from checkers.facts.facts import Facts, gather
 from checkers.facts.text import describe_event
@@ -113,7 +113,7 @@ def _check(history: History, record: Record) -> dict[str, Any]:
 
 
 def _promised(verdict: Verdict) -> list[Mapping[str, Any]]:
-    record = verdict.record("C1")
+    record = verdict.record(CheckCode.ACKNOWLEDGED_SURVIVE)
     return list(record.details.get("by status", ())) if record is not None else []
 
 
@@ -170,7 +170,7 @@ _COUNTED: Final[Mapping[str, str]] = {
 
 def _gates(verdict: Verdict) -> Iterator[Mapping[str, Any]]:
     """Yield the gates: the activity that a run needs before it may be valid, each with a text and its name in plans."""
-    record = verdict.record("C0")
+    record = verdict.record(CheckCode.HISTORY_SOUND)
     names = fault_names(verdict)
     for gate in record.details.get("gates", ()) if record is not None else ():
         name, _, scope = str(gate["gate"]).partition(" ")

@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 from markupsafe import Markup
 
+from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
 from checkers.history.columns import DRAIN, Int
@@ -24,7 +25,12 @@ FINAL_COLUMN: Final = 210
 MARKS_MAX: Final = 3000
 Place = Callable[[int], float]
 
-_CHECKERS: Final = ("C1", "C5", "C6", "C12")
+_CHECKERS: Final = (
+    CheckCode.ACKNOWLEDGED_SURVIVE,
+    CheckCode.LOG_FOLLOWS_TIME,
+    CheckCode.READ_AS_WRITTEN,
+    CheckCode.NO_DIRTY_READS,
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from checkers.check_names import CheckCode
 from checkers.facts.text import term_text
 from checkers.summary import outage_text, time_away
 from checkers.verdict import Verdict
@@ -33,19 +34,19 @@ def tables(verdict: Verdict) -> list[Table]:
     """Return the tables of a verdict that have rows."""
     all_tables = (
         _durability(verdict),
-        _terms(_details(verdict, "C8"), verdict.words),
-        _obligations(_details(verdict, "C15")),
+        _terms(_details(verdict, CheckCode.ONE_LEADER_PER_TERM), verdict.words),
+        _obligations(_details(verdict, CheckCode.PROGRESS_WITH_QUORUM)),
         _latency(verdict),
         _taken_over(verdict),
         _offsets(verdict),
         _outages(verdict),
         _failed_sends(verdict),
         _departures(verdict),
-        _staleness(_details(verdict, "C18")),
-        _disagreements(_details(verdict, "C18")),
-        _noticed(_details(verdict, "C21")),
-        _growth(_details(verdict, "C22")),
-        _answers(_details(verdict, "C22")),
+        _staleness(_details(verdict, CheckCode.ROUTES_LEAD_TO_LEADERS)),
+        _disagreements(_details(verdict, CheckCode.ROUTES_LEAD_TO_LEADERS)),
+        _noticed(_details(verdict, CheckCode.MONITORING_NOTICES)),
+        _growth(_details(verdict, CheckCode.NODES_STAY_STEADY)),
+        _answers(_details(verdict, CheckCode.NODES_STAY_STEADY)),
     )
     return [table for table in all_tables if table.rows]
 
@@ -103,7 +104,7 @@ def _answers(details: Mapping[str, Any]) -> Table:
 
 
 def _durability(verdict: Verdict) -> Table:
-    rows: Iterable[Mapping[str, Any]] = _details(verdict, "C10").get("durability", ())
+    rows: Iterable[Mapping[str, Any]] = _details(verdict, CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD).get("durability", ())
     promise = f"promise, as {verdict.claimed_by} claims" if verdict.claimed_by else "promise"
     table_rows: list[tuple[str, ...]] = []
     bad: set[int] = set()
@@ -186,7 +187,7 @@ def _latency(verdict: Verdict) -> Table:
     table_rows = [
         (row["what"], phase(row["phase"]), f"{row['count']:,}", *(_figure(row[name]) for name in LATENCY_COLUMNS),
          str(row["censored"]) if row["censored"] else "–")
-        for row in _details(verdict, "C17").get("quantiles ms", ())
+        for row in _details(verdict, CheckCode.LATENCY).get("quantiles ms", ())
     ]  # fmt: skip
     head = ("latency, ms", "phase", "count", *LATENCY_COLUMNS, "never arrived")
     return Table("Latency", head, tuple(table_rows), (2, 3, 4, 5, 6, 7, 8))
@@ -205,7 +206,7 @@ def _taken_over(verdict: Verdict) -> Table:
     table_rows = [
         (row["group"], term_text(row["term"]), _span(row["at"]), names.get(row["fault"], row["fault"]),
          f"{row['lost'] - row.get('weaker', 0):,}", f"{row['weaker']:,}" if "weaker" in row else "–")
-        for row in _details(verdict, "C16").get("taken over", ())
+        for row in _details(verdict, CheckCode.LOSS_PER_FAULT).get("taken over", ())
     ]  # fmt: skip
     head = ("group", verdict.words.term, "began", "fault", "lost", "lost after a weaker answer")
     note = f"Messages that the log of the next {verdict.words.leader} lacked."
@@ -221,7 +222,7 @@ def _offsets(verdict: Verdict) -> Table:
     names = fault_names(verdict)
     rows: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     latest: dict[tuple[str, str], Mapping[str, Any]] = {}  # the last row of each queue; rows are ordered by time
-    for row in _details(verdict, "C11").get("after faults", ()):
+    for row in _details(verdict, CheckCode.CONSUMER_OFFSETS_KEPT).get("after faults", ()):
         rows.setdefault((row["fault"], row["group"]), []).append(row)
         latest[row["group"], row["queue"]] = row
     order = {name: number for number, name in enumerate(names)}
@@ -262,7 +263,7 @@ def _outages(verdict: Verdict) -> Table:
     table_rows = [
         (names.get(fault, fault), row["scope"].removeprefix("send").strip() or "all", _span(row["certain"]),
          _span(row["possible"]), outage_text(time_away(row)))
-        for fault, row in _details(verdict, "C14").get("service", {}).items()
+        for fault, row in _details(verdict, CheckCode.RECOVERY_TIME).get("service", {}).items()
         if row.get("certain")
     ]  # fmt: skip
     head = ("fault", verdict.words.queue, "certainly down", "possibly down", "outage")
@@ -275,7 +276,7 @@ def _failed_sends(verdict: Verdict) -> Table:
     names = fault_names(verdict)
     table_rows = [
         (names.get(row["fault"], row["fault"]), *(f"{row[answer]:,}" for answer in ("weaker", "refused", "unanswered")))
-        for row in _details(verdict, "C14").get("recoveries", ())
+        for row in _details(verdict, CheckCode.RECOVERY_TIME).get("recoveries", ())
         if row["scope"] == "send" and row["failing"] and "weaker" in row
     ]
     answer = verdict.words.an_acknowledgement
@@ -288,7 +289,7 @@ def _departures(verdict: Verdict) -> Table:
     names = fault_names(verdict)
     table_rows = [
         (names.get(row["fault"], row["fault"]), row["node"], row["name server"], _span(row["listed"]))
-        for row in _details(verdict, "C14").get("departures", ())
+        for row in _details(verdict, CheckCode.RECOVERY_TIME).get("departures", ())
     ]
     head = ("fault", "unavailable broker", "name server", "still listed for")
     note = "∞: until the fault was healed."

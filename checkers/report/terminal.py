@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from checkers.check_descriptions import meaning_of
-from checkers.check_names import name_of
+from checkers.check_names import CheckCode, name_of
 from checkers.report.escaping import visible_line
 from checkers.report.tables import tables
 from checkers.report.text_tables import column_widths, render_columns
@@ -21,7 +21,7 @@ ROWS_SHOWN: Final = 16
 """How many rows of a table a terminal shows; the page has all."""
 
 EXAMPLES_SHOWN: Final = 5
-FAULT_CHECKS: Final = ("C14", "C16", "C19")
+FAULT_CHECKS: Final = (CheckCode.RECOVERY_TIME, CheckCode.LOSS_PER_FAULT, CheckCode.FAULTS_PROVEN)
 """Checks whose results are in the table of faults."""
 
 _MARK: Final = {Validity.VALID: "✓", Validity.UNKNOWN: "?", Validity.INVALID: "✗"}
@@ -52,7 +52,7 @@ def _render_table(head: Sequence[str], rows: Sequence[Sequence[str]], *, right: 
 
 
 def _render_promises(verdict: Verdict) -> list[str]:
-    record = verdict.record("C1")
+    record = verdict.record(CheckCode.ACKNOWLEDGED_SURVIVE)
     table: list[Mapping[str, Any]] = list(record.details.get("by status", ())) if record is not None else []
     if not table:
         return []
@@ -215,18 +215,46 @@ def _figure_text(value: Metric) -> str:
 def _counts_text(record: Record, words: Words) -> str:
     """Return the most important counts of a record as one line."""
     wanted: dict[str, tuple[str, ...]] = {
-        "C0": ("send ok", "send info", "send fail", "poll ok", "handle ok"),
-        "C1": ("SEND_OK", "lost", "vanished", "lost-weak (note)", "unexpected", "duplicated", "recovered (note)"),
-        "C5": ("operations", "order", "disowned"),
-        "C6": ("distinct entries", "inconsistent-offsets", "duplicate", "lost-write", "poll-skip"),
-        "C7": ("dumps", "records", "committed-divergence", "unreconciled-tail", "stranded"),
-        "C8": ("terms", "two-leaders-one-term", "stale-ack", "impossible-ack", "term-regression", "double-vote"),
-        "C9": ("status answers", "incarnations", "commit-decrease", "queue-rollback", "commit-beyond-end"),
-        "C10": ("lost-promised", "promised-undecided (undecided)", "lost-weak (note)"),
-        "C15": ("obligations", "stall", "never-recovered"),
-        "C18": ("answers", "stale-route", "route-to-dead", "route-regression", "disagreement", "missing-topic"),
-        "C16": ("lost SEND_OK", "lost weaker", "undecided SEND_OK"),
-        "C19": ("faults", "injections proven", "heals proven", "skipped"),
+        CheckCode.HISTORY_SOUND: ("send ok", "send info", "send fail", "poll ok", "handle ok"),
+        CheckCode.ACKNOWLEDGED_SURVIVE: (
+            "SEND_OK",
+            "lost",
+            "vanished",
+            "lost-weak (note)",
+            "unexpected",
+            "duplicated",
+            "recovered (note)",
+        ),
+        CheckCode.LOG_FOLLOWS_TIME: ("operations", "order", "disowned"),
+        CheckCode.READ_AS_WRITTEN: ("distinct entries", "inconsistent-offsets", "duplicate", "lost-write", "poll-skip"),
+        CheckCode.REPLICAS_AGREE: ("dumps", "records", "committed-divergence", "unreconciled-tail", "stranded"),
+        CheckCode.ONE_LEADER_PER_TERM: (
+            "terms",
+            "two-leaders-one-term",
+            "stale-ack",
+            "impossible-ack",
+            "term-regression",
+            "double-vote",
+        ),
+        CheckCode.POSITIONS_GO_FORWARD: (
+            "status answers",
+            "incarnations",
+            "commit-decrease",
+            "queue-rollback",
+            "commit-beyond-end",
+        ),
+        CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: ("lost-promised", "promised-undecided (undecided)", "lost-weak (note)"),
+        CheckCode.PROGRESS_WITH_QUORUM: ("obligations", "stall", "never-recovered"),
+        CheckCode.ROUTES_LEAD_TO_LEADERS: (
+            "answers",
+            "stale-route",
+            "route-to-dead",
+            "route-regression",
+            "disagreement",
+            "missing-topic",
+        ),
+        CheckCode.LOSS_PER_FAULT: ("lost SEND_OK", "lost weaker", "undecided SEND_OK"),
+        CheckCode.FAULTS_PROVEN: ("faults", "injections proven", "heals proven", "skipped"),
     }
     names = wanted.get(record.checker, tuple(record.counts)[:5])
     labels = {name: count_label(name.removesuffix(" (note)"), words) for name in names if name in record.counts}

@@ -9,6 +9,7 @@ from typing import Final, Self
 
 import msgspec
 
+from checkers.check_names import CheckCode
 from lab.batch.executors import LocalExecutor
 from lab.batch.result_file import ResultFile
 from lab.batch.smaller_plans import render_faults, render_size
@@ -20,7 +21,7 @@ from lab.stored.outcome import Outcome
 
 REFUSALS: Final = 3
 """The search gives up after so many refusals in a row. A refused run says nothing about its plan."""
-FAULTS_PROVEN: Final = "C19"
+FAULTS_PROVEN: Final = CheckCode.FAULTS_PROVEN
 
 
 class Ending(StrEnum):

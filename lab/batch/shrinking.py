@@ -16,7 +16,7 @@ from typing import Any, Final, Protocol
 
 import msgspec
 
-from checkers.check_names import name_of
+from checkers.check_names import CheckCode, name_of
 from checkers.explanation.formatting import many
 from checkers.safe_files import is_inside, read_regular, replace_file
 from lab.batch.attempts import Attempts, Ending, plan_digest
@@ -38,7 +38,7 @@ FOLDER: Final = "smaller"
 """Subfolder of the failed run for the runs of the search, so that `lab runs` does not list them."""
 OUTCOMES_FILE: Final = "smaller.jsonl"
 """File with the outcomes of the search's runs."""
-LOSS: Final = "C1"
+LOSS: Final = CheckCode.ACKNOWLEDGED_SURVIVE
 RATE_OF: Final = 4
 """Number of runs from which the failure rate of the smallest plan is computed."""
 TAKING_TURNS: Final = 4

@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from checkers.check_names import CheckCode
 from checkers.judgement import judge
 from checkers.verdict import Validity, Verdict
 from lab.batch.attempts import plan_digest
@@ -26,7 +27,7 @@ from nodes import compiled
 
 CRASHED: Final = "crashed"
 """Replaces the verdict of a run that ended with an error: its cluster did not start, or the lab has a defect."""
-LOSS: Final = "C1"
+LOSS: Final = CheckCode.ACKNOWLEDGED_SURVIVE
 PRELOADED: Final = (
     "lab.simulation.infrastructure",
     "lab.systems.rocketmq.clients.host_clients",

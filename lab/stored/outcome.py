@@ -7,15 +7,15 @@ from urllib.parse import quote
 
 import msgspec
 
-from checkers.check_names import name_of
+from checkers.check_names import CheckCode, name_of
 from checkers.history import older_verdicts
 from checkers.report.escaping import markdown_cell
 from checkers.safe_files import read_regular
 from checkers.summary import RECOVERY_VERSION, Interval, RecoveryState, Summary, worst_recovery
 
-SURVIVAL: Final = "C1"
-RECOVERY: Final = "C14"
-LATENCY: Final = "C17"
+SURVIVAL: Final = CheckCode.ACKNOWLEDGED_SURVIVE
+RECOVERY: Final = CheckCode.RECOVERY_TIME
+LATENCY: Final = CheckCode.LATENCY
 NOT_RUN: Final = "not run"
 """Replaces the verdict if the cluster could not be started."""
 

@@ -19,6 +19,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.observations import as_integer
@@ -27,7 +28,7 @@ from checkers.history.columns import NEVER, OK
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C11"
+NAME: Final = CheckCode.CONSUMER_OFFSETS_KEPT
 TITLE: Final = "consumer offsets are found again"
 
 KINDS: Final = ("commit", "fetch-offset")

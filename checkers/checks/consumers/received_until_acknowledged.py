@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.facts.facts import Facts
@@ -25,7 +26,7 @@ from checkers.history.rare_operations import operations_of
 from checkers.summary import outage_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C24"
+NAME: Final = CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED
 TITLE: Final = "messages come until they are acknowledged"
 
 LATENESS: Final = "timer lateness s"

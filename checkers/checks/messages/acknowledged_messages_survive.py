@@ -10,6 +10,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.drain_rules import DrainRule
 from checkers.explanation.loss_faults import causing_faults
@@ -21,7 +22,7 @@ from checkers.history.event import DAMAGED
 from checkers.history.rare_operations import operations_of
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
-NAME: Final = "C1"
+NAME: Final = CheckCode.ACKNOWLEDGED_SURVIVE
 TITLE: Final = "acknowledged messages survive"
 
 EVERYTHING: Final = ("*", "")

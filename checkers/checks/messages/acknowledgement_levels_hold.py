@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.claims import Claims
 from checkers.explanation.loss_faults import blames, causing_faults
 from checkers.facts.facts import Facts
@@ -28,7 +29,7 @@ from checkers.history.meta import GroupMeta
 from checkers.reasons import ReasonKind
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
-NAME: Final = "C10"
+NAME: Final = CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD
 TITLE: Final = "each level of acknowledgement holds"
 
 KILLS: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.explanation.loss_faults import Blame, blames
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
@@ -20,7 +21,7 @@ from checkers.history.columns import Int
 from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C16"
+NAME: Final = CheckCode.LOSS_PER_FAULT
 TITLE: Final = "data lost per fault"
 
 

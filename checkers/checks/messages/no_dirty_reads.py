@@ -13,13 +13,14 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
 from checkers.history.columns import Int, mask_of
 from checkers.reasons import ReasonKind
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
-NAME: Final = "C12"
+NAME: Final = CheckCode.NO_DIRTY_READS
 TITLE: Final = "nothing read is taken back"
 NOBODY_READ: Final = "nobody read a message under load"
 

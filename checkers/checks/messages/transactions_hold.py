@@ -16,6 +16,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text
 from checkers.facts.transactions import Part, Transaction, transactions_of
@@ -23,7 +24,7 @@ from checkers.history.columns import FAIL, Int
 from checkers.history.rare_operations import operations_of
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C23"
+NAME: Final = CheckCode.TRANSACTIONS_HOLD
 TITLE: Final = "transactions hold"
 
 

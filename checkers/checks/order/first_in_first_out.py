@@ -24,6 +24,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -35,7 +36,7 @@ from checkers.linearizability.delivery_contracts import first_deliveries
 from checkers.linearizability.operations import Code, columns
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity, Validity
 
-NAME: Final = "C4"
+NAME: Final = CheckCode.FIRST_IN_FIRST_OUT
 TITLE: Final = "queues give first what was put in first"
 BUDGET: Final = Budget(wall_ms=20_000, memory_mb=500)
 """For the search of one stream."""

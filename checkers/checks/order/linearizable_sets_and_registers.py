@@ -13,6 +13,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers import api
+from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.history.builder import REGISTER_READ, SET_READ
 from checkers.history.rare_operations import operations_of
@@ -38,7 +39,7 @@ def check_set(facts: Facts) -> Record:
     Elements that earlier reads lack are judged by C3. Each read is judged alone, together with the `add` operations
     that explain its elements.
     """
-    findings = Findings("C2", "a set keeps its elements")
+    findings = Findings(CheckCode.SET_KEEPS_ELEMENTS, "a set keeps its elements")
     adds: dict[Any, list[Operation]] = {}
     for add in _operations(facts, "add"):
         adds.setdefault(canonical(add.argument), []).append(add)
@@ -71,14 +72,14 @@ def _known(adds: Sequence[Operation]) -> int:
 
 def check_set_full(facts: Facts) -> Record:
     """Run C3, set-elements-stay: once an element is known to be in the set, all reads from some read on have it."""
-    findings = Findings("C3", "elements of a set stay once known")
+    findings = Findings(CheckCode.SET_ELEMENTS_STAY, "elements of a set stay once known")
     return _judge(findings, [*_operations(facts, "add"), *_operations(facts, SET_READ)], "set-full")
 
 
 def check_registers(facts: Facts) -> Record:
     """Run C13, registers-linearizable: the register of each key is linearizable."""
     operations = [operation for name in REGISTER_OPERATIONS for operation in _operations(facts, name)]
-    return _judge(Findings("C13", "registers are linearizable"), operations, "cas-register")
+    return _judge(Findings(CheckCode.REGISTERS_LINEARIZABLE, "registers are linearizable"), operations, "cas-register")
 
 
 def _operations(facts: Facts, name: str) -> list[Operation]:

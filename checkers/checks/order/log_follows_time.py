@@ -16,13 +16,14 @@ from typing import Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.order.contradicting_offsets import Clashes, find_clashes, find_copies
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text, value_text
 from checkers.history.columns import HANDLE, NEVER, OK, Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
-NAME: Final = "C5"
+NAME: Final = CheckCode.LOG_FOLLOWS_TIME
 TITLE: Final = "order of the log agrees with real time"
 MODE: Final = "appends only; reads not judged for freshness"
 

@@ -9,6 +9,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.order.contradicting_offsets import (
     report_clashes,
     report_copies,
@@ -27,7 +28,7 @@ from checkers.facts.text import seconds_text, value_text
 from checkers.history.columns import FAIL, HANDLE, OK, Int
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
-NAME: Final = "C6"
+NAME: Final = CheckCode.READ_AS_WRITTEN
 TITLE: Final = "queues read as they were written"
 
 

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.service.recovery_time import send_scope
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
@@ -26,7 +27,7 @@ from checkers.facts.send_answers import PROMISED, UNANSWERED, WEAKER, send_answe
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C17"
+NAME: Final = CheckCode.LATENCY
 TITLE: Final = "latency"
 
 QUANTILES: Final[Mapping[str, float]] = {"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p999": 0.999, "max": 1.0}

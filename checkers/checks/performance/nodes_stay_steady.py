@@ -16,6 +16,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.performance.cpu_shortage import DEARER, CpuTimes
 from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
 from checkers.checks.performance.growth import FIGURES, POINTS, Figure, Limit, Trend, growth, later_trend, trend
@@ -40,7 +41,7 @@ from checkers.facts.text import names_text, seconds_text
 from checkers.history.columns import OK, Int, Mask
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C22"
+NAME: Final = CheckCode.NODES_STAY_STEADY
 TITLE: Final = "nodes without faults stay steady"
 
 OPERATIONS: Final = 10_000

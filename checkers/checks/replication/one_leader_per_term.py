@@ -20,6 +20,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.replication.reported_terms import confirmed_leaders, without_forgotten_terms
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_STORE
@@ -30,7 +31,7 @@ from checkers.facts.text import seconds_text, send_text
 from checkers.history.columns import Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
-NAME: Final = "C8"
+NAME: Final = CheckCode.ONE_LEADER_PER_TERM
 TITLE: Final = "one leader a term, and deposed ones are silent"
 
 

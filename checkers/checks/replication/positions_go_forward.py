@@ -16,13 +16,14 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.observations import Status, status_gap_texts
 from checkers.facts.text import names_text, seconds_text, send_text
 from checkers.history.columns import Int
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C9"
+NAME: Final = CheckCode.POSITIONS_GO_FORWARD
 TITLE: Final = "positions only go forward"
 
 _FORWARD: Final = (("term", "term-decrease"), ("commit", "commit-decrease"), ("begin", "begin-decrease"))

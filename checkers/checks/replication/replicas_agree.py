@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.replication.replicas_match_clients import (
     compare_messages,
     report_early_answers,
@@ -29,7 +30,7 @@ from checkers.facts.text import names_text, term_text, value_text
 from checkers.history.columns import Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
-NAME: Final = "C7"
+NAME: Final = CheckCode.REPLICAS_AGREE
 TITLE: Final = "replicas agree"
 
 

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from checkers.check_names import CheckCode
 from checkers.facts.alerts import Notice, alerts, notices
 from checkers.facts.facts import Facts
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
@@ -13,7 +14,7 @@ from checkers.facts.serving_conditions import Span
 from checkers.facts.text import seconds_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C21"
+NAME: Final = CheckCode.MONITORING_NOTICES
 TITLE: Final = "the monitoring notices"
 WATCHES: Final = "monitor"
 """The event that shows that a monitoring began to watch."""

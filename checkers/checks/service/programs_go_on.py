@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from typing import Final
 
+from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.history.meta import PROGRAM_FINDING
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C26"
+NAME: Final = CheckCode.PROGRAMS_GO_ON
 TITLE: Final = "programs go on, and handle every message"
 KINDS: Final = ("never-handled", "stored-twice", "handled-twice", "standstill")
 

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
 from checkers.checks.service.waiting_consumers import Readers, readers_of
@@ -49,7 +50,7 @@ from checkers.history.meta import GRACE_MOST_S
 from checkers.summary import ENDLESS_STALLS
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C15"
+NAME: Final = CheckCode.PROGRESS_WITH_QUORUM
 TITLE: Final = "progress whenever a quorum is reachable"
 
 NEVER_RECOVERED: Final = "never-recovered"

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.service.consumer_standstill import DELIVERY, Standstills, reads_show_outages, waiting_scopes
 from checkers.checks.service.deregistration_time import deregistrations, longest_listing
 from checkers.facts.client_absences import absences
@@ -50,7 +51,7 @@ from checkers.history.columns import HANDLE, INFO, NEVER, OK, POLL, READ, Int, M
 from checkers.summary import RECOVERY_VERSION, Interval, RecoveryState, outage_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C14"
+NAME: Final = CheckCode.RECOVERY_TIME
 TITLE: Final = "time to recover"
 
 ALL_SENDS: Final = "send"

@@ -14,6 +14,7 @@ from itertools import pairwise
 from operator import attrgetter
 from typing import Any, Final
 
+from checkers.check_names import CheckCode
 from checkers.checks.service.name_server_disagreement import disagreements, listing_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -26,7 +27,7 @@ from checkers.facts.text import seconds_text, term_text
 from checkers.facts.time_index import BestBefore, FirstAnswers
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
-NAME: Final = "C18"
+NAME: Final = CheckCode.ROUTES_LEAD_TO_LEADERS
 TITLE: Final = "routes lead to who serves"
 
 _ASKED: Final = attrgetter("asked")

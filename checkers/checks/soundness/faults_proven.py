@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.facts.client_absences import EVENT, absent_hosts, runs_on, stops_clients
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
@@ -23,7 +24,7 @@ from checkers.facts.text import names_text, seconds_text
 from checkers.history.meta import Meta
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C19"
+NAME: Final = CheckCode.FAULTS_PROVEN
 TITLE: Final = "faults are proven"
 UNFINISHED: Final = "unfinished-roll"
 

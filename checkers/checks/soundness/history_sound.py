@@ -11,6 +11,7 @@ from typing import Final, Protocol
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.facts.client_absences import disturbed
 from checkers.facts.client_waits import ClientWaits
 from checkers.facts.drain import split_queue
@@ -25,7 +26,7 @@ from checkers.history.meta import APPLICATION, GATE_NAMES
 from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C0"
+NAME: Final = CheckCode.HISTORY_SOUND
 TITLE: Final = "history and activity"
 BROKEN: Final = "broken-history"
 IDLE: Final = "insufficient-activity"

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text
 from checkers.history.event import Event
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C25"
+NAME: Final = CheckCode.INVARIANTS_HOLD
 TITLE: Final = "invariants hold at every step"
 
 BROKEN: Final = "invariant-broken"

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_MACHINE, Effect
 from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
@@ -13,7 +14,7 @@ from checkers.facts.serving_conditions import restarts
 from checkers.facts.text import seconds_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
-NAME: Final = "C20"
+NAME: Final = CheckCode.PROCESSES_HEALTHY
 TITLE: Final = "processes stay healthy"
 
 DEADLY: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.REMOVES_MEMBER, Effect.PROMOTES)

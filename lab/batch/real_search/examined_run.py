@@ -14,7 +14,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from checkers.check_names import name_of
+from checkers.check_names import CheckCode, name_of
 from checkers.reasons import Reason, ReasonKind, SentenceKind, check_sentence
 from checkers.report.escaping import clipped
 from checkers.safe_files import read_regular
@@ -28,7 +28,7 @@ from lab.recording.rundir import RunDir
 from lab.stored.outcome import SURVIVAL, Outcome
 from lab.stored.settings import stored_plan
 
-STALL_CHECKS: Final = ("C14", "C15", "C17")
+STALL_CHECKS: Final = (CheckCode.RECOVERY_TIME, CheckCode.PROGRESS_WITH_QUORUM, CheckCode.LATENCY)
 """The checks of how soon a cluster serves. They say nothing about its data."""
 LOSSES: Final = ("lost", "vanished")
 SHOWN_EVIDENCE: Final = 8
