@@ -62,6 +62,9 @@ class Abilities(msgspec.Struct, frozen=True, omit_defaults=True):
     """The dump of a replica is its log, with commit position, terms and index. Otherwise it is a list of messages."""
     ready_when_answering: bool = False
     """A node that answers has finished its start. Otherwise it may replay its log behind an open port."""
+    writes_before_acknowledging: bool = False
+    """For users' checks that were written for 0.2.0: as then, `Meta.abilities` sets it unless a system file makes the
+    claims. `Claims.written` has replaced it, and also follows the settings."""
     stores_need_evidence: bool = False
     """The nodes may keep data where no fault of a disk reaches it, so the run has to show where the messages lay."""
     steady_without_faults: bool = False

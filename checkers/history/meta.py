@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cached_property
 from typing import Any, Final
 
 import msgspec
@@ -166,7 +167,7 @@ class Bounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     delivery_ms: dict[str, float] = msgspec.field(default_factory=dict)
 
 
-class Meta(msgspec.Struct, frozen=True):
+class Meta(msgspec.Struct, frozen=True, dict=True):
     """The value of the `meta` event.
 
     `settings` has the properties of the masters that decide what SEND_OK promises, as far as they were set. It is None
@@ -244,10 +245,10 @@ class Meta(msgspec.Struct, frozen=True):
     orderly: bool = False
     set_linearizable: bool = False
 
-    @property
+    @cached_property
     def abilities(self) -> Abilities:
         """Return what the system reports and guarantees."""
-        return self.claims.abilities
+        return msgspec.structs.replace(self.claims.abilities, writes_before_acknowledging=not self.claims.by)
 
     def unknown_abilities_text(self) -> str:
         """Return why the claims are only a guess; empty if they are not."""
@@ -356,3 +357,10 @@ def parse_meta(value: Any) -> Meta:
         return meta
     declared = as_declared(meta.claims)
     return msgspec.structs.replace(meta, declared=declared, described=declared)
+
+
+def with_declared(value: dict[str, Any]) -> dict[str, Any]:
+    """Return the value of a meta event with the key `declared`, if a system file makes its claims. That key repeats
+    some of them for programs that were written for histories of 0.2.0."""
+    declared = as_declared(msgspec.convert(with_typed_remedies(value.get("claims", {})), Claims))
+    return value if declared is None else value | {"declared": msgspec.to_builtins(declared)}

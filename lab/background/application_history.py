@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from checkers.drain_rules import DrainRule
 from checkers.history.event import SEND_OK
-from checkers.history.meta import APPLICATION, PROGRAM_FINDING
+from checkers.history.meta import APPLICATION, PROGRAM_FINDING, with_declared
 from checkers.verdict import Severity
 from lab.recording.event import LAB, Event, event
 from lab.systems.programs import ProgramGuide
@@ -101,7 +101,7 @@ def application_meta(
         "expected_faults": {},
         "started": dict(started),
     }
-    return event(0, LAB, "info", "meta", value)
+    return event(0, LAB, "info", "meta", with_declared(value))
 
 
 def application_events(

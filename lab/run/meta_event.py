@@ -5,6 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.history.meta import with_declared
 from lab.generator.faults import fault_schedule
 from lab.plan_checks.demands import waived_by_load
 from lab.plan_checks.simulation import NOT_JUDGED
@@ -32,7 +33,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
     if claims.transactions != "checked-back" and (open_s := plan.load.transaction_time.s):
         caveats.append(f"Latencies and downtimes include the {open_s:g} s for which each transaction stays open.")
     claims = msgspec.structs.replace(claims, caveats=caveats)
-    return {
+    value = {
         "format": FORMAT,
         "run": run,
         "workload": plan.load.workload,
@@ -66,6 +67,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         | fields["not_applicable"]
         | (dict(NOT_JUDGED) if plan.simulated else {}),
     }
+    return with_declared(value)
 
 
 def bounds(plan: Plan) -> dict[str, float]:
