@@ -502,13 +502,17 @@ class Cluster:
         if program is None or not program.has_unawaited_keys:
             return ""
         last_ns, is_open = program.acknowledged_ns[-1], any(not (f.lasts or f.healed_ns) for f in self._faults)
-        if is_open or (fault := interrupting_fault(self._faults, last_ns)) is None:
+        fault = interrupting_fault(self._faults, program.acknowledged_ns, program.last_key_seen_ns)
+        if is_open or fault is None:
             return ""
         while program.acknowledged_ns[-1] == last_ns and not program.ended:
             if time.monotonic() >= max(map(end_of, self._faults)) / 1e9 + self.resume_s:
                 silence = f"it still runs, and nothing was acknowledged for {self.resume_s:g} s after the healing"
                 self.note(Finding("standstill", Severity.UNDECIDED, text := standstill_text(name, fault, silence)))
-                return f"{text}; if that is expected, call its stop() first"
+                return (
+                    f"{text}. It was sending when the fault began, so it may hang. If it has only done its work, "
+                    "call its stop() before lost(), or wait_for() its last line"
+                )
             time.sleep(POLL_S)
         return ""
 

@@ -85,6 +85,8 @@ class Program:
         """When each line with keys was read. This includes keys that come again, as they may after a restart."""
         self.handled_ns = self._handled.lines_ns
         """The same for the keys of `handled`."""
+        self.last_key_seen_ns: int | None = None
+        """When the test first found the last key so far in `acknowledged`; None if it has not looked since."""
         self._folder = folder
         self._lines_to_last_key = 0  # how many lines there are up to the last one with an acknowledged key
         self._lines: list[str] = []
@@ -109,7 +111,9 @@ class Program:
     def acknowledged(self) -> Acknowledged:
         """The keys that the program has acknowledged so far, in their order, each once. Raises PlanError if the program
         was started without a pattern for them."""
-        return self._keys(self._acknowledged)
+        with self._changed:
+            self.last_key_seen_ns = self.last_key_seen_ns or time.monotonic_ns()
+            return self._keys(self._acknowledged)
 
     @property
     def handled(self) -> Acknowledged:
@@ -266,7 +270,7 @@ class Program:
             for line in lines:
                 self._lines.append(line)
                 if self._acknowledged.add(line, now_ns, cut=cut):
-                    self._lines_to_last_key = len(self._lines)
+                    self._lines_to_last_key, self.last_key_seen_ns = len(self._lines), None
                 if self.is_consumer:
                     self._handled.add(line, now_ns, cut=cut)
             self._changed.notify_all()

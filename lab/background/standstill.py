@@ -2,6 +2,7 @@
 
 from bisect import bisect_right
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Final
 
 from lab.background.loss_explanation import FaultTimes
@@ -11,7 +12,9 @@ RESUME_MIN_S: Final = 35.0
 LATE_OUTPUT_NS: Final = 250_000_000
 """A key that is read so soon after a fault's beginning may have been acknowledged before it."""
 BUSY_NS: Final = 1_000_000_000
-"""A program was at work when a fault began if it printed a key at most so long before."""
+"""A program that has printed no key for so long is not at work, whatever its pace was."""
+PACE_READS: Final = 10
+"""The pace of a program is that of so many last reads of its output that had keys."""
 
 
 def end_of(fault: FaultTimes) -> int:
@@ -46,10 +49,20 @@ def fault_at_end(faults: Sequence[FaultTimes], last_ns: int) -> FaultTimes | Non
     return None
 
 
-def interrupting_fault(faults: Sequence[FaultTimes], last_ns: int) -> FaultTimes | None:
-    """Return the fault that began while a program was at work, and since which it has printed no key."""
+def interrupting_fault(faults: Sequence[FaultTimes], times_ns: Sequence[int], seen_ns: int | None) -> FaultTimes | None:
+    """Return the fault that began while a program was at work, and since which it has printed no key.
+
+    ``times_ns`` are the rising times of its keys, and ``seen_ns`` is when the test first saw the last one. A program
+    may have done its work if the test saw that key before it asked for the fault, or if the next was overdue by then.
+    """
+    last_ns, reads_ns = times_ns[-1], sorted(set(times_ns))[-PACE_READS:]
+    longest_pause_ns = max((later - earlier for earlier, later in pairwise(reads_ns)), default=0)
+    at_work_until_ns = last_ns + min(2 * longest_pause_ns, BUSY_NS)
+    if seen_ns is not None:
+        at_work_until_ns = min(at_work_until_ns, seen_ns)
     for fault in faults:
-        if (fault.asked_ns or fault.at_ns) - BUSY_NS <= last_ns <= min(end_of(fault), fault.at_ns + LATE_OUTPUT_NS):
+        has_gone_on = last_ns > min(end_of(fault), fault.at_ns + LATE_OUTPUT_NS)
+        if (fault.asked_ns or fault.at_ns) <= at_work_until_ns and not has_gone_on:
             return fault
     return None
 

@@ -1,0 +1,58 @@
+"""`lost()` answers beside a producer that is idle and still runs, as in 0.2.0. It refuses beside one that hangs."""
+
+import base64
+from types import SimpleNamespace
+
+import pytest
+
+from lab.background import program
+from lab.background.cluster import Cluster
+from lab.background.loss_explanation import FaultTimes
+from lab.background.messages import Messages
+from lab.errors import UnprovenError
+
+MS = 1_000_000
+UNTIL_THE_FAULT = range(810, 1000, 20)
+
+
+@pytest.fixture
+def lost_after_fault(monkeypatch):
+    """Calls `lost()` for a living producer that has printed keys at these milliseconds; a fault begins at 1000."""
+    clock = SimpleNamespace(ms=0, monotonic_ns=lambda: clock.ms * MS, monotonic=lambda: clock.ms / 1000)
+    monkeypatch.setattr(program, "time", clock)
+    monkeypatch.setattr(program, "ask", lambda folder, command: {"output": "", "pid": 0})
+    monkeypatch.setattr(program.Program, "_read", lambda self: None)
+
+    def lost(times_ms, before_fault=lambda app: None):
+        app, stored = program.Program(None, "shop-1", {}, r"sent (\d+)"), []
+        assert app.acknowledged == []
+        for key, time_ms in enumerate(times_ms):
+            clock.ms = time_ms
+            app._add_lines([f"sent {key}"])
+            stored.append(("group", key, base64.b64encode(b"%d" % key), [], None))
+        before_fault(app)
+        cluster = object.__new__(Cluster)  # nothing runs
+        cluster._programs, cluster.resume_s, cluster.note = [app], 0, lambda finding: None
+        cluster._faults = [FaultTimes("f1", "kill:leader", "killed", False, 1050 * MS, 3000 * MS, asked_ns=1000 * MS)]
+        clock.ms = 4000
+        answer = {"messages": stored, "why": [], "doubts": []}
+        return Messages("orders", None, None, lambda _: answer, None, standstill=cluster._standstill).lost(
+            app.acknowledged
+        )
+
+    return lost
+
+
+@pytest.mark.parametrize("times_ms", [[990] * 10, range(700, 900, 20)], ids=["one burst", "a pause before the fault"])
+def test_an_idle_producer_need_not_go_on(lost_after_fault, times_ms):
+    assert lost_after_fault(times_ms) == []
+
+
+@pytest.mark.parametrize("look", [lambda app: app.acknowledged, lambda app: app.wait_for("sent 9")])
+def test_a_producer_whose_last_key_the_test_has_waited_for_need_not_go_on(lost_after_fault, look):
+    assert lost_after_fault(UNTIL_THE_FAULT, look) == []
+
+
+def test_a_producer_that_the_fault_has_silenced_proves_nothing_and_the_error_names_the_way_out(lost_after_fault):
+    with pytest.raises(UnprovenError, match=r"stop\(\).*wait_for\(\)"):
+        lost_after_fault(UNTIL_THE_FAULT)
