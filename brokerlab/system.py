@@ -20,6 +20,7 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
+from lab.systems.files.shipped_classes import shipped_system
 from lab.systems.programs import Habit, ProgramGuide
 
 __all__ = [
@@ -47,4 +48,5 @@ __all__ = [
     "Status",
     "Stored",
     "Words",
+    "shipped_system",
 ]

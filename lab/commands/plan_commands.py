@@ -35,7 +35,7 @@ def faults(word: str) -> None:
     "--system",
     type=click.Path(path_type=Path),
     metavar="SYSTEM|FILE.py",
-    help="Write a plan for this system or compose file. For FILE.py, write that system file, too; --from then copies a "
+    help="Write a plan for this system or compose file. For FILE.py, write that system file, too; --from extends a "
     f"shipped one: {', '.join(SHIPPED_SYSTEMS)}.",
 )
 def new(file: Path | None, source: str | None, all_keys: bool, listed: bool, system: Path | None) -> None:

@@ -38,9 +38,10 @@ def test_second_copies_in_nats_are_a_violation_only_if_message_ids_are_promised(
     assert lab(tmp_path, "run", "nats-retries").code == 0
     plain = lab(tmp_path, "run", "nats-retries", "--set", "client.message_ids=false")
     assert (plain.code, plain.record("C1")["counts"]["retry-duplicate (note)"] > 0) == (0, True), str(plain)
-    (tmp_path / "misspelled.py").write_text(first_system_file("nats").replace('"Nats-Msg-Id"', '"Message-Id"'))
+    without_ids = "self.shipped = shipped; shipped.message_ids = False"
+    (tmp_path / "forgetful.py").write_text(first_system_file("nats").replace("self.shipped = shipped", without_ids))
     stored_plan = (plain.run / "plan.toml").read_text()
-    (tmp_path / "plan.toml").write_text(stored_plan.replace('system = "nats"', 'system = "misspelled.py"'))
+    (tmp_path / "plan.toml").write_text(stored_plan.replace('system = "nats"', 'system = "forgetful.py"'))
     flawed = lab(tmp_path, "run", str(tmp_path / "plan.toml"), "--set", "client.message_ids=true")
     assert flawed.record("C1")["counts"]["duplicated"] > 0, str(flawed)
     assert flawed.code == 1, str(flawed)

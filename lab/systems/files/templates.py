@@ -1,21 +1,61 @@
 """The first plan for a system, and the first system file, which `lab new --system` writes."""
 
+import ast
 import os
 import re
 import shlex
 from pathlib import Path
 from typing import Final
 
-from lab.errors import PlanError
-from lab.plans.plan import DLEDGER, PLAN_NAME, ROCKETMQ, SHIPPED_SYSTEMS
+from lab.plans.plan import DLEDGER, PLAN_NAME, ROCKETMQ
 from lab.plans.plan_template import new_plan
-from lab.plans.planfile import nearest, value_text
+from lab.plans.planfile import value_text
 from lab.plans.system_names import OWN_NODES
 from lab.recording.rundir import LATEST
+from lab.systems.files.shipped_classes import check_shipped
 from lab.systems.files.system_file import shipped_file
 from lab.systems.registry import product_named
 
 STARTER: Final = "starter"
+SUBCLASS: Final = '''\
+"""The lab's system "{name}" with your changes. Until you edit this file, it behaves like the shipped one.
+
+You can override every method and attribute of docs/reference/system-files.md; delete what you do not change.
+"""
+
+from dataclasses import replace
+
+from brokerlab.system import Node, Program, Promise, Settings, shipped_system
+
+
+class System(shipped_system("{name}")):
+    def program(self, node: Node) -> Program:
+        """How a node runs. Add options or variables here, or start your own build of the server."""
+        program = super().program(node)
+        return replace(program, argv=[*program.argv], env={{**program.env}})
+
+    def promise(self, settings: Settings, node_count: int) -> Promise:
+        """What an acknowledgement promises. Correct it for your changes: replace(promise, synced=False)."""
+        promise = super().promise(settings, node_count)
+        return promise
+
+    {async_}def client(self, nodes: list[Node]) -> "Client":
+        return Client({await_}super().client(nodes))
+
+
+class Client:
+    """The shipped client with your way to send."""
+
+    def __init__(self, shipped):
+        self.shipped = shipped
+
+    def __getattr__(self, name: str):
+        return getattr(self.shipped, name)
+
+    {async_}def send(self, topic: str, body: bytes, timeout_s: float, *partition: int) -> int | None:
+        """Send as your application does, and return the message's position when it is acknowledged."""
+        return {await_}self.shipped.send(topic, body, timeout_s, *partition)
+'''
 PLAN: Final = """\
 name = {name}
 text = "All nodes lose their power under load; later the leader is killed and comes back."
@@ -69,12 +109,21 @@ for = "15s"
 
 
 def first_system_file(shipped: str | None) -> str:
-    """Return the text of a shipped system file; without a name, of the one that needs nothing but Python. Raises
-    PlanError."""
-    if shipped is not None and shipped not in SHIPPED_SYSTEMS:
-        raise PlanError(f"no shipped system is called {shipped}{nearest(shipped, SHIPPED_SYSTEMS)}")
-    text = shipped_file(shipped or STARTER).read_text(encoding="utf-8")
-    return text.replace("from lab.systems.files.api import", "from brokerlab.system import")
+    """Return the text of a system file that inherits from a shipped system; without a name, of a whole system that
+    needs nothing but Python. Either imports only public names of the lab. Raises PlanError."""
+    if shipped is None:
+        text = shipped_file(STARTER).read_text(encoding="utf-8")
+        return text.replace("from lab.systems.files.api import", "from brokerlab.system import")
+    check_shipped(shipped)
+    if _has_async_client(shipped):
+        return SUBCLASS.format(name=shipped, async_="async ", await_="await ")
+    return SUBCLASS.format(name=shipped, async_="", await_="")
+
+
+def _has_async_client(shipped: str) -> bool:
+    """This reads the source, since the client library that an import needs may not be installed yet."""
+    tree = ast.parse(shipped_file(shipped).read_bytes())
+    return any(isinstance(node, ast.AsyncFunctionDef) and node.name == "client" for node in ast.walk(tree))
 
 
 def first_plan(plan: Path, system: Path, shipped: str | None) -> str:

@@ -1,0 +1,25 @@
+"""Gives a user's system file the class of a shipped system to inherit from."""
+
+from importlib import import_module
+from typing import Any
+
+from lab.errors import PlanError, SetupError
+from lab.plans.synonyms import nearest
+from lab.plans.system_names import SHIPPED_SYSTEMS
+
+
+def check_shipped(name: str) -> None:
+    """Raise PlanError unless a system file of this name comes with the lab."""
+    if name not in SHIPPED_SYSTEMS:
+        raise PlanError(f"no shipped system is called {name}{nearest(name, SHIPPED_SYSTEMS)}")
+
+
+def shipped_system(name: str) -> Any:
+    """Return the class ``System`` of a shipped system such as "kafka". A subclass may rely on the members that the
+    manual describes for system files. Raises PlanError for an unknown name, and SetupError without its library."""
+    from lab.systems.servers import has_client_library, missing_text
+
+    check_shipped(name)
+    if not has_client_library(name):
+        raise SetupError(missing_text(name, ""))
+    return import_module(f"lab.systems.{name}.system").System
