@@ -25,7 +25,7 @@ def test_a_history_of_a_system_file_has_the_key_declared(tmp_path):
     }
     assert {key: value["declared"][key] for key in documented} == documented
     of_programs = application_meta(with_other_client(value, ProgramGuide(waits_for="a reply"), ()), "test", {}, ["app"])
-    assert of_programs.value["declared"]["to_sync"] == {}, "a setting of the lab's client is no advice for a program"
+    assert of_programs["value"]["declared"]["to_sync"] == {}, "a setting of the lab's client is no advice for a program"
 
 
 @pytest.mark.parametrize(
