@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.systems.downloading import Server, run_tool
+from lab.systems.kafka.settings import DEFAULT_VERSION
 from lab.systems.rocketmq.apache.release import COPY_GOAL
 
 KAFKA_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
@@ -26,4 +27,6 @@ def _fetch(version: str, scratch: Path) -> None:
 
 
 ORIGIN: Final = "from Maven Central; needs Java 17 and Maven"
-SERVER: Final = Server("4.1.0", _fetch, "confluent_kafka", "confluent-kafka>=2.6,<3", ORIGIN)
+SERVER: Final = Server(
+    ".".join(map(str, DEFAULT_VERSION)), _fetch, "confluent_kafka", "confluent-kafka>=2.6,<3", ORIGIN
+)

@@ -10,6 +10,9 @@ from lab.systems.kafka.protocol import Answer, ask, compact, unsigned
 METADATA_VERSION = "metadata.version"
 SUPPORTED, FINALIZED = 0, 2  # the tags of these lists in the answer to ApiVersions
 UPDATE_MS = 1500
+QUORUM_VERSION = "kraft.version"
+PREVIEWS = {"eligible.leader.replicas.version": 26, "share.version": 28, "streams.version": 29}
+"""Features that servers support before a release turns them on, each with the metadata.version of that release."""
 
 
 def feature_levels(node: Node, tag: int) -> dict[str, int]:
@@ -24,6 +27,20 @@ def feature_levels(node: Node, tag: int) -> dict[str, int]:
     for _ in range(unsigned(rows) - 1):
         name = rows.read(unsigned(rows) - 1).decode()
         levels[name] = max(rows.numbers("hhx"))
+    return levels
+
+
+def raise_all_features(node: Node) -> dict[str, int]:
+    """Raise the features to the levels of the node's release, as the option --release-version does, and return these.
+    kraft.version stays, since it would turn the fixed voters into a dynamic quorum."""
+    supported, finalized = feature_levels(node, SUPPORTED), feature_levels(node, FINALIZED)
+    release = supported[METADATA_VERSION]
+    left_alone = {QUORUM_VERSION, *(name for name, since in PREVIEWS.items() if release < since)}
+    levels = {METADATA_VERSION: release}  # comes first, since the others depend on it
+    levels |= {name: level for name, level in supported.items() if level and name not in left_alone}
+    for name, level in levels.items():
+        if finalized.get(name, 0) < level:
+            raise_feature(node, name, level)
     return levels
 
 

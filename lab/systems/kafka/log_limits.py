@@ -1,27 +1,26 @@
 """What the settings of Kafka mean for its logs: when messages are deleted, and whether a replica can be read."""
 
 from lab.systems.files.api import Limit, Settings
-from lab.systems.versions import version_numbers
+from lab.systems.kafka.settings import DECLARED
 
-RETENTION_S = {  # the seconds in one unit of each
-    "topic.retention.ms": 0.001, "log.retention.ms": 0.001, "log.retention.minutes": 60, "log.retention.hours": 3600,
-}  # fmt: skip
-RETENTION_BYTES = ("topic.retention.bytes", "log.retention.bytes")
+UNIT_S = {"ms": 0.001, "minutes": 60, "hours": 3600}  # by the last word of a setting's name
+UNREADABLE_CODECS = ("snappy", "lz4")
 BATCH_OVERHEAD = 74  # the most bytes of a batch with one record, beside the record's value
 
 
 def limits_of(settings: Settings) -> list[Limit]:
     """Return the retention that the plan has set; -1 means none. No run lasts for the default of seven days."""
-    if "delete" not in settings.get("topic.cleanup.policy", settings.get("log.cleanup.policy", "delete")):
+    values = settings.resolved(DECLARED)
+    if "delete" not in values["log.cleanup.policy"]:
         return []
     limits = []
-    for names in (RETENTION_S, RETENTION_BYTES):
-        name = next((name for name in names if name in settings), "")
-        if not settings.get(name, "").isdecimal():
+    for name in ("log.retention.hours", "log.retention.bytes"):
+        value = values.in_force(name)
+        if value is None or value == values.default(name) or not value.text.isdecimal():
             continue
-        setting, amount = f"{name}={settings[name]}", int(settings[name])
-        if name in RETENTION_S:
-            limits.append(Limit(setting, age_s=amount * RETENTION_S[name]))
+        setting, amount, unit = f"{value.key}={value.text}", int(value.text), value.key.rpartition(".")[2]
+        if unit in UNIT_S:
+            limits.append(Limit(setting, age_s=amount * UNIT_S[unit]))
         else:
             limits.append(Limit(setting, size=amount, overhead=BATCH_OVERHEAD))
     return limits
@@ -29,9 +28,10 @@ def limits_of(settings: Settings) -> list[Limit]:
 
 def why_unreadable(settings: Settings) -> str:
     """Return why a replica's messages cannot be read without the client library; empty if they can."""
-    if version_numbers(settings.version or "4.1") < (2, 4):
+    values = settings.resolved(DECLARED)
+    if values.version < (2, 4):
         return "before Kafka 2.4 a follower answers no consumer"
-    for name, value in settings.items():
-        if name.endswith(("compression.type", "compression.codec")) and value.lower() in ("snappy", "lz4"):
-            return f"the lab cannot read a single replica with {name}={value}"
+    for name in ("client.compression.type", "compression.type"):
+        if values[name].lower() in UNREADABLE_CODECS:
+            return f"the lab cannot read a single replica with {values.key_to_change(name)}={values[name]}"
     return ""

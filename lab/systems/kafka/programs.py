@@ -7,7 +7,9 @@ import struct
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from lab.settings.declared import Scope
 from lab.systems.files.api import Settings
+from lab.systems.kafka.settings import DECLARED
 from lab.systems.programs import Habit, ProgramGuide
 
 REQUEST_HEAD: Final = struct.Struct(">ihhih")  # size, API, version, correlation id, length of the client's id
@@ -40,15 +42,13 @@ def guide(options: Mapping[str, Any], changed_settings: dict[str, str]) -> Progr
     return ProgramGuide(environment, "each delivery report, with acks=all", LATE, ("acks",), changed_settings, EARLY)
 
 
-def changed_by_size(settings: Settings) -> dict[str, str]:
-    """Return the further settings in which a cluster of this size differs from Kafka's defaults."""
-    brokers = settings.roles["broker"]
-    changed = {"unclean.leader.election.interval.ms": settings.get("unclean.leader.election.interval.ms", "")}
-    if brokers > 1:
-        changed["default.replication.factor"] = str(min(brokers, 3))
-    if brokers < 3:
-        changed |= {f"{topic}.replication.factor": str(brokers) for topic in ("offsets.topic", "transaction.state.log")}
-    return changed | ({"transaction.state.log.min.isr": "1"} if brokers == 1 else {})
+def server_deviations(settings: Settings) -> dict[str, str]:
+    """Return the settings in which the lab's servers differ from Kafka's defaults."""
+    deviations = settings.resolved(DECLARED).deviations()
+    return {name: value.text for name, value in deviations.items() if DECLARED.scope_of(name) is Scope.SERVER}
+
+
+changed_by_size = server_deviations  # its name in users' copies of the system file of 0.3.0
 
 
 def habits(sent: bytes, *, has_followers: bool) -> Iterator[Habit]:

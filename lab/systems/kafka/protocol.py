@@ -17,6 +17,9 @@ from lab.systems.files.api import Node, NoSuchTopic
 
 PORTS = {"broker": 9092, "controller": 9093}
 FIRST_IDS = {"broker": 0, "controller": 100}
+API_VERSIONS, DESCRIBE_CONFIGS = 18, 32
+TOPIC_RESOURCE, SERVER_RESOURCE = 2, 4  # whose settings DescribeConfigs asks for
+SET_FOR_TOPIC = 1  # a source of a setting
 FETCH_BYTES = 1 << 20
 ANY_REPLICA = -2  # as the replica id of ListOffsets, it lets a follower answer from its own log
 EARLIEST, LATEST = -2, -1  # in place of a time, these ask for the offsets at a log's ends
@@ -40,6 +43,14 @@ class Partition(NamedTuple):
     epoch: int
     replicas: Sequence[int]
     in_sync: Sequence[int]
+
+
+class Config(NamedTuple):
+    """A setting as a node describes it."""
+
+    value: str  # empty if it is unset or secret
+    is_secret: bool = False
+    is_of_topic: bool = False  # it was set for the topic, and is not inherited
 
 
 class Answer(BytesIO):
@@ -91,6 +102,30 @@ def unsigned(answer: Answer) -> int:
 
 def only_topic(topic: str) -> bytes:
     return struct.pack(">ih", 1, len(topic.encode())) + topic.encode()
+
+
+def api_keys(node: Node) -> set[int]:
+    """Return the kinds of requests that a listener takes."""
+    answer = ask(node, API_VERSIONS, 0, b"")
+    return {answer.numbers("hhh")[0] for _ in range(answer.numbers("hi")[1])}
+
+
+def configs(node: Node, resource: int, name: str) -> dict[str, Config]:
+    """Return the settings of a topic, or of the node with this id (DescribeConfigs, version 1). Raises PermissionError,
+    and LookupError if the node has another id or does not know the topic."""
+    body = struct.pack(">ibh", 1, resource, len(name.encode())) + name.encode() + struct.pack(">i?", -1, False)
+    answer = ask(node, DESCRIBE_CONFIGS, 1, body)
+    error, message, _kind, _name = answer.numbers("iih")[2], answer.string(), answer.numbers("b"), answer.string()
+    if error in (KafkaError.CLUSTER_AUTHORIZATION_FAILED, KafkaError.TOPIC_AUTHORIZATION_FAILED):
+        raise PermissionError(message.decode(errors="replace"))
+    if error:
+        raise LookupError(message.decode(errors="replace") or KafkaError(error).str())
+    found = {}
+    for _ in range(answer.numbers("i")[0]):
+        key, value = answer.string().decode(), answer.string().decode(errors="replace")
+        _is_read_only, source, is_secret, _synonyms = answer.numbers("?b?i")
+        found[key] = Config(value, bool(is_secret), source == SET_FOR_TOPIC)
+    return found
 
 
 def metadata(node: Node, topic: str) -> list[Partition]:

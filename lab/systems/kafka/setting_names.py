@@ -1,4 +1,4 @@
-"""Whose setting a name is: the servers', the topic's or the client's. Kafka's own classes and librdkafka are asked."""
+"""The names of the settings that Kafka's classes document, and the command that runs these classes."""
 
 import difflib
 import functools
@@ -6,22 +6,19 @@ import os
 import re
 import shutil
 import subprocess
+from dataclasses import replace
 from decimal import Decimal
 
-from confluent_kafka import KafkaException, Producer
-
+from lab.settings.declared import Declarations, Scope
 from lab.systems.files.api import Settings
 from lab.systems.kafka.java import settings as java_settings
+from lab.systems.kafka.settings import DECLARED
 from lab.systems.rocketmq.apache.release import UNVERIFIED
 from lab.systems.servers import server_folder
 
 JVM = ("-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", *UNVERIFIED)
 
 
-SHARED_NAMES = ("compression.type", "message.max.bytes", "fetch.max.bytes", "request.timeout.ms",
-                "connections.max.idle.ms", "socket.connection.setup.", "socket.receive.buffer.bytes",
-                "socket.send.buffer.bytes", "ssl.", "sasl.", "client.quota.")  # fmt: skip
-"""Beginnings of names that librdkafka has, too. Outside of [client] they mean the servers' setting."""
 USUAL_OF_CLIENT = (
     "acks linger.ms batch.size retries retry.backoff.ms enable.idempotence compression.type delivery.timeout.ms "
     "request.timeout.ms max.in.flight.requests.per.connection auto.offset.reset enable.auto.commit session.timeout.ms "
@@ -31,21 +28,15 @@ USUAL_OF_CLIENT = (
 
 
 def table(settings: Settings, kind: str) -> dict[str, str]:
-    """Return the settings of the "broker", the "topic" or the "client", as Kafka spells them. A name outside of [topic]
-    and [client] is the servers', unless only librdkafka has it."""
-    tables: dict[str, dict[str, str]] = {"broker": {}, "topic": {}, "client": {}}
-    for key in sorted(settings, key=lambda key: key.startswith("client.")):  # [client] overrules a bare name
-        prefix, _, rest = key.partition(".")
-        if key.startswith(SHARED_NAMES):
-            tables["broker"][key] = settings[key]
-        elif prefix in ("topic", "client"):
-            tables[prefix][rest] = settings[key]
-        else:
-            tables["client" if librdkafka_has(key) else "broker"][key] = settings[key]
-    return tables[kind]
+    """Return the settings of the "broker", the "topic" or the "client" by their usual names, without the lab's
+    deviations. Users' copies of the system file of 0.3.0 call this, and have their own deviations."""
+    scope = Scope.SERVER if kind == "broker" else Scope(kind)
+    bare = [replace(setting, default=None, lab=None) for setting in DECLARED]
+    return settings.resolved(Declarations(*bare, usual_key=DECLARED.usual_key)).table(scope)
 
 
 def consumer_table(settings: Settings) -> dict[str, str]:
+    """Return the consumer's part of `table`, for the same copies."""
     return java_settings.settings_of(table(settings, "client"), "consumer")
 
 
@@ -54,15 +45,6 @@ def with_hint(refusal: str) -> str:
     unknown = re.findall(r'No such configuration property: "([^"]+)"', refusal)
     near = (one for name in unknown for one in difflib.get_close_matches(name, USUAL_OF_CLIENT.split(), 1))
     return refusal + "".join(f"; did you mean {one}?" for one in near)
-
-
-@functools.cache
-def librdkafka_has(name: str) -> bool:
-    try:
-        Producer({name: "", "?": ""})  # refuses the first unknown name, so no producer is made
-    except KafkaException as error:
-        return f'No such configuration property: "{name}"' not in error.args[0].str()
-    return True
 
 
 @functools.cache

@@ -7,7 +7,7 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from lab.systems.files.api import Remedy, Settings
-from lab.systems.versions import version_numbers
+from lab.systems.kafka.settings import DECLARED, JAVA, TRANSACTION_VERSION, TRANSACTIONAL_WORKLOADS
 
 ANSWER_S = 60.0
 LOG = logging.getLogger("librdkafka")  # without one, it prints its fatal errors
@@ -80,13 +80,20 @@ def repeated(call: Callable[..., None], *arguments: object) -> None:
 
 def is_transactional(settings: Settings) -> bool:
     """Return whether the load sends in transactions, which need idempotence."""
-    return settings.workload in ("transactions", "pipeline")
+    return settings.workload in TRANSACTIONAL_WORKLOADS
 
 
 def to_be_atomic(settings: Settings) -> Remedy:
     """Return what keeps a late EndTxn from ending a later transaction: a new epoch for each (KIP-890).
 
-    That needs servers and a Java client from 4.0 on. librdkafka lacks it, and no setting of a server helps.
+    That needs transaction.version 2, and so servers from 4.0 on, and their Java client. librdkafka lacks it.
     """
-    has_new_epochs = version_numbers(settings.version or "4.1") >= (4, 0)
-    return Remedy(version="" if has_new_epochs else "4.1.0", client="" if settings.library == "java" else "java")
+    values = settings.resolved(DECLARED)
+    is_old, level = values.version < (4, 0), values[TRANSACTION_VERSION]
+    has_new_epochs = level.isdecimal() and int(level) >= 2
+    comes_with_version = is_old and not values.is_given(TRANSACTION_VERSION)
+    return Remedy(
+        {} if has_new_epochs or comes_with_version else {TRANSACTION_VERSION: "2"},
+        version="4.1.0" if is_old else "",
+        client="" if settings.library == JAVA else JAVA,
+    )

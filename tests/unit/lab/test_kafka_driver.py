@@ -10,6 +10,7 @@ import pytest
 from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import NotReadyError, UnsupportedError
 from lab.systems.kafka.compose import DRIVER, sasl
+from lab.systems.kafka.protocol import compact
 from tests.unit.lab.played_servers import Ports, promise_of, running, service, surveyed
 
 JAVA = ("java", "kafka.Kafka")
@@ -32,7 +33,7 @@ def array(items):
     return struct.pack(">i", len(items)) + b"".join(items)
 
 
-def listener(number=0, advertised=None, settings=None, topics=None, password=None):
+def listener(number=0, advertised=None, settings=None, topics=None, password=None, eligible=1):
     """Play the listener of a broker, or without ``advertised`` that of a controller."""
 
     def metadata():
@@ -56,8 +57,12 @@ def listener(number=0, advertised=None, settings=None, topics=None, password=Non
         is_in = password is None
         while request := reader.read(min(int.from_bytes(reader.read(4)), 999)):
             key, body = int.from_bytes(request[:2]), request[10:]
-            if key == 18:
-                answer = bytes(2) + array([struct.pack(">hhh", key, 0, 9) for key in (0 if advertised else 55, 77)])
+            if key == 18 and body:  # version 3, with the finalized features
+                level = b"\2" + compact("eligible.leader.replicas.version") + struct.pack(">hhx", eligible, eligible)
+                answer = b"\0\0\1" + bytes(4) + bytes([1, 2, len(level)]) + level
+            elif key == 18:
+                keys = (0 if advertised else 55, 77, *([32] if settings else []))
+                answer = bytes(2) + array([struct.pack(">hhh", key, 0, 9) for key in keys])
             elif key in (17, 36):
                 is_in = key == 36 and body.endswith(f"\0{password}".encode())
                 answer = struct.pack(">hhi", 0 if is_in or body == string("PLAIN") else 58, -1, 0)
@@ -146,6 +151,19 @@ def test_controllers_are_waited_for_and_get_the_advice_too(ports):
     assert (
         DRIVER.advice(survey, services, "acks", "all") == DRIVER.advice(survey, services, "topic.replicas", "3") == ""
     )
+
+
+def test_the_promise_follows_the_features_that_the_brokers_report(ports):
+    upgraded = brokers(ports, COMBINED | {"min.insync.replicas": "2"}, eligible=0)
+    assert promise_of(DRIVER, *surveyed(DRIVER, *upgraded)).needs["replica"] == 3
+
+
+def test_separate_controllers_tell_the_settings_that_they_decide(ports):
+    apart = {"process.roles": "broker", "controller.quorum.voters": "1@quorum:9093", "min.insync.replicas": "2"}
+    own = {"unclean.leader.election.enable": "true", "default.replication.factor": "3", "min.insync.replicas": "3"}
+    controller = running(service("quorum", *JAVA), ports.open(listener(1, settings=own)))
+    promise = promise_of(DRIVER, *surveyed(DRIVER, controller, *brokers(ports, apart)))
+    assert (promise.successor, promise.replicas, promise.copies) == ("any", 3, 2)
 
 
 def test_the_advice_names_the_file_of_brokers_that_have_no_variables(ports, tmp_path, monkeypatch):

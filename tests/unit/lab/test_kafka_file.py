@@ -14,12 +14,14 @@ from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
 from lab.systems.files.adapter import SystemOfFile
-from lab.systems.files.api import Settings
+from lab.systems.files.api import NeverComplete, Settings
 from lab.systems.files.programs import node_of, program_of
 from lab.systems.files.system_file import system_file_of
-from lab.systems.kafka import protocol
+from lab.systems.kafka import clients, protocol, topics
 from lab.systems.kafka import system as kafka
 from lab.systems.kafka.protocol import Partition
+from lab.systems.kafka.settings import DECLARED
+from lab.systems.kafka.transactions import to_be_atomic
 
 JAVA = """#!/bin/sh
 echo '<a id="brokerconfigs_log.retention.ms"><a id="brokerconfigs_compression.type"><a id="brokerconfigs_broker.rack">'
@@ -61,6 +63,7 @@ def properties(plan, folder, name="broker-a-0"):
     ("tables", "copies", "synced"),
     [
         ({}, 1, False),
+        ({"settings": {"min.insync.replicas": 3, "default.replication.factor": 2}}, 2, False),
         ({"settings": {"min.insync.replicas": 2, "acks": -1}}, 2, False),
         ({"settings": {"min.insync.replicas": 2, "acks": 1}}, 1, False),
         ({"settings": {"min.insync.replicas": 2, "request.required.acks": 1}}, 1, False),
@@ -129,9 +132,9 @@ def test_each_setting_goes_to_the_server_the_topic_or_the_client(tmp_path):
     written, settings = properties(plan, tmp_path), node(plan).settings
     assert (written["log.retention.ms"], written["compression.type"]) == ("-1", "zstd")
     assert not [key for key in written if key.startswith(("topic.", "client.", "acks", "enable.", "linger."))]
-    assert kafka.table(settings, "topic") == {"flush.messages": "1"}
+    assert topics.topic_config(settings.resolved(DECLARED)) == {"flush.messages": "1"}
     for_client = {"acks": "all", "enable.idempotence": "true", "compression.type": "lz4", "linger.ms": "5"}
-    assert kafka.client_settings(settings) == for_client
+    assert clients.client_settings(settings) == for_client
 
 
 def test_a_value_cannot_add_a_line_to_the_properties(tmp_path):
@@ -150,7 +153,11 @@ def test_a_value_cannot_add_a_line_to_the_properties(tmp_path):
         ({"settings": {"log.dirs": "/elsewhere"}}, "the lab must set log.dirs itself"),
         ({"client": {"bootstrap.servers": "127.0.0.1"}}, "the lab must set bootstrap.servers itself"),
         ({"client": {"acks": 0}}, "client.acks=0"),
-        ({"topic": {"min.insync.replicas": 4}}, "topic.min.insync.replicas=4: a partition has only 3"),
+        ({"topic": {"min.insync.replicas": 4}, "cluster": {"version": "3.6.2"}}, "replicas=4: a partition has only 3"),
+        ({"topic": {"replicas": 4}}, "only 3 brokers"),
+        ({"settings": {"transaction.version": "new"}}, "write the level"),
+        ({"settings": {"transaction.version": 2}, "cluster": {"version": "3.9.1"}}, "from 4.0 on"),
+        ({"settings": {"role.broker.transaction.version": 0}}, "of no role"),
         ({"settings": {"replica.lag.time.max.ms": "30s"}}, "replica.lag.time.max.ms=30s"),
     ],
 )
@@ -216,8 +223,8 @@ def test_a_replica_is_read_up_to_its_own_high_watermark(monkeypatch):
         3: batch(2, [b"trimmed", b"a"]) + batch(4, [b"b"])[:-1],
         4: batch(4, [b"b", b"c"], 1) + batch(6, [b""], 0x20),
     }
-    monkeypatch.setattr(kafka, "own_offsets", lambda *_: [3])
-    monkeypatch.setattr(kafka, "fetch_own", lambda broker, topic, partition, position: (7, log.get(position, b"")))
+    monkeypatch.setattr(topics, "own_offsets", lambda *_: [3])
+    monkeypatch.setattr(topics, "fetch_own", lambda broker, topic, partition, position: (7, log.get(position, b"")))
     assert kafka.System().replica(node(plan_with()), "t", 0) == [(3, b"a"), (4, b"b"), (5, b"c")]
     del log[4]
     with pytest.raises(LookupError, match="nothing at 4"):
@@ -249,7 +256,7 @@ def test_a_replica_shows_only_committed_transactions():
 def test_the_advice_against_late_commits_is_servers_and_a_java_client_from_4_on(version, client, advice):
     settings = Settings()
     settings.version, settings.library = version, client
-    assert kafka.to_be_atomic(settings) == advice
+    assert to_be_atomic(settings) == advice
 
 
 class Fetched:
@@ -262,7 +269,7 @@ class Fetched:
 
 def stored(monkeypatch, end, *fetched, first=0):
     monkeypatch.setattr(kafka.Client, "ends", lambda *arguments: (first, end))
-    monkeypatch.setattr(kafka, "log_ends", lambda nodes, topic: [end])
+    monkeypatch.setattr(clients, "log_ends", lambda nodes, topic: [end])
     monkeypatch.setattr(kafka.Client, "fetch", lambda *arguments: (message for message in fetched))
     return [(one.position, one.body, one.keys) for one in kafka.Client([node(plan_with())]).stored("t")]
 
@@ -274,7 +281,7 @@ def test_a_read_is_complete_only_at_the_end_of_the_log(monkeypatch):
     both = [(0, b"a", []), (1, b"", ["k"])]
     assert stored(monkeypatch, 2, first, Fetched(1), tombstone) == both, "the high watermark has moved on"
     assert stored(monkeypatch, 3, first, tombstone, Fetched(3)) == both, "a transaction's marker is the last record"
-    with pytest.raises(kafka.NeverComplete, match="deleted the first 1 messages"):
+    with pytest.raises(NeverComplete, match="deleted the first 1 messages"):
         stored(monkeypatch, 2, tombstone, first=1)
 
 
@@ -313,7 +320,7 @@ def member(monkeypatch, *polled, **tables):
     library.return_value.poll = lambda wait_s: next(waiting, None)
     library.return_value.assignment.return_value = [TopicPartition("t", 0)]
     library.return_value.get_watermark_offsets.return_value = (0, 2)
-    monkeypatch.setattr(kafka, "Consumer", library)
+    monkeypatch.setattr(clients, "Consumer", library)
     return kafka.System().consumer([node(plan_with(**tables))], "t", "g", "member-1")
 
 
@@ -333,7 +340,7 @@ def polled(offset, error=None):
 )
 def test_a_member_stores_or_commits_after_the_handling_what_the_library_does_not(monkeypatch, tables, calls):
     joined = member(monkeypatch, polled(0), **tables)
-    given = kafka.Consumer.call_args.args[0]
+    given = clients.Consumer.call_args.args[0]
     assert [given[name] for table in tables.values() for name in table] == ["false"] * len(calls)
     (delivery,) = joined.receive(1)
     assert [call[0] for call in joined.consumer.method_calls] == ["subscribe"]

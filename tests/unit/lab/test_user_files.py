@@ -44,7 +44,8 @@ FILES = {
 EXPECTED = {
     "kafka": {
         "cluster": {"replicas": 3},
-        "broker": {"min.insync.replicas": "2", "default.replication.factor": "3"},
+        "broker": {"min.insync.replicas": "2"},
+        "topic": {"replicas": "3"},
         "client": {"acks": "1", "heartbeat.interval.ms": "2000", "enable.auto.commit": "false"},
         "load": {"client": "java"},
     },

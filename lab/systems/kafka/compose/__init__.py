@@ -4,12 +4,14 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from lab.settings.declared import Scope
 from lab.systems.compose.drivers.definitions import all_of, listed, mounted_texts, sentence, shown_path
 from lab.systems.compose.drivers.interface import Driver, Survey
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT
 from lab.systems.kafka.compose.passwords import logins
+from lab.systems.kafka.settings import DECLARED
 
 OWN_VARIABLE: Final = re.compile(r"(KAFKA_(?:CFG_)?)(?:\w*LISTENERS|NODE_ID|BROKER_ID|PROCESS_ROLES|ZOOKEEPER_CONNECT)")
 
@@ -42,10 +44,10 @@ class KafkaDriver(Driver):
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
         """See `Driver`. Controllers get the line, too, because they create topics and elect leaders."""
-        from lab.systems.kafka.setting_names import SHARED_NAMES, librdkafka_has
-
-        if not key.startswith(SHARED_NAMES) and (key.startswith(("topic.", "client.")) or librdkafka_has(key)):
+        if DECLARED.scope_of(key) is not Scope.SERVER:
             return ""
+        if DECLARED[key].feature:
+            return sentence([f"change the cluster's feature with `kafka-features.sh`, to `--feature {key}={value}`"])
         files, groups = [], dict[str, list[Service]]()
         for service in (services[name] for name, member in survey.members.items() if member.role != "zookeeper"):
             prefixes = [found[1] for name in service.environment if (found := OWN_VARIABLE.fullmatch(name))]

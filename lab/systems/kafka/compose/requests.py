@@ -8,11 +8,9 @@ from typing import Final, NamedTuple
 from confluent_kafka import KafkaError, KafkaException
 
 from lab.systems.files.api import Node
-from lab.systems.kafka.protocol import ask
+from lab.systems.kafka.protocol import SERVER_RESOURCE, ask, configs
 
-PRODUCE, METADATA, API_VERSIONS, CREATE_TOPICS, DESCRIBE_CONFIGS = 0, 3, 18, 19, 32
-TOPIC, BROKER = 2, 4  # kinds of resources
-SET_FOR_TOPIC: Final = 1  # a source of a setting
+PRODUCE, METADATA, CREATE_TOPICS = 0, 3, 19
 CREATE_MS: Final = 1500  # less than `ask` waits; the broker goes on afterwards
 
 
@@ -22,12 +20,6 @@ class Cluster(NamedTuple):
     id: str
     brokers: Mapping[int, tuple[str, int]]  # the host and port that each advertises for the listener that was asked
     replicas: Mapping[str, int]  # how many each topic has, apart from Kafka's own
-
-
-def api_keys(node: Node) -> set[int]:
-    """Return the kinds of requests that a listener takes."""
-    answer = ask(node, API_VERSIONS, 0, b"")
-    return {answer.numbers("hhh")[0] for _ in range(answer.numbers("hi")[1])}
 
 
 def cluster(node: Node) -> Cluster:
@@ -46,21 +38,16 @@ def cluster(node: Node) -> Cluster:
     return Cluster(cluster_id, brokers, replicas)
 
 
-def settings(node: Node, kind: int, name: str) -> dict[str, str] | None:
-    """Return a broker's settings without its passwords, or those that were set for a topic (DescribeConfigs v1).
-    Returns None for another broker than this one. Raises PermissionError."""
-    answer = ask(node, DESCRIBE_CONFIGS, 1, struct.pack(">ib", 1, kind) + _string(name) + struct.pack(">i?", -1, False))
-    error, message, _kind, _name = answer.numbers("iih")[2], answer.string(), answer.numbers("b"), answer.string()
-    if error in (KafkaError.CLUSTER_AUTHORIZATION_FAILED, KafkaError.TOPIC_AUTHORIZATION_FAILED):
-        raise PermissionError(message.decode(errors="replace"))
-    if error:
+def settings(node: Node, resource: int, name: str) -> dict[str, str] | None:
+    """Return a server's settings without its passwords, or those that were set for a topic. Returns None for another
+    server than this one. Raises PermissionError."""
+    try:
+        told = configs(node, resource, name)
+    except LookupError:
         return None
-    values = {}
-    for _ in range(answer.numbers("i")[0]):
-        key, value, (_read_only, source, _secret, _synonyms) = answer.string(), answer.string(), answer.numbers("?b?i")
-        if value and (kind == BROKER or source == SET_FOR_TOPIC):
-            values[key.decode()] = value.decode(errors="replace")
-    return values
+    return {
+        key: one.value for key, one in told.items() if one.value and (resource == SERVER_RESOURCE or one.is_of_topic)
+    }
 
 
 def create_topic(node: Node, topic: str, placement: Sequence[Sequence[int]], config: Mapping[str, str]) -> bool:

@@ -11,27 +11,40 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.explanation.formatting import many
+from lab.settings.assignments import assignments_in
+from lab.settings.resolved import Context, Resolved
 from lab.systems.compose.drivers.definitions import PASSWORD_HINT
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.drivers.probing import first_answer, proxies, require_twins, service_at
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.files.api import Node, Settings
-from lab.systems.kafka import system as shipped
 from lab.systems.kafka.compose import requests
 from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT
 from lab.systems.kafka.compose.passwords import logins
 from lab.systems.kafka.compose.sasl import MECHANISMS, log_in
-from lab.systems.kafka.protocol import active_controller
+from lab.systems.kafka.features import FINALIZED, feature_levels
+from lab.systems.kafka.log_limits import UNREADABLE_CODECS
+from lab.systems.kafka.protocol import DESCRIBE_CONFIGS, SERVER_RESOURCE, TOPIC_RESOURCE, active_controller, api_keys
+from lab.systems.kafka.settings import (
+    BROKER,
+    CONTROLLER,
+    DECLARED,
+    FACTOR,
+    FAILOVER_TIMERS,
+    FEATURES,
+    FLUSH,
+    MIN_IN_SYNC,
+    REPLICAS,
+    UNCLEAN,
+    ZOOKEEPER_SESSION,
+    caps_min_in_sync,
+    is_on,
+)
+from lab.systems.versions import version_numbers
 
 PROGRAM: Final = r"java|kafka|redpanda"
-REPLICAS: Final = "topic.replicas"
-DEFAULT_REPLICAS: Final = "default.replication.factor"
-LOWEST_COUNTS: Final = (DEFAULT_REPLICAS, "min.insync.replicas")  # of the other settings the highest is the weakest
-TOPIC_SETTINGS: Final = {  # each with the brokers' setting that it overrules
-    "min.insync.replicas": "min.insync.replicas",
-    "unclean.leader.election.enable": "unclean.leader.election.enable",
-    "flush.messages": "log.flush.interval.messages",
-}
+SURVEYED: Final = (FACTOR, MIN_IN_SYNC, UNCLEAN, FLUSH, *FAILOVER_TIMERS)  # those from which the promise follows
+LOWEST_COUNTS: Final = (FACTOR, MIN_IN_SYNC)  # of the other settings the highest is the weakest
 TOPICS_MAX: Final = 1000  # whose settings are compared
 ZOOKEEPER_PING: Final = b"srvr"  # the one command that is always allowed
 ZOOKEEPER_PORT: Final = 2181
@@ -91,10 +104,12 @@ def survey(recognized: Mapping[str, Sequence[int]], running: Mapping[str, Runnin
     left_out |= dict.fromkeys(controller_ports.keys() - others.keys(), "it is not a voter of this cluster")
     entrances, entrance_remark = _entrances(brokers, running)
     members = others | {name: _member(one, entrances[name]) for name, one in brokers.items()}
-    version, settings = _version(first, running), _weakest([one.settings for one in brokers.values()])
+    version = _version(first, running)
+    settings = _weakest([one.settings for one in brokers.values()], _of_controllers(first, others, running), version)
+    settings |= _features(first, version)
     topic_settings, topic_remark = _topic_settings(first, settings, len(brokers), version)
     remarks = [entrance_remark]
-    if "zookeeper.session.timeout.ms" in settings and any(running[name].service.restart == "no" for name in brokers):
+    if ZOOKEEPER_SESSION in settings and any(running[name].service.restart == "no" for name in brokers):
         remarks.append(
             "A broker exits if it starts before its last session with ZooKeeper has expired. The lab then starts it "
             "again; your file does so only with `restart: on-failure`."
@@ -114,7 +129,7 @@ def _broker_or_controller(running: RunningService, ports: Sequence[int]) -> tupl
     """Return the broker in a service, or else None and the port of its controller."""
     name = running.service.name
     clear = [port for port in ports if not first_answer(running.address, port, API_VERSIONS).startswith(TLS_ALERT)]
-    for_clients = [port for port in clear if requests.PRODUCE in requests.api_keys(_node(running, port))]
+    for_clients = [port for port in clear if requests.PRODUCE in api_keys(_node(running, port))]
     if not for_clients:
         if len(clear) < len(ports):
             raise UnsupportedError(f"{name} takes only TLS, which the lab's Kafka client does not use; add a listener "
@@ -128,7 +143,7 @@ def _broker_or_controller(running: RunningService, ports: Sequence[int]) -> tupl
             )
         with contextlib.suppress(PermissionError):
             for number in listener.cluster.brokers:
-                if (settings := requests.settings(listener.node, requests.BROKER, str(number))) is not None:
+                if (settings := requests.settings(listener.node, SERVER_RESOURCE, str(number))) is not None:
                     return _Broker(number, settings, listener, listeners), 0
             raise NotReadyError(f"{name} has not joined its cluster yet")
     raise UnsupportedError(f"the definition of {name} has no user who may read the broker's settings; {PASSWORD_HINT}")
@@ -184,7 +199,7 @@ def _controllers(
 
 def _serves_clients(running: RunningService, port: int) -> bool:
     answer = first_answer(running.address, port, API_VERSIONS)
-    return answer[4:10] == b"\0\0\0\1\0\0" and requests.PRODUCE in requests.api_keys(_node(running, port))
+    return answer[4:10] == b"\0\0\0\1\0\0" and requests.PRODUCE in api_keys(_node(running, port))
 
 
 def _controller_login(running: RunningService, port: int) -> dict[str, str]:
@@ -249,22 +264,50 @@ def _version(broker: _Broker, running: Mapping[str, RunningService]) -> str:
         return found[1]
     if found := re.match(r"[0-3]\.\d+", broker.settings.get("inter.broker.protocol.version", "")):
         return found[0]
-    return "4.1" if SHARE_GROUP_DESCRIBE in requests.api_keys(broker.admin.node) else "4.0"
+    return "4.1" if SHARE_GROUP_DESCRIBE in api_keys(broker.admin.node) else "4.0"
 
 
-def _weakest(brokers: Sequence[Mapping[str, str]]) -> dict[str, str]:
-    """Return the settings from which the promise follows, each with its weakest value among the brokers."""
-    defaults = {**shipped.System.settings, DEFAULT_REPLICAS: "1", "unclean.leader.election.interval.ms": "300000"}
-    del defaults["acks"]
-    if not brokers[0].get("process.roles"):
-        defaults["zookeeper.session.timeout.ms"] = "18000"
+def _of_controllers(
+    broker: _Broker, members: Mapping[str, Member], running: Mapping[str, RunningService]
+) -> list[dict[str, str]]:
+    """Return the settings of those separate controllers that tell them, as they do from 3.7 on when asked with their
+    id. In a dynamic quorum, only the id of the active one is known."""
+    voters, found = re.findall(r"(\d+)@", broker.settings.get("controller.quorum.voters", "")), []
+    for name, member in members.items():
+        if member.role != CONTROLLER or "login" not in member.facts:
+            continue
+        node = _node(running[name], member.port, member.facts["login"])
+        if DESCRIBE_CONFIGS not in api_keys(node):
+            continue
+        ids = voters or [active_controller(node)]
+        with contextlib.suppress(PermissionError):
+            answers = [requests.settings(node, SERVER_RESOURCE, str(one)) for one in ids if one is not None]
+            found += [settings for settings in answers if settings is not None]
+    return found
+
+
+def _features(broker: _Broker, version: str) -> dict[str, str]:
+    """Return the levels of the declared features, none of which exists before 4.0."""
+    if version_numbers(version) < (4, 0):
+        return {}
+    levels = feature_levels(broker.admin.node, FINALIZED)
+    return {name: str(levels.get(name, 0)) for name in FEATURES}
+
+
+def _weakest(
+    brokers: Sequence[Mapping[str, str]], controllers: Sequence[Mapping[str, str]], version: str
+) -> dict[str, str]:
+    """Return the settings from which the promise follows, each with its weakest value in the role that decides. The
+    brokers tell the min.insync.replicas in force, whichever role it comes from."""
+    roles = {BROKER: len(brokers), CONTROLLER: len(controllers)}
+    defaults = Resolved(DECLARED, (), Context(version=version_numbers(version), roles=roles, configures_servers=False))
     settings = {}
-    for key, default in defaults.items():
-        values = sorted(
-            (one.get(key, default) for one in brokers), key=lambda value: (value != "false", len(value), value)
-        )
+    for key in SURVEYED if brokers[0].get("process.roles") else (*SURVEYED, ZOOKEEPER_SESSION):
+        nodes = controllers if defaults.deciding_role(key) == CONTROLLER and key != MIN_IN_SYNC else brokers
+        values = [node.get(key, defaults.get(key)) for node in nodes]
+        values.sort(key=lambda value: (value != "false", len(value), value))
         settings[key] = values[0 if key in LOWEST_COUNTS else -1]
-    codecs = {one.get("compression.type", "producer") for one in brokers} & {"snappy", "lz4"}
+    codecs = {one.get("compression.type", "producer") for one in brokers} & set(UNREADABLE_CODECS)
     if codecs:  # the lab cannot read single replicas with these
         settings["compression.type"] = min(codecs)
     return settings
@@ -272,8 +315,8 @@ def _weakest(brokers: Sequence[Mapping[str, str]]) -> dict[str, str]:
 
 def _strength(topic: Mapping[str, str], brokers: Mapping[str, str]) -> tuple[bool, bool, int]:
     """Return a key that sorts the topics which promise least to the front, from their own and the brokers' settings."""
-    in_sync, unclean, flush = (topic.get(key) or brokers[default] for key, default in TOPIC_SETTINGS.items())
-    return flush == "1", unclean != "true", int(in_sync)
+    values = Resolved(DECLARED, assignments_in({"broker": brokers, "topic": topic}))
+    return values.has(FLUSH, "1"), not is_on(values, UNCLEAN), int(values[MIN_IN_SYNC])
 
 
 def _topic_settings(
@@ -284,22 +327,20 @@ def _topic_settings(
     if existing := broker.admin.cluster.replicas:
         fewest = min(existing.values())
         names = [name for name in sorted(existing) if existing[name] == fewest][:TOPICS_MAX]
-        given = {name: requests.settings(broker.admin.node, requests.TOPIC, name) or {} for name in names}
+        given = {name: requests.settings(broker.admin.node, TOPIC_RESOURCE, name) or {} for name in names}
         name = min(names, key=lambda name: _strength(given[name], settings))
-        own = {f"topic.{key}": given[name][key] for key in TOPIC_SETTINGS if key in given[name]}
+        own = {f"topic.{key}": value for key, value in given[name].items() if DECLARED[f"topic.{key}"].deciding}
         return {
             REPLICAS: str(existing[name]),
             **own,
         }, f"The lab's topic has {many(existing[name], 'replica')}, as {name} has."
     replicas, in_sync = (min(count, int(settings[key])) for key in LOWEST_COUNTS)
-    if replicas < in_sync and [int(part) for part in version.split(".")] < [3, 7]:
+    if replicas < in_sync and not caps_min_in_sync(version_numbers(version)):
         remark = (
             f"The lab's topic has {many(in_sync, 'replica')}, since one with the default of {replicas} takes no sends."
         )
         return {REPLICAS: str(in_sync)}, remark
-    remark = (
-        f"The lab's topic has {many(replicas, 'replica')}, because {DEFAULT_REPLICAS}={settings[DEFAULT_REPLICAS]}."
-    )
+    remark = f"The lab's topic has {many(replicas, 'replica')}, because {FACTOR}={settings[FACTOR]}."
     if replicas < min(count, 3):
         remark += f" If your application creates topics with more, add --set {REPLICAS}={min(count, 3)}."
     return {}, remark

@@ -1,10 +1,11 @@
 """Kafka in a user's containers: the shipped system, with their ids, listeners and passwords."""
 
-import copy
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from lab.settings.assignments import Assignment
+from lab.settings.resolved import Resolved
 from lab.systems.compose.drivers.interface import Member, Survey
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import Service
@@ -12,17 +13,20 @@ from lab.systems.files.api import REPLICA, Node, Promise, Role, Settings
 from lab.systems.kafka import system as shipped
 from lab.systems.kafka.compose.passwords import logins
 from lab.systems.kafka.compose.requests import create_topic
-from lab.systems.kafka.compose.survey import DEFAULT_REPLICAS, REPLICAS, ZOOKEEPER_PING, access
+from lab.systems.kafka.compose.survey import ZOOKEEPER_PING, access
 from lab.systems.kafka.protocol import active_controller
+from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, ZOOKEEPER_SESSION
+from lab.systems.kafka.topics import placement, topic_config
+from lab.systems.versions import version_numbers
 
 
 class KafkaInContainers(shipped.System):
-    """The system that `KafkaDriver.system` returns. Its setting topic.replicas overrules the brokers' default."""
+    """The system that `KafkaDriver.system` returns."""
 
     message_files = "**/*-[0-9]*/[0-9]*.log"
 
     def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
-        self.settings = {"acks": "all", **survey.settings}
+        self.settings = survey.settings
         self._members, self._version = survey.members, survey.product.partition(" ")[2]
         self._brokers = {int(one.facts["id"]): name for name, one in survey.members.items() if one.role == "broker"}
         self._has_zookeeper = any(member.role == "zookeeper" for member in survey.members.values())
@@ -31,7 +35,7 @@ class KafkaInContainers(shipped.System):
         if self._has_zookeeper:
             # Only KRaft forwards the requests to the controller.
             self.hand_over = None  # type: ignore[method-assign, assignment]
-            self.election_s += int(survey.settings["zookeeper.session.timeout.ms"]) / 1000
+            self.election_s += int(survey.settings[ZOOKEEPER_SESSION]) / 1000
         self.access_by_node = {name: self._access(member, services[name]) for name, member in survey.members.items()}
 
     def _access(self, member: Member, service: Service) -> dict[str, Any]:
@@ -50,30 +54,21 @@ class KafkaInContainers(shipped.System):
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         """Return the shipped promise for the lab's topic, with the voters that this cluster has."""
-        effective = self._effective(settings, node_count)
-        promise = super().promise(effective, node_count)
-        to_copy = dict(promise.to_copy)
-        if REPLICAS in settings and DEFAULT_REPLICAS in to_copy:
-            to_copy[REPLICAS] = to_copy.pop(DEFAULT_REPLICAS)
-        in_sync = shipped.in_force(settings, shipped.MIN_IN_SYNC)
-        to_copy[in_sync] = max(to_copy[in_sync], settings[in_sync], key=int)
+        promise = super().promise(self._surveyed(settings, node_count), node_count)
         needs = {REPLICA: promise.needs[REPLICA], **self._needed_voters()}
-        return replace(promise, to_copy=to_copy, needs=needs, replication_port=None)  # the survey does not tell it
+        return replace(promise, needs=needs, replication_port=None)  # the survey does not tell it
 
-    def _effective(self, settings: Settings, node_count: int) -> Settings:
-        """Return the settings as the shipped system spells them."""
-        effective = copy.copy(settings)
-        effective.version, effective.roles = self._version, {"broker": node_count, "controller": 0}
-        if REPLICAS in settings:
-            if shipped.number(settings, REPLICAS) > node_count:
-                raise ValueError(f"{REPLICAS}={settings[REPLICAS]}: there are only {node_count} brokers")
-            effective[DEFAULT_REPLICAS] = effective.pop(REPLICAS)
-        if [int(part) for part in self._version.split(".")] >= [3, 7]:  # these ask for no more replicas than exist
-            in_sync = shipped.in_force(settings, shipped.MIN_IN_SYNC)
-            effective[in_sync] = str(min(shipped.number(settings, in_sync), shipped.replica_count(effective)))
+    def _surveyed(self, settings: Settings, node_count: int) -> Settings:
+        """Return the settings with the servers' version. ZooKeeper's session takes the place of the controller's."""
+        values = settings.resolved(DECLARED)
+        assignments, roles = list(values.assignments), {BROKER: node_count, CONTROLLER: 0}
         if self._has_zookeeper:
-            effective["broker.session.timeout.ms"] = settings["zookeeper.session.timeout.ms"]
-        return effective
+            assignments.append(Assignment("broker.session.timeout.ms", values[ZOOKEEPER_SESSION]))
+        context = replace(values.context, version=version_numbers(self._version), roles=roles, configures_servers=False)
+        surveyed = Settings.of(settings, Resolved(DECLARED, assignments, context))
+        surveyed.roles, surveyed.group = roles, settings.group
+        surveyed.library, surveyed.workload = settings.library, settings.workload
+        return surveyed
 
     def _needed_voters(self) -> dict[str, int]:
         """Return how many nodes of each role must work, whichever they are, so that a majority of the voters does."""
@@ -85,14 +80,12 @@ class KafkaInContainers(shipped.System):
         return {"broker": len(self._brokers) - min(spare, len(self._brokers))} | dict.fromkeys(apart, len(apart))
 
     def create(self, node: Node, topic: str) -> None:
-        """Put partition N on broker N and those that follow it, and ask one broker after the other to create it."""
-        settings, ids = self._effective(node.settings, len(node.peers)), list(self._brokers)
-        replicas = range(shipped.replica_count(settings))
-        placement = [[ids[(partition + n) % len(ids)] for n in replicas] for partition in range(node.partitions)]
-        config = {key: value for key, value in node.settings.below("topic").items() if f"topic.{key}" != REPLICAS}
+        """Ask one broker after the other to create the topic."""
+        values = self._surveyed(node.settings, len(node.peers)).resolved(DECLARED)
+        brokers = placement(values, list(self._brokers), node.partitions)
         for name, address in node.peers.items():
             broker = replace(node, name=name, address=address, access=self.access_by_node[name])
-            if create_topic(broker, topic, placement, config):
+            if create_topic(broker, topic, brokers, topic_config(values)):
                 return
         raise ConnectionError("no broker is the controller")
 

@@ -1,35 +1,16 @@
 """Reads the settings of Kafka's Java producer and consumer, from their properties or from Spring Boot's."""
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import ADDRESSES, NAMES, RUNS_CODE, SECURITY, Part, Reading, Rules
+from lab.systems.kafka.client_keys import OWN_KEYS, SHARED_KEYS
 from lab.systems.kafka.configuration.kinds import properties_of
 from lab.systems.kafka.configuration.spring import spring_clients
+from lab.systems.kafka.settings import is_on
 
-OWN_KEYS: Final = {
-    "producer": re.compile(
-        r"acks|retries|enable\.idempotence|(delivery\.timeout|linger|max\.block|metadata\.max\.idle)\.ms|batch\.size"
-        r"|buffer\.memory|compression\.(type|\w+\.level)|max\.request\.size|max\.in\.flight\.requests\.per\.connection"
-        r"|partitioner\.(ignore\.keys|adaptive\.partitioning\.enable|availability\.timeout\.ms)"
-        r"|transaction\.timeout\.ms|transactional\.id|(key|value)\.serializer"
-    ),
-    "consumer": re.compile(
-        r"enable\.auto\.commit|auto\.offset\.reset|isolation\.level|group\.(id|instance\.id|protocol|remote\.assignor)"
-        r"|(auto\.commit\.interval|heartbeat\.interval|session\.timeout|max\.poll\.interval|default\.api\.timeout)\.ms"
-        r"|fetch\.(min\.bytes|max\.bytes|max\.wait\.ms)|max\.(poll\.records|partition\.fetch\.bytes)|check\.crcs"
-        r"|allow\.auto\.create\.topics|exclude\.internal\.topics|(key|value)\.deserializer"
-    ),
-}
-SHARED_KEYS: Final = re.compile(
-    r"(request\.timeout|connections\.max\.idle|metadata\.max\.age|(re(connect|try)\.backoff"
-    r"|socket\.connection\.setup\.timeout)(\.max)?|metadata\.recovery\.rebootstrap\.trigger)\.ms"
-    r"|metadata\.recovery\.strategy|(send|receive)\.buffer\.bytes"
-)
-"""The settings that both clients have. In a plan they begin with "producer." or "consumer."."""
 RULES: Final = Rules(
     replaced={
         ADDRESSES: r"bootstrap\.servers|client\.dns\.lookup",
@@ -44,25 +25,17 @@ RULES: Final = Rules(
     },
     matters=r"acks|retries|enable\..*|auto\..*|isolation\.level|group\.protocol|max\.in\.flight\..*"
     r"|(delivery|session)\.timeout\.ms",
-    defaults={
-        "acks": "all",
-        "retries": "2147483647",
-        "enable.idempotence": "true",
+    defaults={  # of undeclared ones
         "delivery.timeout.ms": "120000",
-        "max.in.flight.requests.per.connection": "5",
-        "enable.auto.commit": "true",
         "auto.commit.interval.ms": "5000",
-        "auto.offset.reset": "latest",
         "isolation.level": "read_uncommitted",
-        "session.timeout.ms": "45000",
-        "group.protocol": "classic",
     },
+    prefix="client.",
 )
 ADVISED: Final = {
     "producer": ("acks", "enable.idempotence", "retries"),
     "consumer": ("enable.auto.commit", "auto.offset.reset"),
 }
-OF_SERVERS_TOO: Final = ("compression.type", "fetch.max.bytes")
 
 
 def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Sequence[TextFile]) -> None:
@@ -78,7 +51,7 @@ def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Seque
     if not any(clients.values()):
         reading.assumed.append(
             "No file of a client was found, so the clients are librdkafka's: producers wait for acks="
-            f"{reading.value('acks', 'all')}, and consumers commit in the background what they have fetched."
+            f"{reading.value('acks')}, and consumers commit in the background what they have fetched."
         )
         return
     reading.tables.setdefault("load", {})["client"] = "java"
@@ -98,13 +71,10 @@ def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Seque
             "The results hold only if your consumers use the Java client, which your files do not show. With "
             "librdkafka's defaults, a consumer that is killed loses the messages that it holds."
         )
-    acks, commits = (
-        reading.overruled.get(name) or reading.value(f"client.{name}", RULES.defaults[name])
-        for name in ("acks", "enable.auto.commit")
-    )
+    acks, commits = reading.value("acks"), is_on(reading.settings, "enable.auto.commit")
     if acks == "0":
         reading.refuse(reading.where("client.acks"), "with acks=0 nothing is acknowledged, so no loss can be judged")
-    how = "what they have polled, in the background" if commits == "true" else "after they have handled the messages"
+    how = "what they have polled, in the background" if commits else "after they have handled the messages"
     reading.assumed.append(f"The clients are Java's: producers wait for acks={acks}, and consumers commit {how}.")
 
 
@@ -131,7 +101,6 @@ def _apply(reading: Reading, side: str, parts: Sequence[Part]) -> None:
         kept = {
             f"{side}.{name}" if SHARED_KEYS.fullmatch(name) else name: entry
             for name, entry in reading.applicable(Part(part.file, entries), rules).entries.items()
-            if name not in reading.overruled or name in OF_SERVERS_TOO or SHARED_KEYS.fullmatch(name)
         }
         renamed.append(Part(part.file, kept))
     reading.apply("client", renamed, rules)

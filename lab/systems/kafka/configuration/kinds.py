@@ -10,6 +10,7 @@ from typing import Final
 from lab.errors import SetupError
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Entry, Part, Reading
+from lab.systems.kafka.settings import UNCLEAN_INTERVAL
 from lab.systems.servers import has_client_library
 from nodes.config.properties import parse_properties
 
@@ -88,11 +89,10 @@ def known_by(version: str, kind: str) -> Callable[[str], bool]:
         if not has_client_library("kafka"):
             return frozenset()
         from lab.systems.kafka.setting_names import documented_names
-        from lab.systems.kafka.system import System
 
         try:
-            return frozenset([*documented_names(version, kind), *(System.settings if kind == "broker" else ())])
+            return frozenset([*documented_names(version, kind), *([UNCLEAN_INTERVAL] if kind == "broker" else ())])
         except (SetupError, OSError):
             return frozenset()
 
-    return lambda name: name in names() - {"acks"} if names() else re.fullmatch(r"\w+(\.\w+)+", name) is not None
+    return lambda name: name in names() if names() else re.fullmatch(r"\w+(\.\w+)+", name) is not None

@@ -1,12 +1,13 @@
 """Reads the server.properties of Kafka's brokers and controllers: how many there are, and their settings."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
 from checkers.explanation.formatting import many
 from lab.settings.formats.text_files import TextFile, places_text
+from lab.settings.resolved import Resolved
 from lab.systems.file_reading import (
     ADDRESSES,
     NAMES,
@@ -20,6 +21,7 @@ from lab.systems.file_reading import (
     without,
 )
 from lab.systems.kafka.configuration.kinds import known_by, properties_of
+from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, FEATURES, MIN_IN_SYNC
 
 USUAL_BROKERS: Final = 3
 QUORUM_KEYS: Final = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")
@@ -36,48 +38,12 @@ RULES: Final = Rules(
         RUNS_CODE: r".*\.(class(\.name|\.path|es)?|reporters|providers|assignors)",
         OTHER_HOSTS: r"confluent\..*(url|servers)|(zookeeper|remote\.log|rsm|rlmm)\..*",
         "the lab places the replicas itself, each on another host": r"broker\.rack",
+        "Kafka reads the level of a feature from no file, and --set gives it": "|".join(FEATURES),
     },
     matters=r"(?!share\.|transaction\.)"
     r".*(replica|insync|isr|unclean|flush|session|heartbeat|quorum|retention|cleanup|rebalance|shutdown).*",
-    defaults={
-        "auto.leader.rebalance.enable": "true",
-        "broker.heartbeat.interval.ms": "2000",
-        "broker.session.timeout.ms": "9000",
-        "controlled.shutdown.enable": "true",
-        "default.replication.factor": "1",
-        "log.cleanup.policy": "delete",
-        "log.flush.interval.messages": "9223372036854775807",
-        "log.retention.check.interval.ms": "300000",
-        "log.retention.hours": "168",
-        "min.insync.replicas": "1",
-        "num.partitions": "1",
-        "offsets.topic.replication.factor": "3",
-        "replica.lag.time.max.ms": "30000",
-        "transaction.state.log.min.isr": "2",
-        "transaction.state.log.replication.factor": "3",
-        "unclean.leader.election.enable": "false",
-        "unclean.leader.election.interval.ms": "300000",
-    },
+    defaults={"controlled.shutdown.enable": "true", "log.retention.check.interval.ms": "300000"},  # of undeclared ones
 )
-OF_CONTROLLERS: Final = re.compile(
-    r"unclean\.leader\..*|broker\.session\.timeout\.ms|auto\.leader\.rebalance\.enable|leader\.imbalance\..*"
-    r"|controller\.quorum\..*|metadata\..*"
-)
-"""The settings on which the controllers act. Where they have files of their own, only those count."""
-ADVISED: Final = (
-    "default.replication.factor", "min.insync.replicas", "unclean.leader.election.enable",
-    "log.flush.interval.messages",
-)  # fmt: skip
-NOT_THE_LABS: Final = ("auto.leader.rebalance.enable", "unclean.leader.election.interval.ms")
-"""Settings for which the system file prefers another value than Kafka's default."""
-SMALLER: Final = {
-    "offsets.topic.num.partitions": "1",
-    "num.io.threads": "2",
-    "num.network.threads": "2",
-    "auto.create.topics.enable": "false",
-    "log.cleaner.enable": "false",
-}
-"""Where the lab keeps its own value, so that a cluster fits on one machine."""
 
 
 def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: int) -> None:
@@ -96,25 +62,56 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
     brokers = [reading.applicable(server, rules) for server in servers if "broker" in _roles(server)]
     controllers = [reading.applicable(server, rules) for server in servers if "broker" not in _roles(server)]
     if controllers:
-        theirs = {name for part in (*brokers, *controllers) for name in part.entries if OF_CONTROLLERS.fullmatch(name)}
-        others = {name for part in controllers for name in part.entries} - theirs
-        _leave_out(reading, brokers, theirs, controllers, "the controllers act on it, and their files differ in it")
-        _leave_out(reading, controllers, others, brokers, "the controllers get the value of the brokers")
-        reading.apply("broker", [without(part, others) for part in controllers], rules)
-        reading.apply("broker", [without(part, theirs) for part in brokers], rules)
+        reading.apply("broker", brokers, rules, role=BROKER)
+        reading.apply("broker", controllers, rules, role=CONTROLLER)
+    elif reading.settings.context.roles.get(CONTROLLER):
+        _apply_without_controllers(reading, brokers, rules)
     else:
         reading.apply("broker", brokers, rules)
-    for name in ADVISED:
-        reading.belongs(name, (OF_CONTROLLERS.fullmatch(name) and controllers) or brokers)
-    for name in NOT_THE_LABS:
-        reading.put("broker", name, RULES.defaults[name])
-    if smaller := [f"{name}={value}" for name, value in SMALLER.items() if not reading.value(name)]:
-        reading.assumed.append(f"To fit on one machine, the lab differs from Kafka's defaults: {', '.join(smaller)}.")
+    reading.keep_vendors_defaults()
+    _locate(reading, {BROKER: brokers, CONTROLLER: controllers})
+    if reading.settings.context.roles.get(CONTROLLER) and not controllers:
+        reading.conditions.append(_assumed_controllers(reading.settings))
+    _note_features(reading)
     _check_offsets_topic(reading)
     if len(racks := {server.value("broker.rack") for server in servers if "broker" in _roles(server)} - {""}) > 1:
         reading.conditions.append(
             f"Your files put the brokers into {len(racks)} racks or zones (`broker.rack`), so all brokers lose power "
             "at once only if these do. The events choose brokers without regard to their racks."
+        )
+
+
+def _apply_without_controllers(reading: Reading, brokers: Sequence[Part], rules: Rules) -> None:
+    """Give the controllers, whose file is missing, the settings of the brokers. min.insync.replicas is the exception:
+    with it, the lab would promise copies that the real cluster may not wait for."""
+    reading.apply("broker", [without(part, [MIN_IN_SYNC]) for part in brokers], rules)
+    reading.apply("broker", [without(part, part.entries.keys() - {MIN_IN_SYNC}) for part in brokers], rules, BROKER)
+
+
+def _assumed_controllers(values: Resolved) -> str:
+    names = [one.name for one in DECLARED if one.deciding and values.deciding_role(one.name) == CONTROLLER]
+    assumed = ", ".join(f"`{name}={values[name]}`" for name in names)
+    return (
+        f"No file of a controller was given, so these values are assumed: {assumed}. The controllers decide them "
+        "unless a topic has its own, and a change belongs in their files. Add one of these files."
+    )
+
+
+def _locate(reading: Reading, files: Mapping[str, Sequence[Part]]) -> None:
+    """Let advice name only the files of the role that decides a setting."""
+    values = reading.settings
+    for setting in DECLARED:
+        if setting.role:
+            reading.origins.pop(setting.name, None)
+            reading.belongs(setting.name, files[values.deciding_role(setting.name) or BROKER])
+
+
+def _note_features(reading: Reading) -> None:
+    values = reading.settings
+    if levels := [f"{name}={values[name]}" for name in FEATURES if not values.is_given(name) and values[name] != "0"]:
+        reading.assumed.append(
+            f"The cluster has the features of a new one: {', '.join(levels)}. An upgraded cluster may lack them; "
+            "`kafka-features.sh describe` shows your levels, and --set gives them to the lab."
         )
 
 
@@ -140,13 +137,6 @@ def _without_examples(reading: Reading, servers: Sequence[Part]) -> Sequence[Par
         if server not in own:
             reading.leave_out(server.file.path.name, server.file.name, "it is taken for an example that Kafka ships")
     return own
-
-
-def _leave_out(reading: Reading, parts: Sequence[Part], names: set[str], deciding: Sequence[Part], why: str) -> None:
-    """Note those of the named settings for which the files that decide have another value."""
-    for name, entry in (pair for part in parts for pair in part.entries.items() if pair[0] in names):
-        if any(part.value(name, RULES.defaults.get(name, "")) != entry.value for part in deciding) or not deciding:
-            reading.leave_out(entry.key, entry.where, why)
 
 
 def _roles(server: Part) -> frozenset[str]:
@@ -195,15 +185,13 @@ def _set_nodes(reading: Reading, servers: Sequence[Part], brokers_of_topic: int)
             names = places_text(server.file.name for server in both)
             reading.refuse(names, f"{len(both)} nodes are controllers, and their quorum has {many(voters, 'voter')}")
         return
-    factors = (server.value(name) for server in brokers for name in RULES.defaults if name.endswith("ion.factor"))
+    factors = (server.value(one.name) for server in servers for one in DECLARED if one.name.endswith("ion.factor"))
     needed = max([brokers_of_topic, *(int(factor) for factor in factors if re.fullmatch(r"\d{1,4}", factor))])
     count = len(brokers) if len(brokers) > 1 else max(needed, USUAL_BROKERS)
     why = "one for each file" if len(brokers) > 1 else "since the files do not tell their number"
     voters = max(voters, len(controllers)) or USUAL_BROKERS
     reading.set_nodes(count, f"The cluster has {many(voters, 'controller')} and {many(count, 'broker')}, {why}.")
     reading.tables["cluster"]["roles"] = {"controller": voters}
-    if not controllers:
-        reading.assumed.append("No file of a controller was found, so they have the settings of the brokers.")
 
 
 def _check_offsets_topic(reading: Reading) -> None:
@@ -212,5 +200,3 @@ def _check_offsets_topic(reading: Reading) -> None:
     if factor.isdecimal() and int(factor) > brokers:
         words = f"{name}={factor}: with {many(brokers, 'broker')} no consumer group can work; add the file of each"
         reading.refuse(reading.where(name), words)
-    elif not factor and brokers < USUAL_BROKERS:
-        reading.assumed.append(f"{name} is {brokers}; with Kafka's default of 3 no consumer group would work.")

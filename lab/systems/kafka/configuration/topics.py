@@ -2,34 +2,32 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import many
+from lab.settings.assignments import replaced_slots
+from lab.settings.declared import Scope
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Entry, Part, Reading, Rules, without
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_value, properties_of
+from lab.systems.kafka.settings import BROKER, DECLARED, FACTOR, MIN_IN_SYNC, PARTITIONS, REPLICAS, caps_min_in_sync
 
-FACTOR: Final = "default.replication.factor"
-PARTITIONS: Final = "num.partitions"
+OWN_REPLICAS: Final = REPLICAS.removeprefix("topic.")
 SPELLINGS: Final = {
-    "replication.factor": FACTOR, "replication-factor": FACTOR, "replicas": FACTOR, "partitions": PARTITIONS,
+    "replication.factor": OWN_REPLICAS, "replication-factor": OWN_REPLICAS, "partitions": PARTITIONS,
     "topic": "name", "topic.name": "name",
 }  # fmt: skip
 """How people write what is no setting of a topic into its properties."""
-OVERRULES: Final = {
-    "min.insync.replicas": "min.insync.replicas",
-    "unclean.leader.election.enable": "unclean.leader.election.enable",
-    "flush.messages": "log.flush.interval.messages",
-}
-"""The settings of a topic that advice may name, each with the servers' setting that it overrules."""
-DEFAULTS: Final = {
-    "min.insync.replicas": "1", "unclean.leader.election.enable": "false", "flush.messages": "9223372036854775807",
-    "retention.ms": "604800000", "retention.bytes": "-1", FACTOR: "1", PARTITIONS: "1",
-}  # fmt: skip
+RULES: Final = Rules(
+    left_out={"it names brokers by their ids": r".*\.throttled\.replicas"},
+    unknown="a topic of Kafka has no such setting",
+    prefix="topic.",
+)
 
 
 class Topic(NamedTuple):
-    """A topic, whose settings include its number of replicas and partitions under the names of the servers'."""
+    """A topic, whose settings include its numbers of replicas and partitions."""
 
     name: str
     settings: Part
@@ -58,53 +56,70 @@ def apply_topic(reading: Reading, topic: Topic | None) -> None:
     if topic is None:
         reading.assumed.append("No file describes a topic, so it has the defaults of the servers.")
     else:
-        is_known, unknown = known_by(reading.version, "topic"), "a topic of Kafka has no such setting"
-        throttles = {"it names brokers by their ids": r".*\.throttled\.replicas"}
-        rules = Rules({}, throttles, ".*", DEFAULTS, lambda name: name in DEFAULTS or is_known(name), unknown)
-        settings = reading.applicable(topic.settings, rules)
-        reading.apply("topic", [without(settings, (FACTOR, PARTITIONS))], rules)
-        for name in settings.entries.keys() & {FACTOR, PARTITIONS}:
-            reading.tables.setdefault("broker", {})[name] = settings.value(name)
-            reading.origins.pop(name, None)
-            reading.belongs(name, [settings])
-        for name, of_servers in OVERRULES.items():
-            reading.belongs(f"topic.{name}", [settings], name)
-            if name in settings.entries and of_servers in reading.overruled:
-                reading.assumed.append(f"The topic's {name} overrules --set {of_servers}; --set topic.{name} does not.")
-    if not reading.value(FACTOR):
-        reading.put("broker", FACTOR, DEFAULTS[FACTOR])
-        reading.assumed.append(f"The topic has one replica, as is Kafka's default; --set {FACTOR}=3 gives it three.")
-    _check(reading)
-
-
-def _check(reading: Reading) -> None:
-    """Refuse a topic that the lab cannot build or that takes no message, and choose the number of partitions."""
-    brokers = reading.tables["cluster"]["replicas"]
-    replicas, partitions = (_number(reading, name) for name in (FACTOR, PARTITIONS))
-    if replicas > brokers:
-        words = f"the topic has {replicas} replicas, and the files describe {many(brokers, 'broker')}"
-        reading.refuse(reading.where(FACTOR), f"{words}; add the file of each")
-    in_sync = _in_force(reading, "min.insync.replicas", "min.insync.replicas")
-    if _number(reading, in_sync) > replicas:
-        words = f"min.insync.replicas={reading.value(in_sync)}, and the topic has {many(replicas, 'replica')}"
-        reading.refuse(reading.where(in_sync), f"{words}; add its description, or --set {FACTOR}=N")
-    if "compact" in reading.value(policy := _in_force(reading, "cleanup.policy", "log.cleanup.policy")):
+        _apply_own_settings(reading, topic.settings)
+    _check_replicas(reading)
+    _check_default_replicas(reading)
+    if "compact" in reading.value(policy := "log.cleanup.policy"):
         reading.refuse(reading.where(policy), "the lab cannot assess a compacted topic, which drops messages by design")
     if reading.value("topic.remote.storage.enable") == "true":
         reading.refuse(reading.where("topic.remote.storage.enable"), "the lab cannot build tiered storage")
+    brokers, partitions = reading.tables["cluster"]["replicas"], _number(reading, PARTITIONS)
     reading.tables.setdefault("load", {})["queues"] = min(partitions, brokers)
     if partitions > brokers:
         reading.assumed.append(f"Of the topic's {partitions} partitions the lab builds {brokers}, one for each broker.")
 
 
-def _in_force(reading: Reading, of_topic: str, of_servers: str) -> str:
-    return f"topic.{of_topic}" if reading.value(f"topic.{of_topic}") else of_servers
+def _apply_own_settings(reading: Reading, part: Part) -> None:
+    """--set default.replication.factor replaces the topic's number of replicas, too. Its number of partitions takes the
+    place of the servers' default."""
+    is_known = known_by(reading.version, "topic")
+    rules = replace(RULES, is_known=lambda name: name == PARTITIONS or f"topic.{name}" in DECLARED or is_known(name))
+    settings = reading.applicable(without(part, [OWN_REPLICAS]) if reading.is_overruled(FACTOR) else part, rules)
+    reading.apply("topic", [without(settings, [PARTITIONS])], rules)
+    if PARTITIONS in settings.entries:
+        for table, key in replaced_slots(reading.tables, PARTITIONS, DECLARED):
+            del reading.tables[table][key]
+        reading.take("broker", PARTITIONS, settings.entries[PARTITIONS])
+    for setting in DECLARED:
+        if setting.deciding and DECLARED.scope_of(setting.name) is Scope.TOPIC:
+            reading.belongs(setting.name, [settings], setting.name.removeprefix("topic."))
+
+
+def _check_replicas(reading: Reading) -> None:
+    """Refuse a topic that the lab cannot build or that takes no message, and warn of a capped min.insync.replicas."""
+    brokers, replicas = reading.tables["cluster"]["replicas"], _number(reading, REPLICAS)
+    if replicas > brokers:
+        words = f"the topic has {replicas} replicas, and the files describe {many(brokers, 'broker')}"
+        reading.refuse(reading.where(REPLICAS), f"{words}; add the file of each")
+    if (in_sync := _number(reading, MIN_IN_SYNC)) <= replicas:
+        return
+    words = f"{MIN_IN_SYNC}={in_sync}, and the topic has {many(replicas, 'replica')}"
+    if caps_min_in_sync(reading.settings.version):
+        reading.conditions.append(f"You have {words}. Kafka then waits for only {replicas}, without a warning.")
+    else:
+        reading.refuse(reading.where(MIN_IN_SYNC), f"{words}, so it takes no sends; --set {REPLICAS}=N gives it more")
+
+
+def _check_default_replicas(reading: Reading) -> None:
+    """Say what is assumed about a topic whose number of replicas no file tells."""
+    values = reading.settings
+    if values.is_given(REPLICAS):
+        return
+    of_brokers = values.table(Scope.SERVER, BROKER).get(FACTOR, values[FACTOR])
+    if not values.has(FACTOR, of_brokers):
+        reading.conditions.append(
+            f"The topic is taken to have the controllers' `{FACTOR}={values[FACTOR]}`. One that was created "
+            f"automatically has the brokers' {of_brokers}. Add the topic's description, or `--set {REPLICAS}=N`."
+        )
+    elif not values.is_given(FACTOR):
+        reading.assumed.append(f"The topic has one replica, as is Kafka's default; --set {FACTOR}=3 gives it three.")
 
 
 def _number(reading: Reading, name: str) -> int:
-    value = reading.value(name, "1")
+    value = reading.value(name)
     if not re.fullmatch(r"\+?0*[1-9]\d{0,8}", value):
-        reading.refuse(reading.where(name), f"{name}={value}: a whole number above 0 is expected")
+        key = reading.settings.key_to_change(name)
+        reading.refuse(reading.where(name), f"{key}={value}: a whole number above 0 is expected")
         return 1
     return int(value)
 
@@ -125,7 +140,7 @@ def _described(file: TextFile) -> Iterator[Topic]:
         if (head := DESCRIPTION.match(line)) is None:
             continue
         entries = {}
-        for label, name in (("PartitionCount", PARTITIONS), ("ReplicationFactor", FACTOR)):
+        for label, name in (("PartitionCount", PARTITIONS), ("ReplicationFactor", OWN_REPLICAS)):
             if found := re.search(rf"{label}:\s*(\d+)", line):
                 entries[name] = Entry(label, found[1], file, number)
         configs = line.partition("Configs:")[2].partition("MarkedForDeletion")[0].strip()

@@ -10,9 +10,13 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from lab.settings.assignments import assignments_in
+from lab.settings.resolved import Context, Resolved
+from lab.systems.kafka.client_keys import SIDES
 from lab.systems.kafka.java.process import JavaClientError, JavaProcess
+from lab.systems.kafka.settings import DECLARED, JAVA, is_on
 
-SIDES: Final = ("producer", "consumer")
+DETOUR_TIMERS: Final = ("request.timeout.ms", "socket.connection.setup.timeout.max.ms", "metadata.max.age.ms")
 CHECK_S: Final = 120.0
 _REFUSED: Final = re.compile(
     r"bootstrap\..*|group\.id|group\.instance\.id|transactional\.id|security\..*|ssl\..*|sasl\..*|.*serializer"
@@ -28,17 +32,15 @@ def settings_of(client: Mapping[str, str], side: str) -> dict[str, str]:
 
 
 def spelling(client: Mapping[str, str], side: str, name: str) -> str:
-    """Return the key with which --set changes a setting of the "producer" or the "consumer"."""
+    """Return the key with which --set changes a setting of the "producer" or the "consumer". Users' copies of the
+    system file of 0.3.0 call this."""
     return f"client.{side}.{name}" if f"{side}.{name}" in client else f"client.{name}"
 
 
 def resends(client: Mapping[str, str], acks: str) -> bool:
-    """Return whether a retry may store a second copy. Idempotence is on by default, unless other settings rule it
-    out."""
-    producer = settings_of(client, "producer")
-    in_flight = _number(producer, "max.in.flight.requests.per.connection", 5)
-    is_idempotent = producer.get("enable.idempotence", "true").lower() == "true" and acks != "1" and in_flight <= 5
-    return not is_idempotent and _number(producer, "retries", 1) > 0
+    """Return whether a retry may store a duplicate."""
+    producer = _resolved(settings_of(client, "producer") | {"acks": acks})
+    return not is_on(producer, "enable.idempotence") and not producer.has("retries", "0")
 
 
 def longest_detour_ms(client: Mapping[str, str], *, has_consumers: bool) -> int:
@@ -47,10 +49,8 @@ def longest_detour_ms(client: Mapping[str, str], *, has_consumers: bool) -> int:
     It waits for the timeouts of a request and of a new connection. A leader that is cut off from the other brokers may
     go on answering, until the client asks another one for the metadata.
     """
-    timers = {"request.timeout.ms": 30_000, "socket.connection.setup.timeout.max.ms": 30_000}
-    timers["metadata.max.age.ms"] = 300_000
-    sides = [settings_of(client, side) for side in SIDES[: 1 + has_consumers]]
-    return max(sum(_number(side, name, default) for name, default in timers.items()) for side in sides)
+    sides = [_resolved(settings_of(client, side)) for side in SIDES[: 1 + has_consumers]]
+    return max(sum(_milliseconds(side, name) for name in DETOUR_TIMERS) for side in sides)
 
 
 @functools.cache
@@ -80,6 +80,12 @@ def _refusal_of_key(key: str, names: Mapping[str, Sequence[str]]) -> str:
     return f"Kafka's Java {client} has no setting {name!r}" + "".join(f" (did you mean {one}?)" for one in near)
 
 
-def _number(settings: Mapping[str, str], name: str, default: int) -> int:
-    value = settings.get(name, "").strip()
-    return int(value) if value.isdecimal() else default
+def _resolved(side: Mapping[str, str]) -> Resolved:
+    """Return the settings of the producer or the consumer together with the Java client's defaults."""
+    return Resolved(DECLARED, assignments_in({"client": side}), Context(library=JAVA))
+
+
+def _milliseconds(side: Resolved, name: str) -> int:
+    """Return a timer; 0 if it is no number, which `refusal` reports."""
+    text = side[f"client.{name}"].strip().removeprefix("+")
+    return int(text) if text.isdecimal() else 0

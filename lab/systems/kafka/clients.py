@@ -1,0 +1,198 @@
+"""The lab's producers, readers and members of a consumer group with librdkafka, and the options of all clients."""
+
+import contextlib
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from typing import Any
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+
+from lab.settings.declared import Scope
+from lab.systems.files.api import Delivery, NeverComplete, Node, Settings, Stored
+from lab.systems.kafka.java.clients import JavaProducer
+from lab.systems.kafka.java.process import java_command
+from lab.systems.kafka.protocol import PORTS, log_ends
+from lab.systems.kafka.setting_names import jvm
+from lab.systems.kafka.settings import DECLARED, JAVA, is_on
+
+STANDSTILL_S = 20.0  # so long stored() waits for the high watermark; by default a dead follower holds it for 9 s
+BATCH = 20  # a consumer takes up to so many waiting messages at once
+
+
+def options(nodes: Sequence[Node]) -> dict[str, Any]:
+    """Return the options with which librdkafka reaches these brokers."""
+    servers = ",".join(node.access.get("server") or f"{node.address}:{PORTS['broker']}" for node in nodes)
+    return {"bootstrap.servers": servers, "log_level": 0, **nodes[0].access.get("login", {})}
+
+
+def load_settings(settings: Settings) -> dict[str, str]:
+    """Return the settings of the load's client library. No server can confirm acks, so that is never left to the
+    library's default."""
+    values = settings.resolved(DECLARED)
+    return values.table(Scope.CLIENT) | {"acks": values["acks"]}
+
+
+def client_settings(settings: Settings) -> dict[str, Any]:
+    """Return the settings of librdkafka. It gets none beside the Java client, since it only reads then."""
+    return {} if settings.library == JAVA else load_settings(settings)
+
+
+def java_client(nodes: Sequence[Node]) -> tuple[list[str], list[str], dict[str, str]]:
+    """Return the command of the Java client, the brokers' addresses, and its settings."""
+    settings, servers = nodes[0].settings, options(nodes)["bootstrap.servers"].split(",")
+    return java_command(jvm(), settings.version), servers, load_settings(settings)
+
+
+class Client:
+    """A producer and a reader outside of any group; see `lab.systems.files.api.Client`."""
+
+    def __init__(self, nodes: Sequence[Node]) -> None:
+        self.nodes = nodes
+        self.options = options(nodes) | client_settings(nodes[0].settings)
+        self.producer: Any = None
+        self.consumer: Any = None
+        # Only the load has a Java producer. It is made here, since a JVM needs more time to start than a send may take.
+        settings = nodes[0].settings
+        self.java = JavaProducer(*java_client(nodes), settings.topic) if settings.library == JAVA else None
+
+    def send(self, topic: str, body: bytes, timeout_s: float, partition: int) -> int:
+        if self.java is not None:
+            return self.java.send(topic, body, timeout_s, partition)
+        return int(self.produce(topic, body, timeout_s, partition=partition).offset())
+
+    def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, int | None]:
+        """The first key is the message's key and chooses its partition; the others become headers."""
+        headers = [("key", key) for key in keys[1:]]
+        message = self.produce(topic, body, timeout_s, key=next(iter(keys), None), headers=headers)
+        return message.partition(), message.offset()
+
+    def produce(self, topic: str, body: bytes, timeout_s: float, **fields: Any) -> Any:
+        if self.producer is None:
+            self.producer = Producer({"message.timeout.ms": int(timeout_s * 1000)} | self.options)
+        reports = []
+        self.producer.produce(topic, body, on_delivery=lambda *report: reports.append(report), **fields)
+        self.producer.flush(timeout_s)
+        if not reports:
+            raise TimeoutError("no answer")
+        error, message = reports[0]
+        if error is not None:
+            raise KafkaException(error)
+        return message
+
+    def ends(self, topic: str, partition: int) -> tuple[int, int]:
+        first, end = self.reader().get_watermark_offsets(TopicPartition(topic, partition), timeout=10)
+        return first, end
+
+    def read(self, topic: str, position: int, limit: int, partition: int) -> Iterator[tuple[int, bytes]]:
+        with contextlib.closing(self.fetch(topic, partition, position, 5.0)) as messages:
+            for _, message in zip(range(limit), messages, strict=False):
+                if message.error():
+                    return
+                yield message.offset(), message.value() or b""
+
+    def stored(self, topic: str) -> Iterator[Stored]:
+        """Read each partition up to the end of its leader's log. The high watermark is not enough: it may lie below
+        messages that were acknowledged."""
+        self.options["isolation.level"] = "read_committed"  # an aborted transaction has stored nothing
+        for partition, end in enumerate(log_ends(self.nodes, topic)):
+            if position := self.ends(topic, partition)[0]:
+                raise NeverComplete(f"retention or a client has deleted the first {position} messages of a partition")
+            with contextlib.closing(self.fetch(topic, partition, 0, STANDSTILL_S)) as messages:
+                while position < end and (message := next(messages, None)) is not None:
+                    position = message.offset() + (not message.error())
+                    if not message.error():
+                        fields = [message.key(), *(value for _, value in message.headers() or ())]
+                        keys = [field.decode(errors="replace") for field in fields if field]
+                        yield Stored(message.value() or b"", keys, partition, message.offset())
+            if position < end:
+                raise TimeoutError(
+                    f"partition {partition} can be read up to offset {position}, and its log ends at {end}: the "
+                    "leader waits for a follower, or a transaction is open"
+                )
+
+    def fetch(self, topic: str, partition: int, position: int, wait_s: float) -> Generator[Any, None, None]:
+        """Yield the messages from an offset on, until nothing comes for so long. One with an error() marks that the
+        offset up to which consumers may read at present is reached."""
+        consumer = self.reader()
+        consumer.assign([TopicPartition(topic, partition, position)])
+        try:
+            while (message := consumer.poll(wait_s)) is not None:
+                if message.error() and message.error().code() != KafkaError._PARTITION_EOF:
+                    raise KafkaException(message.error())
+                yield message
+        finally:
+            consumer.unassign()
+
+    def reader(self) -> Any:
+        if self.consumer is None:
+            unmanaged = {"group.id": "brokerlab", "enable.auto.commit": False, "auto.offset.reset": "error"}
+            self.consumer = Consumer({"fetch.wait.max.ms": 10, "enable.partition.eof": True} | self.options | unmanaged)
+        return self.consumer
+
+    def close(self) -> None:
+        if self.producer is not None:
+            self.producer.purge()
+            self.producer = None
+        if self.consumer is not None:
+            self.consumer.close()
+
+
+class Member:
+    """A member of a consumer group. It commits and resets offsets as librdkafka does by default, unless the plan says
+    otherwise."""
+
+    def __init__(self, nodes: Sequence[Node], topic: str, group: str, name: str) -> None:
+        self.topic, settings = topic, nodes[0].settings
+        values = settings.resolved(DECLARED)
+        self.commits = not is_on(values, "enable.auto.commit")
+        self.stores = not is_on(values, "enable.auto.offset.store")
+        self.has_joined = False
+        self.reached: dict[int, int] = {}  # the next offset of each partition, since it was assigned
+        given = {"client.id": name, "fetch.wait.max.ms": 100} | options(nodes) | client_settings(settings)
+        self.consumer: Any = Consumer(given | {"group.id": group, "enable.partition.eof": True})
+        self.consumer.subscribe([topic], on_assign=self.assigned, on_revoke=self.revoked)
+
+    def assigned(self, consumer: Any, partitions: Sequence[TopicPartition]) -> None:
+        self.has_joined = True
+
+    def revoked(self, consumer: Any, partitions: Sequence[TopicPartition]) -> None:
+        self.has_joined = False
+        for revoked in partitions:
+            self.reached.pop(revoked.partition, None)
+
+    def receive(self, timeout_s: float) -> list[Delivery]:
+        if deliveries := self.poll(timeout_s):
+            return deliveries
+        # The library is also silent during a rebalance and without a connection, so the brokers have to confirm it.
+        partitions = self.consumer.assignment()
+        if not partitions:
+            if not self.has_joined:
+                raise TimeoutError("the group has not assigned its partitions yet")
+            self.consumer.list_topics(self.topic, timeout=2)
+        ends = {one.partition: self.consumer.get_watermark_offsets(one, timeout=2)[1] for one in partitions}
+        if not self.has_reached(ends) and not (deliveries := self.poll(timeout_s)) and not self.has_reached(ends):
+            raise TimeoutError(f"nothing was fetched, and the partitions end at {ends}")
+        return deliveries
+
+    def has_reached(self, ends: Mapping[int, int]) -> bool:
+        return all(self.reached.get(partition, -1) >= end for partition, end in ends.items())
+
+    def poll(self, wait_s: float) -> list[Delivery]:
+        deliveries: list[Delivery] = []
+        while len(deliveries) < BATCH and (message := self.consumer.poll(0 if deliveries else wait_s)) is not None:
+            if not message.error():
+                deliveries.append(Delivery(message.value() or b"", message.partition(), message.offset(), message))
+            elif message.error().code() != KafkaError._PARTITION_EOF:
+                if deliveries:  # the library does not hand these over again
+                    break
+                raise KafkaException(message.error())
+            self.reached[message.partition()] = message.offset() + (not message.error())
+        return deliveries
+
+    def acknowledge(self, delivery: Delivery) -> None:
+        if self.commits:
+            self.consumer.commit(message=delivery.receipt, asynchronous=False)
+        elif self.stores:
+            self.consumer.store_offsets(message=delivery.receipt)
+
+    def close(self) -> None:
+        self.consumer.close()

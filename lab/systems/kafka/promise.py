@@ -1,0 +1,154 @@
+"""What an acknowledgement of Kafka promises with certain settings and features, and which settings promise more."""
+
+from lab.settings.declared import Scope
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import REPLICA, Promise, Settings
+from lab.systems.kafka.java import settings as java_settings
+from lab.systems.kafka.log_limits import limits_of, why_unreadable
+from lab.systems.kafka.protocol import PORTS
+from lab.systems.kafka.settings import (
+    BROKER,
+    CONTROLLER,
+    DECLARED,
+    FACTOR,
+    FAILOVER_TIMERS,
+    FLUSH,
+    MIN_IN_SYNC,
+    REPLICAS,
+    UNCLEAN,
+    caps_min_in_sync,
+    has_eligible_replicas,
+    is_java,
+    is_on,
+    number,
+)
+from lab.systems.kafka.transactions import is_transactional, to_be_atomic
+
+
+def promise_of(settings: Settings, brokers: int) -> Promise:
+    """Return the promise of a cluster with so many brokers. Raises ValueError for settings that cannot work."""
+    values = settings.resolved(DECLARED)
+    waits, is_unclean = _waits_for_all(values, is_transactional(settings)), is_on(values, UNCLEAN)
+    replicas, in_sync, candidates = replica_count(values), _min_in_sync(values), _leader_candidates(values)
+    voter_role = CONTROLLER if settings.roles[CONTROLLER] else BROKER
+    flush = values.key_to_change(FLUSH)
+    return Promise(
+        copies=in_sync if waits else 1,
+        synced=number(values, FLUSH) == 1,
+        to_sync={flush: "1"},
+        to_copy=_to_copy(values, brokers),
+        needs={REPLICA: max(in_sync, replicas - candidates + 1), voter_role: settings.roles[voter_role] // 2 + 1},
+        stall_s=_longest_stall_s(values, has_consumers=bool(settings.group)),
+        successor="any" if is_unclean else "in-sync",
+        replicas=replicas,
+        all_in_sync=waits,
+        lag_s=1.5 * number(values, "replica.lag.time.max.ms") / 1000,
+        replication_port=PORTS[BROKER] if voter_role == BROKER else None,
+        vendor_advice={flush: "Kafka's manual advises against this setting, and relies on replication instead."},
+        restarted_need_leader=not is_unclean and candidates > 1,
+        reads_committed=not is_unclean,
+        redelivery_s=_longest_takeover_s(values),
+        to_acknowledge_late=_to_acknowledge_late(values),
+        to_keep_progress=_to_keep_progress(values),
+        resends=_resends(values),
+        to_be_atomic=to_be_atomic(settings),
+        why_no_replica=why_unreadable(settings),
+        limits=limits_of(settings),
+    )
+
+
+def replica_count(values: Resolved) -> int:
+    """Return how many replicas the lab's topic has. The servers' default is capped at the number of brokers, so that a
+    plan also runs on a smaller cluster; for too high a number of the topic's own, this raises ValueError."""
+    wanted, brokers = number(values, REPLICAS), values.context.roles[BROKER]
+    if wanted > brokers and values.key_to_change(REPLICAS) == REPLICAS:
+        raise ValueError(f"{REPLICAS}={wanted}: there are only {brokers} brokers")
+    return min(wanted, brokers)
+
+
+def _waits_for_all(values: Resolved, has_transactions: bool) -> bool:
+    if values.has("acks", "all"):
+        return True
+    acks = f"{values.key_to_change('acks')}={values['acks']}"
+    if not values.has("acks", "1"):
+        raise ValueError(f"{acks}: write 1, all or -1; with 0 nothing is acknowledged")
+    if has_transactions:
+        raise ValueError(f"{acks}: transactions need all")
+    return False
+
+
+def _min_in_sync(values: Resolved) -> int:
+    """Return how many replicas must be in sync. Kafka asks for no more than the partition has."""
+    wanted, replicas = number(values, MIN_IN_SYNC), replica_count(values)
+    if wanted > replicas and not caps_min_in_sync(values.version):
+        raise ValueError(f"{values.key_to_change(MIN_IN_SYNC)}={wanted}: a partition has only {replicas} replica(s)")
+    return min(wanted, replicas)
+
+
+def _leader_candidates(values: Resolved) -> int:
+    """Return how many replicas may lead at the least. A clean election needs one from the in-sync set, which may have
+    shrunk to the leader alone. With eligible leader replicas, min.insync.replicas of them stay eligible (KIP-966), but
+    one that was killed loses that when it returns."""
+    if is_on(values, UNCLEAN):
+        return replica_count(values)
+    return _min_in_sync(values) if has_eligible_replicas(values) else 1
+
+
+def _to_copy(values: Resolved, brokers: int) -> dict[str, str]:
+    safe = {
+        "acks": values["acks"] if values.has("acks", "all") else "all",
+        MIN_IN_SYNC: str(max(number(values, MIN_IN_SYNC), min(brokers, 2))),
+    }
+    if replica_count(values) == 1 < brokers:
+        safe[FACTOR] = str(min(brokers, 3))
+    safe[UNCLEAN] = "false"
+    return {values.key_to_change(name): value for name, value in safe.items()}
+
+
+def _to_acknowledge_late(values: Resolved) -> dict[str, str]:
+    """librdkafka commits what it has handed over, and the Java client only what an earlier poll has returned."""
+    stores_early = is_on(values, "enable.auto.commit") and is_on(values, "enable.auto.offset.store")
+    return {values.key_to_change("enable.auto.offset.store"): "false"} if stores_early and not is_java(values) else {}
+
+
+def _to_keep_progress(values: Resolved) -> dict[str, str]:
+    if values.has("auto.offset.reset", "earliest"):
+        return {}
+    key = values.key_to_change("auto.offset.reset")
+    return {f"client.{key.removeprefix('client.')}" if is_java(values) else key: "earliest"}
+
+
+def _resends(values: Resolved) -> bool:
+    """Return whether the producer may store a duplicate. Even with retries=0 librdkafka sends again after
+    NOT_LEADER_OR_FOLLOWER, and the old leader may have stored the message."""
+    if is_java(values):
+        return java_settings.resends(values.table(Scope.CLIENT), values["acks"])
+    return not is_on(values, "enable.idempotence")
+
+
+def _longest_stall_s(values: Resolved, *, has_consumers: bool) -> float:
+    """Add up the timers that may run one after the other: the controllers elect their leader, a dead broker or a silent
+    follower leaves the in-sync set, a request on a connection that was cut times out, and clients find the leader."""
+    ms = {name.removesuffix(".ms"): number(values, name) for name in FAILOVER_TIMERS}
+    election = 1.5 * ms["controller.quorum.fetch.timeout"] + 2 * ms["controller.quorum.election.timeout"]
+    fencing = ms["broker.session.timeout"] + ms["broker.heartbeat.interval"]
+    shrinking = 1.5 * ms["replica.lag.time.max"]  # the leader looks for lagging followers twice in that time
+    hanging_request = max(ms["replica.socket.timeout"], ms["controller.socket.timeout"])
+    unclean_election = ms["unclean.leader.election.interval"] if is_on(values, UNCLEAN) else 0
+    stale_leader = _stale_leader_ms(values, has_consumers=has_consumers)
+    return (election + max(fencing, shrinking) + hanging_request + unclean_election + stale_leader) / 1000
+
+
+def _stale_leader_ms(values: Resolved, *, has_consumers: bool) -> int:
+    """Return how long a client may stay with a deposed leader: librdkafka's consumer until it renews its metadata."""
+    if is_java(values):
+        return java_settings.longest_detour_ms(values.table(Scope.CLIENT), has_consumers=has_consumers)
+    refresh_ms = values["client.topic.metadata.refresh.interval.ms"]
+    return int(refresh_ms) if has_consumers and replica_count(values) > 1 and refresh_ms.isdecimal() else 0
+
+
+def _longest_takeover_s(values: Resolved) -> float:
+    """Add up the time until a dead member's session ends, and two heartbeats, by which the others learn of it. With
+    group.protocol=consumer (KIP-848) the brokers set these timers."""
+    prefix = "group.consumer." if values.has("group.protocol", "consumer") else ""
+    return (number(values, f"{prefix}session.timeout.ms") + 2 * number(values, f"{prefix}heartbeat.interval.ms")) / 1000

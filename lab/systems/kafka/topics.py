@@ -1,0 +1,105 @@
+"""Creates, lists and deletes topics, and asks one broker for its view and its copy of them."""
+
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient, NewTopic  # type: ignore[attr-defined,unused-ignore]
+
+from lab.settings.declared import Scope
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import Node, NoSuchTopic, Status
+from lab.systems.kafka.clients import options
+from lab.systems.kafka.promise import replica_count
+from lab.systems.kafka.protocol import (
+    EARLIEST,
+    LATEST,
+    CommittedMessages,
+    fetch_own,
+    metadata,
+    names_by_id,
+    node_id,
+    own_offsets,
+)
+from lab.systems.kafka.settings import DECLARED, REPLICAS
+
+
+def topic_config(values: Resolved) -> dict[str, str]:
+    """Return the settings with which a topic is created."""
+    return {name: value for name, value in values.table(Scope.TOPIC).items() if f"topic.{name}" != REPLICAS}
+
+
+def placement(values: Resolved, brokers: Sequence[int], partitions: int) -> list[list[int]]:
+    """Return the brokers of each partition: for the Nth, the Nth broker, which leads it at first, and the next ones."""
+    replicas = range(replica_count(values))
+    return [[brokers[(partition + n) % len(brokers)] for n in replicas] for partition in range(partitions)]
+
+
+def create(node: Node, topic: str) -> None:
+    """Create a topic unless it exists."""
+    values = node.settings.resolved(DECLARED)
+    brokers = placement(values, range(len(node.peers)), node.partitions)
+    new = NewTopic(topic, node.partitions, replica_assignment=brokers, config=topic_config(values))
+    admin = AdminClient(options([node]))
+    try:
+        admin.create_topics([new], request_timeout=10)[topic].result()
+    except KafkaException as error:
+        if error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
+            raise
+
+
+def delete_topics(node: Node) -> None:
+    """A group in which a killed program still has a session cannot be deleted, and would delay the next test."""
+    admin = AdminClient(options([node]))
+    listing = admin.list_consumer_groups(request_timeout=10).result()
+    if listing.errors:
+        raise KafkaException(listing.errors[0])
+    groups = [group.group_id for group in listing.valid]
+    for deletion in admin.delete_consumer_groups(groups, request_timeout=10).values() if groups else ():
+        deletion.result()
+    topics = [topic for topic in admin.list_topics(timeout=10).topics if not topic.startswith("__")]
+    for deletion in admin.delete_topics(topics, operation_timeout=10).values() if topics else ():
+        deletion.result()
+    for name, address in node.peers.items():  # a broker that still names the old leaders would look ready
+        broker, deadline = replace(node, name=name, address=address), time.monotonic() + 10
+        while any(has_topic(broker, topic) for topic in topics):
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"{name} still has a deleted topic")
+            time.sleep(0.05)
+
+
+def status(node: Node, topic: str) -> list[Status]:
+    """Return what this broker knows of each partition. One that is out of sync names no leader."""
+    names, statuses = node.access.get("names") or names_by_id(node), []  # by node id
+    partitions = metadata(node, topic)
+    for partition, end in zip(partitions, own_offsets(node, topic, range(len(partitions)), LATEST), strict=True):
+        is_behind = node_id(node) in set(partition.replicas) - set(partition.in_sync)
+        leader = None if partition.leader < 0 or is_behind else names[partition.leader]
+        statuses.append(Status(leader, partition.epoch, end, [names[n] for n in partition.replicas]))
+    return statuses
+
+
+def replica(node: Node, topic: str, partition: int) -> list[tuple[int, bytes]]:
+    """Fetch from this broker's own log, up to the high watermark that it knows."""
+    (position,) = own_offsets(node, topic, [partition], EARLIEST)
+    log = CommittedMessages(position)
+    while True:
+        high_watermark, batches = fetch_own(node, topic, partition, position)
+        if position >= high_watermark:
+            return log.messages()
+        if (end := log.add(batches)) <= position:
+            raise LookupError(f"{node.name} returns nothing at {position}, below its high watermark")
+        position = end
+
+
+def all_topics(node: Node) -> list[str]:
+    admin = AdminClient(options([node]))
+    return list(admin.list_topics(timeout=4).topics)
+
+
+def has_topic(node: Node, topic: str) -> bool:
+    try:
+        return bool(metadata(node, topic))
+    except NoSuchTopic:
+        return False
