@@ -30,6 +30,13 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
     def __bool__(self) -> bool:
         return bool(self.settings or self.version or self.client)
 
+    def phrases(self) -> list[str]:
+        """Return its parts for a sentence, with settings as code."""
+        parts = [f"`{key}={value}`" for key, value in self.settings.items()]
+        parts += [f"version {self.version}"] if self.version else []
+        parts += [f"the {self.client.capitalize()} client"] if self.client else []
+        return parts
+
     def arguments(self) -> list[str]:
         """Return the arguments with which `lab run` applies the remedy."""
         settings = [("--set", f"{key}={value}") for key, value in self.settings.items()]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 
 from nemesis.fault import Done, Proof
 from nemesis.process import await_port
-from nemesis.restarting import Change, Reported, Restarts
+from nemesis.restarting import Change, Handover, Reported, Restarts
 from nemesis.world import GracefulTermination, LeverError, NodeState, PortState, World
 
 CONNECT_S = 0.2
@@ -52,20 +52,30 @@ class Restart:
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Hand over, and ask the node to end. A handover that fails does not stop an operator."""
-        self._fault_id, begun_ns, handover = fault_id, world.now_ns(), ""
-        if self._successors is not None:
-            try:
-                handover = await _restarts(world).hand_over(self.node, self._successors)
-            except LeverError as error:
-                handover = f"no handover: {error}"
+        self._fault_id, begun_ns = fault_id, world.now_ns()
+        handover, request = await self._hand_over(world)
         self._pid, self._incarnation = world.processes.pid(self.node), world.processes.incarnation(self.node)
         world.ledger.add_nodes(fault_id, [self.node])
         asked_ns = world.now_ns()
         ended = await _endings(world).terminate(self.node, world.patience.end_s, fault_id)
         done_ns = world.now_ns()
         self._has_overrun = done_ns - asked_ns >= world.patience.end_s * 1e9
-        evidence: dict[str, object] = {"roll": fault_id.rpartition(".")[0], "pids": {self.node: self._pid}}
-        return Done((self.node,), "; ".join(filter(None, (handover, ended))), done_ns, evidence, t_begun_ns=begun_ns)
+        evidence: dict[str, object] = {
+            "roll": fault_id.rpartition(".")[0],
+            "pids": {self.node: self._pid},
+            "handover": handover.value,
+        }
+        return Done((self.node,), "; ".join(filter(None, (request, ended))), done_ns, evidence, t_begun_ns=begun_ns)
+
+    async def _hand_over(self, world: World) -> tuple[Handover, str]:
+        """Return what became of the handover, and the same in words."""
+        if self._successors is None:
+            return Handover.NONE, ""
+        try:
+            request = await _restarts(world).hand_over(self.node, self._successors)
+        except LeverError as error:
+            return Handover.FAILED, f"no handover: {error}"
+        return Handover.DONE if request else Handover.NONE, request
 
     async def prove_injected(self, world: World) -> Proof:
         """The process is gone, by its own doing or after all the time that it may take, and its port refuses."""

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import Protocol
 
 
@@ -23,6 +24,14 @@ class Reported:
     version: str = ""
     differences: tuple[str, ...] = ()  # a sentence for each thing that it reports otherwise
     untold: tuple[str, ...] = ()  # the names of what it cannot report: settings, or "version"
+
+
+class Handover(StrEnum):
+    """Whether the leadership was moved before a node was stopped; each step of a roll records it as evidence."""
+
+    NONE = "none"  # the node only got its stop signal
+    DONE = "done"
+    FAILED = "failed"  # it was requested, and no other node was seen to take over
 
 
 class Restarts(Protocol):

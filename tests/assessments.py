@@ -3,10 +3,11 @@
 from dataclasses import replace
 from pathlib import Path
 
-from lab.assessment.result import Advice, Assessment, Candidate, Change, Row
+from lab.assessment.result import Advice, Assessment, Candidate, Change, Exposure, Row, Worse, Worsening
 from lab.assessment.trials.latency_cost import LatencyCost
 from lab.stored.spread import Difference, Spread
 from lab.systems.configuration import Configuration, Location
+from lab.systems.registry import product_named
 
 ACKS = Change("acks", "all", "1", (Location(Path("conf/application.yml"), 14, "spring.kafka.producer.acks"),))
 FLUSH = Change(
@@ -84,6 +85,11 @@ def candidate(*rows: Row, **more) -> Candidate:
     return replace(Candidate(configuration, "conf", "kafka", "Kafka", "4.1.0", "3 brokers", rows), **more)
 
 
+def exposure(system: str, run: str, **more) -> Exposure:
+    (loss,) = (loss for loss in product_named(system).known_losses() if loss.run == run)
+    return Exposure(loss, loss.remedies, **more)
+
+
 def cured(row: Row) -> Row:
     return replace(row, verdict="valid", reason="", lost=0, lost_age_s=None, is_promised=True, promise="", advice=None)
 
@@ -95,7 +101,8 @@ def advised() -> Candidate:
         *(LUCKY, UNDECIDED, LOSING, UNSYNCED, UNTRIED, SAFE),
         changes=(ACKS, FLUSH),
         advised_rows=(stopped, cured(UNDECIDED), cured(LOSING), cured(UNSYNCED), UNTRIED, SAFE),
-        worse={"kill-leader": "Producers stood still until the run ended, instead of 9.3 s."},
+        worsenings={"kill-leader": Worsening(Worse.LONGER_DOWNTIME, "producers stood still until the run ended")},
+        exposures=(exposure("kafka", "kafka-unclean", is_remedied=True),),
         latency_cost=COST,
     )
 

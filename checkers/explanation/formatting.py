@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 
 NS = 1_000_000_000
@@ -52,3 +53,9 @@ def plural(noun: str) -> str:
 def many(count: int, one: str, several: str = "") -> str:
     """Return a count with its noun, in the plural if needed: "1 run", "2 runs". `several` is an irregular plural."""
     return f"{count:,} {one if count == 1 else several or plural(one)}"
+
+
+def first_clause(text: str) -> str:
+    """Shorten a text to what precedes its first semicolon or full stop, to stand inside another sentence."""
+    clause = re.split(r"; |\.(?: |$)", text)[0]
+    return clause[:1].lower() + clause[1:]

@@ -26,3 +26,10 @@ def undecided_checks(sentences: Iterable[str]) -> tuple[str, ...]:
         if listed := _UNDECIDED_CHECKS.fullmatch(sentence):
             return tuple(re.split(", | and ", listed[1]))
     return ()
+
+
+def handover_in(done: str) -> str:
+    """Return the evidence ``handover`` for the step of a roll that was recorded with only the text of what was done."""
+    if done.startswith("no handover: "):
+        return "failed"
+    return "done" if any(words in done for words in (" to hand over ", " to step down", " appointed ")) else "none"

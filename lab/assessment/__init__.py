@@ -1,4 +1,12 @@
-"""`lab assess`: from the files of a cluster to one table that says what it survives, and what to change."""
+"""`lab assess`: from the files of a cluster to one table that says what it survives, and what to change.
+
+* `assess`: the course of an assessment
+* `rendering`: the screen, Markdown and the page; it decides nothing
+* `conclusions`: what follows from the rows; `trials`: the runs, their rows and the search for advice
+* `exposures`: the known losses that a cluster may have
+* `variant`: a cluster with or without changed settings; `reading` and `user_files` read the user's
+* `events`: what is done to a cluster; `result`: what came of it
+"""
 
 from checkers.module_aliases import serve_paths
 

@@ -158,7 +158,8 @@ def carry_out_assessment(configurations: Sequence[Configuration], request: Reque
     omitted = _select_events(candidates, request)
     for candidate in candidates:
         _announce(candidate, show)
-    with TableRuns(folder / FILE, "assessment", request.out, request.execution, show, examined) as runs:
+    examine = partial(examined, {event.name: event.evidence for each in candidates for event in each.events})
+    with TableRuns(folder / FILE, "assessment", request.out, request.execution, show, examine) as runs:
         _run(runs, [(each, cell) for each in candidates for cell in each.cells(each.users)])
         if request.with_advice:
             _search_advice(candidates, runs)

@@ -5,12 +5,16 @@ Texts are whole sentences unless a field says otherwise. They may contain text f
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from pathlib import Path
 from typing import Any, Final, Literal
 
+from checkers.remedy import Remedy
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
 from lab.stored.spread import Spread
 from lab.systems.configuration import Configuration, Location
+from lab.systems.known_losses import KnownLoss
+from nemesis.restarting import Handover
 
 VALID: Final = "valid"
 INVALID: Final = "invalid"
@@ -18,6 +22,11 @@ UNKNOWN: Final = "unknown"
 NOT_TRIED: Final = "not tried"
 """The verdict of a row that has no run: this machine or the lab cannot carry it out, or it was interrupted before."""
 RowVerdict = Literal["valid", "invalid", "unknown", "not tried"]
+PRODUCERS: Final = "producers"
+CONSUMERS: Final = "consumers"
+REACHES_BACK: Final = (
+    "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,11 +67,21 @@ class Advice:
     report: Path | None = None  # of the last run that tried a change
     command: str = ""  # repeats that run
     failures: str = ""  # of an unavoidable loss: the sentences of `text` about the changes that were tried in vain
+    version: str = ""  # the version and the client library that are needed beside the changes, if any
+    client: str = ""
+
+    @property
+    def remedy(self) -> Remedy:
+        """All that is advised, without its places in the user's files."""
+        settings = {change.setting: change.value for change in self.changes}
+        return Remedy(settings, version=self.version, client=self.client)
 
     def to_json(self) -> dict[str, Any]:
         """Return the advice as plain JSON values."""
         return {
             "changes": [change.to_json() for change in self.changes],
+            "version": self.version or None,
+            "client": self.client or None,
             "text": self.text,
             "confirmed": self.is_confirmed,
             "unavoidable": self.is_unavoidable,
@@ -105,6 +124,12 @@ class Row:
     needs_promotion: bool = False  # no node took over until the lab promoted one, as an operator would
     stalls: bool = False  # sends stopped until the fault ended, although brokers were running
     fault_s: float = 0.0  # how long the longest fault of the event lasted
+    reaches_back: bool = False  # nearly all messages from before the fault are lost, so older ones may be at risk
+    handover: Handover | None = None  # of an event with a roll: whether the lab moved leaders before it stopped them
+
+    def down_s(self, who: str) -> Interval | None:
+        """Return the longest standstill of `PRODUCERS` or `CONSUMERS`."""
+        return self.producers_down_s if who == PRODUCERS else self.consumers_down_s
 
     @property
     def needs_advice(self) -> bool:
@@ -140,6 +165,7 @@ class Row:
             "findings": list(self.findings),
             "promised": self.is_promised,
             "promise": self.promise or None,
+            "handover": self.handover and self.handover.value,
             "operator": self.operator or None,
             "notes": list(self.notes),
             "exceeds_downtime": self.exceeds_downtime,
@@ -149,6 +175,45 @@ class Row:
             "report": _text(self.report),
             "command": self.command or None,
         }
+
+
+class Worse(Enum):
+    """What an event has with the advice, and did not have without it."""
+
+    LOSS = auto()
+    FAILED_CHECK = auto()
+    STALL = auto()
+    LONGER_DOWNTIME = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Worsening:
+    """How a row got worse with the advice. `clause` says it with its figures, and has no full stop."""
+
+    kind: Worse
+    clause: str
+
+
+@dataclass(frozen=True, slots=True)
+class Exposure:
+    """A known loss that the version and the mode of a cluster may have."""
+
+    loss: KnownLoss
+    remedies: tuple[Remedy, ...] = ()  # those of the loss that work for a cluster of this size
+    is_remedied: bool = False  # the cluster has one of them
+    protective_settings: Mapping[str, str] = field(default_factory=dict)  # the part of it that the user has set
+    is_remedied_by_advice: bool = False  # it has one only with the advice
+    is_added_by_upgrade: bool = False  # it has none, and its present version is known to be free of the loss
+
+    @property
+    def is_unavoidable(self) -> bool:
+        """Whether nothing is known to avoid the loss in this cluster."""
+        return not self.remedies and not self.loss.procedure
+
+    @property
+    def sound_version(self) -> str:
+        """A version that does not have the loss; empty if none is known."""
+        return next((remedy.version for remedy in self.remedies if remedy.version), "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +229,7 @@ class Candidate:
     rows: tuple[Row, ...]
     changes: tuple[Change, ...] = ()  # all the advice
     advised_rows: tuple[Row, ...] = ()  # empty without changes
-    worse: Mapping[str, str] = field(default_factory=dict)  # by event: what got worse with the advice
+    worsenings: Mapping[str, Worsening] = field(default_factory=dict)  # by event
     latency_cost: Any = None  # of the changes, from `lab.assessment.trials.latency_cost`; None if it was not measured
     notes: tuple[str, ...] = ()  # what every reader must know, such as the events that this cluster does not have
     server_system: str = ""  # of a compose file: the system of its servers, as plans name it
@@ -174,6 +239,12 @@ class Candidate:
     is_deprecated: bool = False  # the vendor has given up that mode
     advice_needs_all_replicas: bool = False  # with the changes, no send is acknowledged while a replica is down
     replicas: int = 0  # the number of nodes that keep each message
+    exposures: tuple[Exposure, ...] = ()
+
+    @property
+    def worse(self) -> dict[str, str]:
+        """By event: a sentence about what got worse with the advice."""
+        return {event: f"With the advice, {each.clause}." for event, each in self.worsenings.items()}
 
     @property
     def verdict(self) -> str:

@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from checkers.claims import Claims
-from lab.assessment.events import Event, Step, Target
+from lab.assessment.events import Event, Step, Target, Victim
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plan_checks.options import RunOptions, apply_options
@@ -92,12 +92,11 @@ class Variant:
 
     def plan_of(self, event: Event) -> Plan:
         """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
-        steps = event.faults(self.target)
-        # The consumer catches up with what was sent while the group waited for its dead member.
-        consume_within = Drain().consume_within.s + (self.claims.redelivery_s or 0.0) * bool(event.load)
-        load = event.load
-        if self.needs_backlog and not load:
-            load = {"handling": slow_handling(self.plan.load.consumers, self.plan.load.rate)}
+        steps, load, consume_within = event.steps(self.target), event.load, Drain().consume_within.s
+        if event.victim is Victim.CONSUMER:  # it catches up with what was sent while the group waited for it
+            consume_within += self.claims.redelivery_s or 0.0
+        elif self.needs_backlog:
+            load = {"handling": slow_handling(self.plan.load.consumers, self.plan.load.rate), **load}
             consume_within += BACKLOG_S
         drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
         return self._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain)

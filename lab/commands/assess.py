@@ -12,7 +12,18 @@ from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text
 
 
-@click.command()
+class _WithEvents(click.Command):
+    """A command whose help lists the events. They are imported only then, so that other help texts stay fast."""
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        from lab.assessment.events import CATALOGUE
+
+        with formatter.section("Events"):
+            formatter.write_dl([(entry.name, entry.help) for entry in CATALOGUE])
+        super().format_epilog(ctx, formatter)
+
+
+@click.command(cls=_WithEvents)
 @click.argument("sources", nargs=-1, type=click.Path(path_type=Path), metavar="[CANDIDATE]...")
 @click.option("--system", help=f"Without a candidate, or if its files do not tell: {names_text()}.")
 @click.option("--version", metavar="VERSION,…", help="The release of the system, or one for each candidate.")
@@ -42,13 +53,6 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
 
     A CANDIDATE is a folder or file of settings, a compose file or a plan; several stand side by side. Each event is
     tried by itself on a new cluster. The result is a table and one page.
-
-    \b
-    Events: kill-leader, pause-leader, isolate-leader, power-leader, power-all,
-    destroy-leader, disk-full, late-requests, kill-consumer,
-    lag-then-lose-leader, restart,
-    kill-ROLE for each further role, such as kill-controller, and with
-    --upgrade-to also upgrade and rollback.
 
     Exits with 1 if a row with your settings is invalid or exceeds --downtime; else with 3 if one is unknown or this
     machine could not try it; else with 0. Continues an interrupted call.

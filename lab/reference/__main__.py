@@ -1,7 +1,8 @@
-"""`make reference`: writes all pages of docs/reference."""
+"""`make reference`: writes all pages of docs/reference, and the generated tables in other chapters."""
 
 import click
 
+from lab.reference.chapter_tables import updated_chapters
 from lab.reference.pages import FOLDER, PAGES, render_page
 
 
@@ -11,6 +12,8 @@ def main() -> None:
     FOLDER.mkdir(parents=True, exist_ok=True)
     for name in PAGES:
         (FOLDER / name).write_text(render_page(name), encoding="utf-8")
+    for path, text in updated_chapters().items():
+        path.write_text(text, encoding="utf-8")
 
 
 if __name__ == "__main__":

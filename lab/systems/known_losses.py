@@ -1,42 +1,66 @@
-"""A way in which a release of a system is known to lose acknowledged messages. The manual has the same tables."""
+"""A way in which a system is known to lose acknowledged messages, with the versions that have it and its remedies."""
 
-import re
 from dataclasses import dataclass
+from typing import Final
 
+from checkers.remedy import Remedy
 from lab.systems.versions import version_numbers
 
 
 @dataclass(frozen=True, slots=True)
-class KnownLoss:
-    """One loss that the lab has reproduced. Texts mark settings with backticks, as the manual does."""
+class Versions:
+    """The versions that may have a loss. Give an end only if the versions beyond it are known to be free of the loss.
 
-    versions: tuple[str, ...]  # in which it was seen; "5.x" stands for all that begin with "5."
+    An end such as "2.15" stands for all of 2.15.x. A loss that `is_by_design` is intended behaviour, and no defect.
+    """
+
+    first: str = ""
+    last: str = ""
+    is_by_design: bool = False
+
+    def __contains__(self, version: str) -> bool:
+        """Only the numbers that both have are compared, so a version such as "latest" may have every loss."""
+        return not _is_before(version, self.first) and not _is_before(self.last, version)
+
+
+BY_DESIGN: Final = Versions(is_by_design=True)
+UNBOUNDED: Final = Versions()
+"""Of a defect of which neither the beginning nor a fix is known."""
+
+
+@dataclass(frozen=True, slots=True)
+class KnownLoss:
+    """One loss that the lab has reproduced."""
+
     what: str
     run: str  # the arguments of `lab run` that show it
-    avoided_by: str = ""  # empty if nothing is known to avoid it
+    seen_in: tuple[str, ...]  # the versions in which the lab has seen it; nothing follows from them for others
+    affects: Versions
+    remedies: tuple[Remedy, ...] = ()  # each of them is enough
+    remedies_from: str = ""  # the first version in which they work
+    remedies_replicas: int | None = None  # the only size of a group for which they work
+    procedure: str = ""  # what an operator can do to avoid it
+    mode: str = ""  # the only mode of the system of which the loss and its remedies are known
     source: str = ""
-    is_default: bool = False  # the settings of `avoided_by` are the defaults of the system
-    mode: str = ""  # the only mode of the system of which the loss and its remedy are known
-
-    def fits(self, version: str) -> bool:
-        """Return whether the loss is known of this version."""
-        return any(
-            version.startswith(known.removesuffix("x")) if known.endswith(".x") else version == known
-            for known in self.versions
-        )
 
     def fits_mode(self, mode: str) -> bool:
-        """Return whether the entry is about a cluster in this mode, which is empty if it is not known."""
+        """Return whether the entry may be about a cluster in this mode, which is empty if it is not known."""
         return not mode or self.mode in ("", mode)
 
-    @property
-    def sound_version(self) -> str:
-        """The version that avoids the loss; empty if the remedy is none or another."""
-        return "".join(re.findall(r"`--version (.+?)`", self.avoided_by))
+    def remedies_work_in(self, version: str) -> bool:
+        """Return whether this version is known to obey the remedies. Older ones may take a setting and ignore it."""
+        return _numbers(version) >= _numbers(self.remedies_from)
 
-    def may_fit(self, version: str) -> bool:
-        """Return whether the loss is known of the same major version, and not known to end before this version or to
-        begin after it."""
-        tested, sound = version_numbers(version), version_numbers(self.sound_version)
-        seen = [numbers for numbers in map(version_numbers, self.versions) if numbers[:1] == tested[:1]]
-        return any(not (numbers < sound <= tested or tested <= sound < numbers) for numbers in seen)
+    def is_added(self, version: str, next_version: str) -> bool:
+        """Return whether a change of the version leads from one without the loss to one that may have it."""
+        return bool(_numbers(next_version)) and version not in self.affects and next_version in self.affects
+
+
+def _numbers(version: str) -> tuple[int, ...]:
+    """Return the numbers of a version, or of the tag of an image."""
+    return version_numbers(version.partition("@")[0].rpartition(":")[2])
+
+
+def _is_before(version: str, other: str) -> bool:
+    numbers, others = _numbers(version), _numbers(other)
+    return numbers[: len(others)] < others[: len(numbers)]

@@ -47,12 +47,9 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
         blocks += [] if is_alone else [f"## {markdown_cell(candidate.name)}"]
         blocks += _candidate(candidate, links, "##" if is_alone else "###")
     for name, losses, text in known_losses(assessment):
-        known = [
-            (loss.what, ", ".join(loss.versions), loss.avoided_by or "none known", f"`lab run {loss.run}`", loss.source)
-            for loss in losses
-        ]
+        known = [(loss.what, loss.versions, loss.avoided_by, f"`lab run {loss.run}`", loss.source) for loss in losses]
         blocks += [f"## Known losses of {markdown_cell(name)}", _prose(text)]
-        blocks += [_table(("loss", "seen in", "avoided by", "shown by", "source"), known)] if known else []
+        blocks += [_table(("loss", "versions", "avoided by", "shown by", "source"), known)]
     blocks += [phrases.LEGEND, f"Made by {_code(assessment.command or 'lab assess')}."]
     return "\n\n".join(filter(None, blocks)) + "\n"
 

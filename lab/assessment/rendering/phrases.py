@@ -1,19 +1,32 @@
 """The words for the rows and the advice of an assessment, which the screen, Markdown and the page share."""
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
 from checkers.explanation.formatting import listed, many, sentence
 from checkers.summary import Interval
-from lab.assessment.result import INVALID, NOT_TRIED, VALID, Assessment, Candidate, Change, Row
-from lab.assessment.trials.rows import REACHES_BACK
+from lab.assessment.conclusions.downtime import downtime_of
+from lab.assessment.conclusions.table import Result, Table, excludes_loss, result_of
+from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Assessment, Candidate, Change, Row
 from lab.stored.formatting import NOTHING, cell, count
 
 Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]
 """The colour of a row. Only `valid` is green."""
 MARKS: Final[dict[Tone, str]] = {"valid": "✓", "unpromised": "~", "unknown": "?", "untried": "–", "invalid": "✗"}
+RESULTS: Final[dict[Result, tuple[Tone, str]]] = {
+    Result.LOSS: ("invalid", "loses messages"),
+    Result.NO_RECOVERY: ("invalid", "does not recover"),
+    Result.FAILED_CHECK: ("invalid", "fails a check"),
+    Result.LONG_DOWNTIME: ("invalid", "stands still too long"),
+    Result.NOT_TRIED: ("untried", "not tried"),
+    Result.NOT_APPLICABLE: ("untried", "does not apply"),
+    Result.UNDECIDED: ("unknown", "undecided"),
+    Result.ENDLESS_DOWNTIME: ("unknown", "no loss, no recovery"),
+    Result.UNPROMISED: ("unpromised", "no loss, may be luck"),
+    Result.PROMISED: ("valid", "no loss, as promised"),
+}
 FIGURES: Final = ("lost", "oldest lost", "second copies", "producers stood still", "consumers stood still")
 NAMED: Final = 3
 """The most events or settings that one sentence names."""
@@ -41,28 +54,37 @@ class ShownRow:
     @property
     def marked(self) -> str:
         """The result with a mark in front, for readers who see no colours."""
-        return f"{MARKS[self.tone]} {self.result}"
+        return self._marked(self.result)
 
     @property
     def headline(self) -> str:
         """The marked result, with the number of lost messages if there are any."""
-        return self.marked.replace("loses messages", f"loses {self.figures[0]}")
+        return self._marked(f"loses {self.figures[0]}" if self.row.lost else self.result)
 
     @property
     def other_figures(self) -> tuple[str, ...]:
         """The figures that `headline` lacks, each with its name."""
-        named = zip(FIGURES[1:], self.figures[1:], strict=True)
-        age = " before the event" + (" (the beginning of the run)" if REACHES_BACK in self.row.notes else "")
-        return tuple(
-            f"{name}: {text}{age if name == FIGURES[1] and text.endswith(' s') else ''}"
-            for name, text in named
-            if text not in (NOTHING, "0")
-        )
+        row = self.row
+        _, age, *others = self.figures
+        if row.lost_age_s != (0, 0):
+            age += " before the event" + (" (the beginning of the run)" if row.reaches_back else "")
+        values = (row.lost and row.lost_age_s, row.second_copies, row.producers_down_s, row.consumers_down_s)
+        named = zip(FIGURES[1:], (age, *others), values, strict=True)
+        return tuple(f"{name}: {text}" for name, text, value in named if value)
+
+    @property
+    def endless_figures(self) -> tuple[str, ...]:
+        """The names of the standstills that had not ended with the run."""
+        named = zip(FIGURES[-2:], (PRODUCERS, CONSUMERS), strict=True)
+        return tuple(name for name, who in named if downtime_of([self.row], who).endless)
+
+    def _marked(self, result: str) -> str:
+        return f"{MARKS[self.tone]} {result}{' (accepted)' if self.row.is_accepted else ''}"
 
 
 def shown_row(row: Row) -> ShownRow:
     """Return a row in words."""
-    tone, result = _result(row)
+    tone, result = RESULTS[result_of(row)]
     figures = (
         _lost(row),
         NOTHING if not row.lost else "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s"),
@@ -75,7 +97,6 @@ def shown_row(row: Row) -> ShownRow:
         remarks.append("Producers or consumers stood still for longer than --downtime allows.")
     if row.redelivered:
         remarks.append(f"{many(row.redelivered, 'delivery')} to consumers repeated an earlier one.")
-    result += " (accepted)" if row.is_accepted else ""
     return ShownRow(row, tone, result, figures, tuple(dict.fromkeys(sentence(text) for text in remarks if text)))
 
 
@@ -85,28 +106,12 @@ def shared_promise(rows: Sequence[Row]) -> str:
     return next((text for text, number in promises.most_common(1) if number > 1), "")
 
 
-def _result(row: Row) -> tuple[Tone, str]:
-    if row.lost:
-        return "invalid", "loses messages"
-    if row.verdict == INVALID:
-        return "invalid", "does not recover" if row.never_recovered else "fails a check"
-    if row.exceeds_downtime:
-        return "invalid", "stands still too long"
-    if row.verdict == NOT_TRIED:
-        return "untried", "not tried" if row.is_applicable else "does not apply"
-    if row.verdict != VALID:
-        return "unknown", "undecided"
-    if any(down is not None and down[1] is None for down in (row.producers_down_s, row.consumers_down_s)):
-        return "unknown", "no loss, no recovery"
-    return ("valid", "no loss, as promised") if row.is_promised else ("unpromised", "no loss, may be luck")
-
-
 def _lost(row: Row) -> str:
     if row.lost:
         return f"{count(row.lost)} of {count(row.acknowledged)}" if row.acknowledged else count(row.lost)
     if row.verdict == NOT_TRIED:
         return NOTHING
-    if row.verdict != VALID or row.lost is None:
+    if not excludes_loss(row):
         return "none proven"
     return f"0 of {count(row.acknowledged)}" if row.acknowledged else "0"
 
@@ -132,7 +137,7 @@ def page_title(candidates: Sequence[Candidate]) -> str:
     if len(candidates) == 1:
         return f"{heading(candidates[0])}: what it survives"
     systems = dict.fromkeys(each.title for each in candidates)
-    names = "" if len(systems) == len(candidates) else f": {listed(f'“{each.name}”' for each in candidates)}"
+    names = "" if len(systems) == len(candidates) else f": {quoted(each.name for each in candidates)}"
     return f"{listed(systems)}{names} side by side"
 
 
@@ -155,7 +160,7 @@ def advice_text(row: Row) -> str:
     """Return the sentences about what would have avoided the loss of a row; empty if it has no advice."""
     if row.advice is None:
         return ""
-    advice, changes = row.advice, listed(f"`{change}`" for change in row.advice.changes)
+    advice, changes = row.advice, listed(row.advice.remedy.phrases())
     if not changes:
         return sentence(advice.text or ("no known setting avoids this loss" if advice.is_unavoidable else "no advice"))
     result = "this event lost nothing" if row.lost else "the cluster recovered from this event and lost nothing"
@@ -190,7 +195,7 @@ def worse_rows(candidate: Candidate) -> list[tuple[str, str]]:
 
 def unhelped_rows(candidate: Candidate) -> list[tuple[str, str]]:
     """Return the title of each row that loses messages and has no confirmed advice, and a sentence about it."""
-    return [(row.title, advice_text(row)) for row in candidate.rows if row.advice and not row.advice.is_confirmed]
+    return [(row.title, advice_text(row)) for row in Table(candidate.rows).unhelped]
 
 
 CAUTIONS: Final = {"Worse with the advice": worse_rows, "Without a confirmed remedy": unhelped_rows}
@@ -219,3 +224,8 @@ def named_events(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "
 def when(row: Row) -> str:
     """Return the event of a row as a clause: "when the leader is killed"."""
     return f"when {row.title[:1].lower()}{row.title[1:]}"
+
+
+def quoted(names: Iterable[str], conjunction: str = "and") -> str:
+    """Return names in quotation marks, as part of a sentence."""
+    return listed((f"“{name}”" for name in names), conjunction)

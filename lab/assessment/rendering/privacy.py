@@ -4,14 +4,15 @@ import re
 import shlex
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
+from enum import Enum
 from pathlib import Path
 from typing import Any, Final
 
 from checkers.report.passwords import MASK, is_secret, masked_arguments, masked_text
 from lab.assessment.result import Assessment, Change
 
-_KEPT: Final = ("report", "folder", "page", "tables", "origins", "latency_cost")
-"""Fields that are never shown as they are."""
+_KEPT: Final = ("report", "folder", "page", "tables", "origins", "latency_cost", "loss")
+"""Fields that are never shown as they are, or that have no text of the user."""
 _ABSOLUTE_PATH: Final = re.compile(r"""(?<![\w./…~*)\]-])/(?:[^\s/'"`]+/)+(?=[^\s/])""")
 
 
@@ -35,6 +36,8 @@ def forwardable(assessment: Assessment) -> Assessment:
 
 
 def _cleaned(value: Any, short: Mapping[str, str]) -> Any:
+    if isinstance(value, Enum):
+        return value
     if isinstance(value, str):
         return _text(value, short)
     if isinstance(value, Path):

@@ -7,6 +7,7 @@ from typing import Final
 
 from checkers.report.escaping import visible_line
 from checkers.report.text_tables import render_columns
+from lab.assessment.conclusions.table import result_of
 from lab.assessment.rendering import phrases, summary
 from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import comparisons
@@ -22,7 +23,7 @@ INDENT: Final = "    "
 def render_row(row: Row) -> str:
     """Return one line for a row that has just ended."""
     shown = phrases.shown_row(row)
-    details = shown.other_figures if row.lost or shown.tone in ("valid", "unpromised") else (row.reason,)
+    details = shown.other_figures if row.lost or result_of(row).is_survived else (row.reason,)
     return visible_line("; ".join(filter(None, (f"{row.title}: {shown.headline}", *details))))
 
 
@@ -52,10 +53,7 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
             [f"{title}:", *_items(lines, width)] for title, lines in phrases.differences_from_files(candidate).items()
         ]
     for name, losses, text in known_losses(assessment):
-        items = [
-            f"{loss.what.rstrip('.')} (in {', '.join(loss.versions)}); avoided by: {loss.avoided_by or 'none known'}"
-            for loss in losses
-        ]
+        items = [f"{loss.what.rstrip('.')} ({loss.versions}); avoided by: {loss.avoided_by}" for loss in losses]
         blocks.append([*_wrapped(f"Known losses of {name}. {text}", width), *_items(items, width)])
     last = [*_wrapped(phrases.conditions(assessment), width), summary.verdict_text(assessment)]
     blocks.append([*last, *([f"page: {_near(assessment.page)}"] if assessment.page else [])])

@@ -4,10 +4,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from checkers.explanation.formatting import listed, many
+from lab.assessment.conclusions.downtime import downtime_of
+from lab.assessment.conclusions.table import Result, Table, result_of
 from lab.assessment.rendering.phrases import NAMED
-from lab.assessment.result import INVALID, VALID, Candidate, Row
+from lab.assessment.result import PRODUCERS, Candidate, Row
 from lab.assessment.trials.latency_cost import LIMITS
-from lab.assessment.trials.rows import PRODUCERS
 from lab.stored.formatting import NOTHING, cell
 from lab.stored.spread import SEND_FIGURES, Spread
 
@@ -19,6 +20,16 @@ METHOD: Final = (
     f"and throughput was not measured. {LIMITS}"
 )
 UNMEASURED: Final = "Latency and throughput were not measured. Waiting for a disk or for replicas may slow sends down."
+_RESULTS: Final = {
+    Result.LOSS: "a loss",
+    Result.NO_RECOVERY: "no recovery",
+    Result.FAILED_CHECK: "a failed check",
+    Result.NOT_TRIED: "no result",
+    Result.UNDECIDED: "no result",
+    Result.ENDLESS_DOWNTIME: "no loss but no recovery",
+    Result.UNPROMISED: "no loss but no promise",
+    Result.PROMISED: "no loss",
+}
 
 
 def tradeoffs(candidates: Sequence[Candidate]) -> list[tuple[str, ...]]:
@@ -37,47 +48,39 @@ def tradeoffs(candidates: Sequence[Candidate]) -> list[tuple[str, ...]]:
 
 def head(candidates: Sequence[Candidate]) -> tuple[str, ...]:
     """Return the names of the columns; those of the latency only if it was measured."""
-    return HEAD if method(candidates) == METHOD else HEAD[: -len(SEND_FIGURES)]
+    return HEAD if _has_latency(candidates) else HEAD[: -len(SEND_FIGURES)]
 
 
 def method(candidates: Sequence[Candidate]) -> str:
     """Return how the latency was measured, or that it was not."""
-    return METHOD if any(candidate.latency or candidate.latency_cost for candidate in candidates) else UNMEASURED
+    return METHOD if _has_latency(candidates) else UNMEASURED
+
+
+def _has_latency(candidates: Sequence[Candidate]) -> bool:
+    return any(candidate.latency or candidate.latency_cost for candidate in candidates)
 
 
 def _line(name: str, rows: Sequence[Row], latency: Sequence[Spread]) -> tuple[str, ...]:
     results: dict[str, list[Row]] = {}
     for row in rows:
         if row.is_applicable:
-            results.setdefault(_result(row), []).append(row)
+            results.setdefault(_RESULTS[result_of(row, with_limit=False)], []).append(row)
     clauses = [f"{result} in {_events(results[result])}" for result in sorted(results)]
-    if operated := [row for row in rows if row.operator and not (row.needs_promotion and row.stalls)]:
+    if operated := Table(rows).needing_operator:
         clauses.append(f"needs an operator in {many(len(operated), 'event')}")
     return name, "; ".join(clauses), _standstills(rows), *map(str, latency or [Spread(())] * len(SEND_FIGURES))
 
 
 def _standstills(rows: Sequence[Row]) -> str:
     """Return the longest standstill that ended by itself. The others depend on how long the fault or the run lasted."""
-    ends = [(row.producers_down_s[1], row) for row in rows if row.producers_down_s is not None]
-    endless = [row for end, row in ends if end is None]
-    waiting = [row for end, row in ends if end is not None and PRODUCERS in row.waited_for_healing]
-    unbounded = {"until the run ended": endless, "until the fault ends": waiting}
+    downtime = downtime_of(rows, PRODUCERS)
+    unbounded = {"until the run ended": downtime.endless, "until the fault ends": downtime.until_healed}
     clauses = [f"{how_long} in {_events(where)}" for how_long, where in unbounded.items() if where]
-    if bounded := [end for end, row in ends if end is not None and row not in waiting]:
+    if downtime.longest:
         operator = ", without your operator's time" if any(row.needs_promotion for row in rows) else ""
-        clauses.append(f"{'otherwise ' if clauses else ''}up to {cell(float(max(bounded)), ' s')}{operator}")
+        clauses.append(f"{'otherwise ' if clauses else ''}up to {cell(downtime.longest[0], ' s')}{operator}")
     return "; ".join(clauses) or NOTHING
 
 
 def _events(rows: Sequence[Row]) -> str:
     return listed(row.event for row in rows) if len(rows) <= NAMED else many(len(rows), "event")
-
-
-def _result(row: Row) -> str:
-    if row.lost:
-        return "a loss"
-    if row.verdict == VALID:
-        return "no loss" if row.is_promised else "no loss but no promise"
-    if row.never_recovered:
-        return "no recovery"
-    return "a failed check" if row.verdict == INVALID else "no result"

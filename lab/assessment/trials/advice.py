@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import joined
+from checkers.explanation.formatting import joined, listed
 from checkers.remedy import Remedy, combined
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
@@ -100,6 +100,10 @@ class AdviceSearch:
             return Advice(changes, text)
         if self.next_variant() is not None:
             return Advice(text="The search for a change was interrupted.")
+        if (remedy := _remedy_of_causes(self._outcome)).options():
+            changes = tuple(describe(key, value) for key, value in self._blamed.items())
+            text = "The lab tries only settings as advice, so assess the cluster again with that change."
+            return Advice(changes, text, version=remedy.version, client=remedy.client)
         harm = "loss" if lost_in(self._outcome) else "outage"
         if self._trials:
             text = f"No known setting avoids this {harm}. {self._failures_text()}"
@@ -125,8 +129,9 @@ class AdviceSearch:
         """Yield the changes to try, the smallest first. Each run that loses messages may blame further settings."""
         goal = self._promising or self._blamed
         if lost_in(self._outcome) >= LARGE_LOSS:
-            to_sync = self._users.claims.to_sync  # if the goal needs it, copies alone cannot help
-            first = [key for key in goal if to_sync is not None and key in to_sync.settings] or list(goal)
+            # If the goal needs the disk, copies alone cannot help.
+            to_sync = self._users.lacking((self._users.claims.to_sync or Remedy()).settings)
+            first = [key for key in goal if key in to_sync] or list(goal)
             yield {key: goal[key] for key in first[:1]}
         yield goal
         for trial in self._trials:
@@ -178,7 +183,7 @@ def _remedy_of_claims(claims: Claims) -> Remedy:
 
 
 def _listed(changes: Changes) -> str:
-    return joined([f"`{key}={value}`" for key, value in changes.items()], len(changes))
+    return listed(Remedy(dict(changes)).phrases())
 
 
 def _run_of(trial: Trial) -> tuple[Path | None, str]:

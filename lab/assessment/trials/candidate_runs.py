@@ -13,9 +13,11 @@ import msgspec
 from checkers.reasons import SentenceKind
 from checkers.safe_files import replace_file
 from lab.assessment.events import Event, NotApplicableError, events_of
+from lab.assessment.exposures import exposures_of
 from lab.assessment.result import Candidate, Change, Row
 from lab.assessment.trials.advice import AdviceSearch, Trial
-from lab.assessment.trials.rows import needs_advice, new_copies_text, row_of, untried_row, what_got_worse
+from lab.assessment.trials.rows import needs_advice, row_of, untried_row
+from lab.assessment.trials.worsening import new_copies_text, what_got_worse
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell, worst_run
@@ -100,6 +102,8 @@ class CandidateRuns:
         self.latency_cost: Any = None
         self.latency: tuple[Spread, ...] = ()
         self._upgrade_to = upgrade_to or ""
+        given = {**configuration.tables, "load": {**configuration.tables.get("load", {}), **load}}
+        self._as_given = Variant(given, origins=configuration.value_origins)
         self._folder = folder
         self._gate = gate
         self._is_local = is_local
@@ -157,7 +161,7 @@ class CandidateRuns:
             tuple(rows),
             tuple(self._change(key, value) for key, value in changes.items()),
             tuple(advised_rows),
-            {event: text for event, text in worse.items() if text},
+            {event: worsening for event, worsening in worse.items() if worsening},
             self.latency_cost,
             tuple(filter(None, notes)),
             product_of(plan).server_system(plan),
@@ -167,6 +171,7 @@ class CandidateRuns:
             is_deprecated=product_of(plan).is_deprecated(plan),
             advice_needs_all_replicas=self.advised is not None and self.advised.needs_all_replicas,
             replicas=users.claims.replicas,
+            exposures=exposures_of(self._as_given, changes, self._upgrade_to),
         )
 
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:

@@ -1,6 +1,5 @@
-"""Makes the row of an event from the outcome of its run, and tells which rows got worse with the advice."""
+"""Makes the row of an event from the outcome of its run."""
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -9,30 +8,36 @@ from typing import Any, Final, cast
 import msgspec
 
 from checkers.check_descriptions import meaning_of
-from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
-from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.claims import Claims
-from checkers.explanation.formatting import many
+from checkers.explanation.formatting import first_clause, many
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.safe_files import read_regular
-from checkers.summary import Interval, outage_text
-from lab.assessment.events import ALL_BROKERS, BACKLOG, CONSUMER, DISK, LAG, LEADER, OPERATOR, Event, promise_text
-from lab.assessment.result import INVALID, NOT_TRIED, UNKNOWN, VALID, Row, RowVerdict
+from checkers.summary import outage_text
+from lab.assessment.events import Event, Victim
+from lab.assessment.events.evidence import Proof, missing_proof
+from lab.assessment.events.faults import OPERATOR
+from lab.assessment.events.observed import AFTER_HEAL, Observed, ObservedFault, observed_from, observed_in
+from lab.assessment.events.promises import Promised
+from lab.assessment.result import (
+    CONSUMERS,
+    INVALID,
+    NOT_TRIED,
+    PRODUCERS,
+    REACHES_BACK,
+    UNKNOWN,
+    VALID,
+    Row,
+    RowVerdict,
+)
+from lab.plans.planfile import read_plan
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import Outcome
+from nemesis.restarting import Handover
 
 REASONS: Final = 3
 """So many sentences of a verdict are shown in its row."""
 NEARLY_ALL: Final = 0.9
-WORSE_FACTOR: Final = 2.0
-WORSE_MARGIN_S: Final = 2.0
-"""A standstill is worse only if it is longer by this factor and this margin; elections alone vary twofold."""
-AFTER_HEAL: Final = "after heal"
-NO_OUTAGE: Final = (None, "none visible", "no data")
-FAILED_SENDS: Final = "failed sends"
-PRODUCERS: Final = "producers"
-CONSUMERS: Final = "consumers"
 _ASIDES: Final = (SentenceKind.CONSEQUENCES, SentenceKind.REDELIVERIES, SentenceKind.CPU_WAIT)
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
 _BESIDE_A_LOSS: Final = (SentenceKind.WEAKER_ANSWERS, SentenceKind.UNDECIDED_CHECKS)
@@ -42,75 +47,35 @@ _EMPTIED_BY_DELIVERY: Final = (
     "consumer, so the queue may have had nothing to lose."
 )
 """The history cannot tell a backlog in the queue from one in the buffer of a consumer's library."""
-_HANDOVER: Final = re.compile(" to hand over | appointed ")
-REACHES_BACK: Final = (
-    "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."
-)
+_HANDOVERS: Final = {
+    Handover.NONE: "Leaders came last.",
+    Handover.DONE: (
+        "Leaders came last, and the lab moved the leadership to another node before it stopped them. The result does "
+        "not hold for a stop signal alone."
+    ),
+    Handover.FAILED: "Leaders came last, after a request to hand over the leadership, which failed at least once.",
+}
 
-Faults = Mapping[str, Mapping[str, Any]]
-"""By the id of each fault: what `examined` keeps of it."""
+Faults = Mapping[str, ObservedFault]
 
 
-def examined(outcome: Outcome) -> Outcome:
-    """Return the outcome with what its faults saw of the cluster. A valid run becomes unknown if its event put nothing
-    at risk, so that it is repeated and never counts as survived."""
+def examined(evidence: Mapping[str, Sequence[Proof]], outcome: Outcome) -> Outcome:
+    """Return the outcome with what its faults saw of the cluster. `evidence` is that of each event, by its name.
+
+    A valid run becomes unknown if its event put nothing at risk, so that it is repeated and never counts as survived.
+    """
     if not outcome.ran or outcome.folder is None:
         return outcome
     folder = RunDir(Path(outcome.folder))
-    stored = msgspec.json.decode(read_regular(folder.verdict, folder.path))
-    faults = {fault["id"]: _kept(fault) for fault in stored["faults"]}
-    unsupported = " ".join(dict.fromkeys(filter(None, (way["unsupported"] for way in stored.get("ways", ())))))
-    anomalies = {(each["type"], each["severity"]) for record in stored["records"] for each in record["anomalies"]}
-    further = {"unsupported": unsupported, NEVER_RECOVERED: (NEVER_RECOVERED, "violation") in anomalies}
-    counts = {record["checker"]: record["counts"] for record in stored["records"]}.get(HISTORY_SOUND, {})
-    further[FAILED_SENDS] = counts.get("send fail", 0) + counts.get("send info", 0)
-    outcome = replace(outcome, examined={"faults": faults, **{key: value for key, value in further.items() if value}})
-    if outcome.verdict == VALID and (reason := why_nothing_at_risk(outcome, faults)):
-        return replace(outcome, verdict=UNKNOWN, passed=False, why=(reason, *outcome.why))
-    return outcome
-
-
-def _kept(fault: Mapping[str, Any]) -> dict[str, Any]:
-    evidence = fault["evidence"]
-    return {
-        "kind": fault["kind"],
-        "roll": (evidence.get("inject") or {}).get("roll"),
-        "targets": fault["targets"],
-        "done": fault["done"],
-        "backlog": fault.get("backlog"),
-        "lasted_s": fault["to"][0] - fault["from"][1],
-        "before": (evidence.get("inject") or {}).get("service"),
-        "reaction": (evidence.get("heal") or {}).get("reaction") or {},
-        "producers": (fault["rto"] or {}).get("state"),
-        "consumers": (fault["consumer rto"] or {}).get("state"),
-        "processor_wait": (fault["rto"] or {}).get("processor_wait"),
-    }
-
-
-def why_nothing_at_risk(outcome: Outcome, faults: Faults) -> str:
-    """Return why the faults of a run without a loss could not have cost a message; empty if they could."""
-    first = next(iter(faults.values()), None)
-    if first is None or not (first["before"] or {}).get("producers"):
-        return "The cluster did not acknowledge steadily when the event began, so no fresh message was at risk."
-    leader = faults.get(LEADER)
-    if leader is not None and LAG in faults and leader["before"]["producers"] and not leader["before"]["behind"]:
-        return "No follower was seen to fall behind, and sends went on, so the event did not take place."
-    if leader is not None and leader["reaction"].get("failover") is False and leader["producers"] in NO_OUTAGE:
-        return f"In {leader['lasted_s']:.0f} s no other node took over and no send failed, so nothing was at risk."
-    disk = faults.get(DISK)
-    if disk is not None and not disk["reaction"].get("failover") and disk["producers"] in NO_OUTAGE:
-        return (
-            f"In {disk['lasted_s']:.0f} s with a full disk no send failed and no other node took over, so the leader "
-            "may have needed no room yet. What it does when it needs some was not seen."
-        )
-    if CONSUMER in faults and not outcome.redelivered:
-        return "The consumer held no message when it was killed, so nothing was at risk."
-    if CONSUMER not in faults and (leader or first).get("backlog") == 0:
-        return (
-            "The consumers had emptied the queue when the event began, so nothing was at risk. Let them fetch fewer "
-            "messages at once, or handle them more slowly."
-        )
-    return ""
+    plan = read_plan(folder.plan)
+    if not plan.get("fault"):  # it measures latencies
+        return outcome
+    observed = observed_from(msgspec.json.decode(read_regular(folder.verdict, folder.path)))
+    outcome = replace(outcome, examined=msgspec.to_builtins(observed))
+    if outcome.verdict != VALID or (no_risk := missing_proof(evidence[plan["name"]], outcome)) is None:
+        return outcome
+    sentences = distinct_sentences([no_risk.text, *outcome.sentences])
+    return replace(outcome, verdict=UNKNOWN, passed=False, why=texts_of(sentences), sentences=sentences)
 
 
 def untried_row(event: Event, reason: str, *, is_applicable: bool = True) -> Row:
@@ -134,7 +99,7 @@ def _is_decided(outcome: Outcome) -> bool:
 
 def never_recovered(outcome: Outcome) -> bool:
     """Return whether the cluster did not serve again, although every fault was healed."""
-    return outcome.verdict == INVALID and bool(outcome.examined.get(NEVER_RECOVERED))
+    return outcome.verdict == INVALID and observed_in(outcome).never_recovered
 
 
 def needs_advice(outcome: Outcome) -> bool:
@@ -146,7 +111,10 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
     """Return the row of an event's run with a cluster that has these claims. `downtime_s` is the allowed standstill."""
     if not outcome.ran:
         return replace(untried_row(event, outcome.reason), command=command)
-    faults: Faults = outcome.examined.get("faults", {})
+    observed = observed_in(outcome)
+    faults, lasting = observed.faults, _lasting(event, observed.faults)
+    waited = _waited_for_healing(lasting)
+    promised = Promised(False, observed.unsupported) if observed.unsupported else event.promised(claims)
     is_valid, lost = outcome.verdict == VALID, lost_in(outcome)
     ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s]
     row = Row(
@@ -161,11 +129,11 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         redelivered=outcome.redelivered,
         producers_down_s=outcome.rto_s,
         consumers_down_s=outcome.consumer_rto_s,
-        waited_for_healing=_waited_for_healing(faults),
-        is_promised=event.is_promised(claims) if is_valid else None,
-        promise=promise_text(event, claims) if is_valid else "",
+        waited_for_healing=waited,
+        is_promised=promised.holds if is_valid else None,
+        promise=promised.why if is_valid else "",
         operator=_operator_text(faults, claims),
-        notes=tuple(_notes(outcome, faults, claims)),
+        notes=tuple(_notes(event, outcome, observed, claims)),
         report=None if outcome.report is None else Path(outcome.report),
         command=command,
         never_recovered=never_recovered(outcome),
@@ -173,14 +141,14 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         findings=findings_of(outcome),
         never_handled=outcome.never_handled or 0,
         is_decided=_is_decided(outcome),
-        needs_promotion=bool(faults.get(OPERATOR, {}).get("targets")),
-        stalls=_has_endless_stall(faults),
-        fault_s=max((fault["lasted_s"] for fault in _lasting(faults)), default=0.0),
+        needs_promotion=bool(_promoted(faults)),
+        reaches_back=_reaches_back(outcome, faults),
+        stalls=PRODUCERS in waited and event.victim is not Victim.ALL_BROKERS,
+        handover=_handover(faults),
+        fault_s=max((fault.lasted_s for fault in lasting), default=0.0),
     )
-    if unsupported := outcome.examined.get("unsupported"):
-        row = replace(row, is_promised=False, promise=unsupported) if is_valid else row
-        row = replace(row, notes=(unsupported, *row.notes))
-    if row.is_promised is False and claims.consuming_removes and claims.to_acknowledge_late and CONSUMER not in faults:
+    delivery_removes = claims.consuming_removes and claims.to_acknowledge_late
+    if row.is_promised is False and delivery_removes and event.victim is not Victim.CONSUMER:
         row = replace(row, verdict=UNKNOWN, reason=_EMPTIED_BY_DELIVERY, is_promised=None, promise="")
     return row if downtime_s is None else _with_downtime(row, faults, downtime_s)
 
@@ -200,8 +168,7 @@ def findings_of(outcome: Outcome) -> tuple[str, ...]:
     """Return in plain words what the failed checks of a verdict found, for readers who do not know their names."""
     lines = [sentence for sentence in outcome.sentences if sentence.finding and outcome.verdict == INVALID]
     meanings = (meaning_of(line.check, line.finding) or f"The check {line.check} failed" for line in lines)
-    clauses = dict.fromkeys(re.split(r"; |\.(?: |$)", meaning)[0] for meaning in meanings)
-    return tuple(clause[0].lower() + clause[1:] for clause in clauses)[:REASONS]
+    return tuple(dict.fromkeys(map(first_clause, meanings)))[:REASONS]
 
 
 def _with_findings(reasons: Sequence[Sentence], outcome: Outcome) -> Sequence[Sentence]:
@@ -218,28 +185,38 @@ def _paragraph(reasons: Sequence[str]) -> str:
 
 
 def _longest_processor_wait(faults: Faults) -> Mapping[str, Any]:
-    waits = (fault.get("processor_wait") or {} for fault in faults.values())
+    waits = (fault.processor_wait or {} for fault in faults.values())
     return max(waits, key=lambda wait: wait.get("s", 0.0), default={})
 
 
-def _waited_for_healing(faults: Faults) -> tuple[str, ...]:
+def _waited_for_healing(faults: Sequence[ObservedFault]) -> tuple[str, ...]:
     """Return those of producers and consumers that were not seen to be served again before a fault was healed."""
-    return tuple(who for who in (PRODUCERS, CONSUMERS) if any(_waited(fault, who) for fault in _lasting(faults)))
+    waited = {
+        PRODUCERS: any(fault.producers_waited for fault in faults),
+        CONSUMERS: any(fault.consumers_waited for fault in faults),
+    }
+    return tuple(who for who, has_waited in waited.items() if has_waited)
 
 
-def _waited(fault: Mapping[str, Any], who: str) -> bool:
-    return fault[who] == AFTER_HEAL and not fault["reaction"].get(who)
+def _handover(faults: Faults) -> Handover | None:
+    """Return what became of the handovers of all rolls; None without a roll."""
+    of_steps = {fault.handover for fault in faults.values() if fault.roll}
+    return next((each for each in (Handover.FAILED, Handover.DONE, Handover.NONE) if each in of_steps), None)
 
 
-def _lasting(faults: Faults) -> list[Mapping[str, Any]]:
+def _promoted(faults: Faults) -> tuple[str, ...]:
+    return faults[OPERATOR].targets if OPERATOR in faults else ()
+
+
+def _lasting(event: Event, faults: Faults) -> list[ObservedFault]:
     """Return the faults of an event without those that only prepare it, and without the steps of rolls, which end by
     themselves."""
-    return [fault for name, fault in faults.items() if name not in (LAG, BACKLOG, OPERATOR) and not fault.get("roll")]
+    return [fault for name, fault in faults.items() if name not in (*event.preparations, OPERATOR) and not fault.roll]
 
 
 def _operator_text(faults: Faults, claims: Claims) -> str:
-    if not (promoted := faults.get(OPERATOR, {}).get("targets")):
-        kinds = [fault.get("kind") for fault in faults.values() if fault["targets"]]
+    if not (promoted := _promoted(faults)):
+        kinds = [fault.kind for fault in faults.values() if fault.targets]
         return " ".join(text for kind, text in claims.operated_faults.items() if kind in kinds)
     return (
         f"No node takes over by itself, so the lab promoted {promoted[0]} after a few seconds, as an operator would. "
@@ -247,55 +224,63 @@ def _operator_text(faults: Faults, claims: Claims) -> str:
     )
 
 
-def _notes(outcome: Outcome, faults: Faults, claims: Claims) -> Iterator[str]:
+def _notes(event: Event, outcome: Outcome, observed: Observed, claims: Claims) -> Iterator[str]:
     """Yield what limits the figures of a row."""
-    if any(fault.get("roll") for fault in faults.values()):
-        yield from _roll_notes(outcome, faults)
-    for fault in _lasting(faults):
-        reaction, lasted = fault["reaction"], f"{fault['lasted_s']:.0f} s"
-        if reaction.get("failover") is False:
-            yield f"No other node took over in the {lasted} that the fault lasted."
-        waiting = " and ".join(who for who in (PRODUCERS, CONSUMERS) if _waited(fault, who)).capitalize()
-        if waiting and fault is faults.get(CONSUMER):
-            yield f"The lab started the only consumer again after {lasted}. Add the time that yours needs to return."
-        elif waiting:  # consumers may have stopped long after the fault began, so its length would mislead
-            after = f" after {lasted}" if _waited(fault, PRODUCERS) else ""
-            yield f"{waiting} went on only when the lab had ended the fault{after}; a longer fault stops them longer."
-        if fault is faults.get(CONSUMER) and outcome.redelivered and claims.redelivery_s:
-            yield f"What a dead consumer held may wait for up to {claims.redelivery_s:.0f} s."
-            if (outcome.consumer_rto_s or (0.0,))[0] > claims.redelivery_s + fault["lasted_s"]:
-                yield (
-                    "The standstill was longer than that. With several partitions, it counts until every partition is "
-                    "read again, and a consumer may first work off the backlog of the others."
-                )
-        if fault[PRODUCERS] == AFTER_HEAL and reaction.get(PRODUCERS):
-            yield "Sends worked again during the fault, but some failed until its end; the figure counts those."
+    faults = observed.faults
+    if observed.unsupported:
+        yield observed.unsupported
+    if (handover := _handover(faults)) is not None:
+        yield from _roll_notes(handover, observed.failed_sends)
+    for fault in _lasting(event, faults):
+        yield from _fault_notes(event, fault)
+        if event.victim is Victim.CONSUMER and outcome.redelivered and claims.redelivery_s:
+            yield from _redelivery_notes(outcome, fault, claims.redelivery_s)
     if wait := _longest_processor_wait(faults):
         yield processor_wait_text(wait)
     if during := sum(cause.during_fault for cause in outcome.causes if cause.outcome == "lost"):
         yield f"{during:,} of the lost messages were acknowledged after the fault began; a longer one may lose more."
-    before = max((fault["before"]["acknowledged"] for fault in faults.values() if fault["before"]), default=0)
-    older = sum(cause.messages - cause.during_fault for cause in outcome.causes if cause.age_s)
-    if before and older >= NEARLY_ALL * before:
+    if _reaches_back(outcome, faults):
         yield REACHES_BACK
 
 
-def _roll_notes(outcome: Outcome, faults: Faults) -> Iterator[str]:
+def _reaches_back(outcome: Outcome, faults: Faults) -> bool:
+    before = max((fault.before.acknowledged for fault in faults.values() if fault.before), default=0)
+    older = sum(cause.messages - cause.during_fault for cause in outcome.causes if cause.age_s)
+    return before > 0 and older >= NEARLY_ALL * before
+
+
+def _fault_notes(event: Event, fault: ObservedFault) -> Iterator[str]:
+    """Yield how far the standstills depend on the length of a fault."""
+    lasted = f"{fault.lasted_s:.0f} s"
+    if fault.reaction.failover is False:
+        yield f"No other node took over in the {lasted} that the fault lasted."
+    waiting = " and ".join(_waited_for_healing([fault])).capitalize()
+    if waiting and event.victim is Victim.CONSUMER:
+        yield f"The lab started the only consumer again after {lasted}. Add the time that yours needs to return."
+    elif waiting:  # consumers may have stopped long after the fault began, so its length would mislead
+        after = f" after {lasted}" if fault.producers_waited else ""
+        yield f"{waiting} went on only when the lab had ended the fault{after}; a longer fault stops them longer."
+    if fault.producers == AFTER_HEAL and fault.reaction.producers:
+        yield "Sends worked again during the fault, but some failed until its end; the figure counts those."
+
+
+def _redelivery_notes(outcome: Outcome, fault: ObservedFault, redelivery_s: float) -> Iterator[str]:
+    yield f"What a dead consumer held may wait for up to {redelivery_s:.0f} s."
+    if (outcome.consumer_rto_s or (0.0,))[0] > redelivery_s + fault.lasted_s:
+        yield (
+            "The standstill was longer than that. With several partitions, it counts until every partition is "
+            "read again, and a consumer may first work off the backlog of the others."
+        )
+
+
+def _roll_notes(handover: Handover, failed_sends: int) -> Iterator[str]:
     """Yield how the nodes were restarted, since the result holds only for that, and what producers noticed of it."""
-    has_handover = any(_HANDOVER.search(fault.get("done", "")) for fault in faults.values())
     yield (
         "The lab sent each node its stop signal (usually SIGTERM), and took the next one when all replicas had caught "
-        "up, which takes longer with more data and load. "
-        f"Leaders came last{', after a request to hand over' if has_handover else ''}."
+        f"up, which takes longer with more data and load. {_HANDOVERS[handover]}"
     )
-    if failed := outcome.examined.get(FAILED_SENDS):
-        yield f"{many(failed, 'send')} failed or got no answer in time; your producers must repeat such sends."
-
-
-def _has_endless_stall(faults: Faults) -> bool:
-    """Return whether sends worked again only when a fault was healed, so that no timer ends the standstill.
-    No cluster serves while all its brokers are without power, so only the other faults count."""
-    return any(_waited(fault, PRODUCERS) for fault in _lasting(faults) if fault is not faults.get(ALL_BROKERS))
+    if failed_sends:
+        yield f"{many(failed_sends, 'send')} failed or got no answer in time; your producers must repeat such sends."
 
 
 def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
@@ -306,7 +291,7 @@ def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
     if row.stalls:
         return replace(row, exceeds_downtime=True, notes=(*row.notes, "Such a standstill exceeds every limit."))
     doubtful = [interval for interval in standstills if interval[1] is None or interval[1] > allowed_s]
-    still_waited = any(fault["reaction"].get("consumers") is False for fault in faults.values())
+    still_waited = any(fault.reaction.consumers is False for fault in faults.values())
     if row.verdict == VALID and not standstills:
         reason = "No standstill of the clients was measured, so --downtime cannot be judged."
         return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")
@@ -315,36 +300,3 @@ def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
     length = f"for {outage_text(doubtful[0], 1)}" if doubtful else "until the fault was healed"
     reason = f"Clients stood still {length}, which may be more than --downtime allows."
     return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")
-
-
-def what_got_worse(before: Row, after: Row) -> str:
-    """Return a sentence if the row with the advice is worse than the user's, else an empty text."""
-    if NOT_TRIED in (before.verdict, after.verdict):
-        return ""
-    if after.lost and not before.lost:
-        return f"With the advice it lost {after.lost:,} messages, and none without it."
-    if after.verdict == INVALID and before.verdict == VALID:
-        return f"With the advice a check fails: {after.reason}"
-    if after.stalls and not before.stalls:
-        return "With the advice, sends stop for as long as the fault lasts."
-    for who, first, second in (
-        ("producers", before.producers_down_s, after.producers_down_s),
-        ("consumers", before.consumers_down_s, after.consumers_down_s),
-    ):
-        if first is not None and second is not None and _is_much_longer(second[0] - after.processor_wait_s, first):
-            return (
-                f"With the advice, {who} stood still for {outage_text(second, 1)} instead of {outage_text(first, 1)}."
-            )
-    return ""
-
-
-def _is_much_longer(standstill_s: float, other: Interval) -> bool:
-    return other[1] is not None and standstill_s > WORSE_FACTOR * other[1] + WORSE_MARGIN_S
-
-
-def new_copies_text(rows: Sequence[Row], advised_rows: Sequence[Row]) -> str:
-    """Return a sentence if messages were stored twice only with the advice. A single row has too few to tell."""
-    before, after = (sum(row.second_copies or 0 for row in table) for table in (rows, advised_rows))
-    if before or not after:
-        return ""
-    return f"Only with the advice were messages stored twice, {after:,} in all events. Consumers must tolerate that."

@@ -2,14 +2,9 @@
 
 from typing import Final
 
-_FAILOVERS: Final = (
-    "kill-leader",
-    "pause-leader",
-    "isolate-leader",
-    "power-leader",
-    "destroy-leader",
-    "lag-then-lose-leader",
-)
+from lab.assessment.events import EVENTS, Operator
+
+_FAILOVERS: Final = tuple(event.name for event in EVENTS if event.operator is Operator.PROMOTES)
 
 KAFKA: Final = {
     "power-all": "Kafka's manual announces this in general terms: its guarantee ends when all replicas of a partition "

@@ -8,8 +8,10 @@ import msgspec
 
 from checkers.explanation.formatting import sentence
 from checkers.safe_files import replace_file
+from lab.assessment.conclusions.table import Result, Table, result_of
 from lab.assessment.rendering import phrases
-from lab.assessment.result import Assessment, Row
+from lab.assessment.result import Assessment, Row, Worse
+from lab.campaigns.brokers.older_columns import add_typed_values
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,6 +19,7 @@ class Cell:
     """The run of one event, in the words of `lab assess`."""
 
     title: str
+    kind: Result
     result: str
     lost: int
     producers_down: str
@@ -37,12 +40,13 @@ class Column:
     worse: Mapping[str, str]  # what got worse with the advice
     unhelped: Mapping[str, str]  # why a loss has no confirmed remedy
     notes: Sequence[str] = ()
+    newly_failing: Sequence[str] = ()  # the events of `worse` in which a check fails only with the advice
 
 
 def column_of(assessment: Assessment, circumstances: str) -> Column:
     """Return the column for the assessment of one cluster. `circumstances` says when and where it was made."""
     (candidate,) = assessment.candidates
-    unhelped = (row for row in candidate.rows if row.advice and not row.advice.is_confirmed)
+    unhelped = Table(candidate.rows).unhelped
     return Column(
         candidate.version,
         f"Tested: {phrases.heading(candidate)}, under {assessment.load}. {circumstances}",
@@ -52,6 +56,7 @@ def column_of(assessment: Assessment, circumstances: str) -> Column:
         dict(candidate.worse),
         {row.event: phrases.advice_text(row) for row in unhelped},
         [*candidate.notes, *candidate.configuration.assumed],
+        [event for event, each in candidate.worsenings.items() if each.kind is Worse.FAILED_CHECK],
     )
 
 
@@ -63,12 +68,18 @@ def _cell(row: Row) -> Cell:
     shown = phrases.shown_row(row)
     *_, producers_down, consumers_down = shown.figures
     reason, operator = sentence(row.reason), sentence(row.operator)
-    return Cell(row.title, shown.headline, row.lost or 0, producers_down, consumers_down, reason, operator)
+    return Cell(
+        row.title, result_of(row), shown.headline, row.lost or 0, producers_down, consumers_down, reason, operator
+    )
 
 
 def read_columns(path: Path) -> dict[str, Column]:
     """Return the columns of a file by the names of their clusters; none if there is no such file."""
-    return msgspec.json.decode(path.read_bytes(), type=dict[str, Column]) if path.exists() else {}
+    stored = msgspec.json.decode(path.read_bytes()) if path.exists() else {}
+    for column in stored.values():
+        if "newly_failing" not in column:
+            add_typed_values(column)
+    return msgspec.convert(stored, dict[str, Column])
 
 
 def write_columns(path: Path, columns: Mapping[str, Column]) -> None:

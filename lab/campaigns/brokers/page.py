@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
 from checkers.report.text_tables import render_markdown
-from lab.assessment.rendering.phrases import MARKS
 from lab.campaigns.brokers.clusters import CLUSTERS, Cluster
 from lab.campaigns.brokers.column import Cell, Column
 from lab.stored.formatting import NOTHING
@@ -64,8 +63,7 @@ def _overview(cluster: Cluster, column: Column) -> tuple[str, ...]:
 
 def _findings(cells: Cells) -> str:
     """Return a line for each result but "no loss", with its events, so that an undecided run is never hidden."""
-    survived = (MARKS["valid"], MARKS["unpromised"])
-    others = {event: cell for event, cell in cells.items() if not cell.result.startswith(survived)}
+    others = {event: cell for event, cell in cells.items() if not cell.kind.is_survived}
     results = {event: "✗ loses messages" if cell.lost else cell.result for event, cell in others.items()}
     lines = [f"{result}: {events}" for result, events in _events_by_text(results)]
     return "<br>".join([*lines, f"no loss in {len(cells) - len(others)} of {len(cells)} events"])
@@ -86,7 +84,7 @@ def _section(cluster: Cluster, column: Column) -> Iterator[str]:
     remarks += [f"**Advice:** `{setting}`. {vendor}".strip() for setting, vendor in column.advice]
     advised = {event: cell.reason for event, cell in column.with_advice.items()}
     remarks += [f"With the advice, in {events}: {text}" for text, events in _events_by_text(advised)]
-    worse = {event: text for event, text in column.worse.items() if not advised[event] or advised[event] not in text}
+    worse = {event: text for event, text in column.worse.items() if event not in column.newly_failing}
     remarks += [f"Worse in {events}: {text}" for text, events in _events_by_text(worse)]
     if remarks:
         yield "\n".join(f"* {remark}" for remark in remarks)

@@ -1,58 +1,67 @@
-"""The known losses of Kafka, as docs/kafka.md lists them."""
+"""The known losses of Kafka. `make reference` writes their table in docs/kafka.md."""
 
 from typing import Final
 
-from lab.systems.known_losses import KnownLoss
+from checkers.remedy import Remedy
+from lab.systems.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss
 
 KNOWN_LOSSES: Final = (
     KnownLoss(
-        ("4.1.0",),
         "what a cut-off leader acknowledged with `acks=1`",
         "kafka-acks",
-        "`--set acks=all`",
-        "Kafka's manual, `acks`",
+        seen_in=("4.1.0",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"acks": "all"}),),
+        source="Kafka's manual, `acks`",
     ),
     KnownLoss(
-        ("4.1.0",),
         "what a stale replica lacks, after an unclean election",
         "kafka-unclean",
-        "`--set unclean.leader.election.enable=false`",
-        "KIP-106",
-        is_default=True,
+        seen_in=("4.1.0",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"unclean.leader.election.enable": "false"}),),
+        source="KIP-106",
     ),
     KnownLoss(
-        ("3.9.1",),
         "messages sent with `acks=all`, when the last in-sync replica loses power",
         "kafka-power",
-        "`--set log.flush.interval.messages=1`",
-        "KIP-966",
+        seen_in=("3.9.1",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"log.flush.interval.messages": "1"}),),
+        source="KIP-966",
     ),
     KnownLoss(
-        ("4.1.0",),
         "what a killed consumer held, since librdkafka had stored its offsets",
         "kafka-consumer-crash",
-        "`--set enable.auto.offset.store=false` or `--client java`",
-        "librdkafka #1122, #2609",
+        seen_in=("4.1.0",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"enable.auto.offset.store": "false"}), Remedy(client="java")),
+        source="librdkafka #1122, #2609",
     ),
     KnownLoss(
-        ("4.1.0",),
         "what was sent before a group's first commit, with `auto.offset.reset=latest`",
         "kafka-offset-reset",
-        "`--set auto.offset.reset=earliest`",
-        "confluent-kafka-python #1329, librdkafka #1059",
+        seen_in=("4.1.0",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"auto.offset.reset": "earliest"}),),
+        source="confluent-kafka-python #1329, librdkafka #1059",
     ),
     KnownLoss(
-        ("4.1.0",),
         "half of a committed transaction, when an earlier abort of librdkafka arrives late",
         "kafka-late-commit",
-        "`--client java`",
-        "KAFKA-17754, KIP-890, librdkafka #5423",
+        seen_in=("4.1.0",),
+        affects=UNBOUNDED,
+        remedies=(Remedy(client="java"),),
+        remedies_from="4.0",
+        source="KAFKA-17754, KIP-890, librdkafka #5423",
     ),
     KnownLoss(
-        ("4.1.0",),
         "the guarantee of a pipeline: after a late commit it processes inputs twice",
         "kafka-pipeline",
-        "`--client java`",
-        "KAFKA-17754",
+        seen_in=("4.1.0",),
+        affects=UNBOUNDED,
+        remedies=(Remedy(client="java"),),
+        remedies_from="4.0",
+        source="KAFKA-17754",
     ),
 )

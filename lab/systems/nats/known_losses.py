@@ -1,51 +1,66 @@
-"""The known losses of NATS, as docs/nats.md lists them."""
+"""The known losses of NATS. `make reference` writes their table in docs/nats.md."""
 
 from typing import Final
 
-from lab.systems.known_losses import KnownLoss
+from checkers.remedy import Remedy
+from lab.systems.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Versions
 
 KNOWN_LOSSES: Final = (
     KnownLoss(
-        ("2.12.1",),
         "what is not synced, when all nodes lose power",
         "nats-power",
-        "`--set sync_interval=always`",
-        "nats-server #7564",
+        seen_in=("2.12.1",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"sync_interval": "always"}),),
+        remedies_from="2.10.23",
+        source="nats-server #7564",
     ),
     KnownLoss(
-        ("2.12.1",),
         "one node loses power between pauses; replicas diverge for good",
         "nats-power-one",
-        "`--set sync_interval=always`",
-        "#7567",
+        seen_in=("2.12.1",),
+        affects=UNBOUNDED,
+        remedies=(Remedy({"sync_interval": "always"}),),
+        remedies_from="2.10.23",
+        source="#7567",
     ),
     KnownLoss(
-        ("2.12.1", "2.15.3"),
         "the messages in the rest of a data file, after one flipped bit on one node",
         "nats-bit-flip",
-        "",
-        "#7549",
+        seen_in=("2.12.1", "2.15.3"),
+        affects=UNBOUNDED,
+        source="#7549",
     ),
     KnownLoss(
-        ("2.15.0", "2.15.3", "2.15.4"),
         "the messages in the rest of a data file, when one node loses power while catching up",
         "nats-catch-up",
-        "`--version 2.14.10`",
-        "no public report known; probably caused by #8447",
+        seen_in=("2.15.0", "2.15.3", "2.15.4"),
+        affects=Versions(first="2.15"),
+        remedies=(Remedy(version="2.14.10"),),
+        source="no public report known; probably caused by #8447",
     ),
-    KnownLoss(("2.10.22",), "the whole stream, after repeated kills", "nats-kills", "`--version 2.10.23`", "#6888"),
     KnownLoss(
-        ("2.9.25",),
+        "the whole stream, after repeated kills",
+        "nats-kills",
+        seen_in=("2.10.22",),
+        affects=Versions(last="2.10.22"),
+        remedies=(Remedy(version="2.10.23"),),
+        source="#6888",
+    ),
+    KnownLoss(
         "the whole stream, after repeated kills",
         "nats-kills --version 2.9.25 --set sync_interval=2m",
-        "`--version 2.10.23`",
-        "#4410, #6188",
+        seen_in=("2.9.25",),
+        affects=Versions(last="2.10.22"),
+        remedies=(Remedy(version="2.10.23"),),
+        source="#4410, #6188",
     ),
     KnownLoss(
-        ("2.12.1",),
         "what a killed consumer held, with the ack policy `none`",
         "nats-no-ack",
-        "`--set client.ack_policy=explicit`",
-        "NATS' manual, consumers",
+        seen_in=("2.12.1",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"client.ack_policy": "explicit"}),),
+        source="NATS' manual, consumers",
     ),
 )

@@ -1,22 +1,25 @@
-"""The known losses of RabbitMQ, as docs/rabbitmq.md lists them."""
+"""The known losses of RabbitMQ. `make reference` writes their table in docs/rabbitmq.md."""
 
 from typing import Final
 
-from lab.systems.known_losses import KnownLoss
+from checkers.remedy import Remedy
+from lab.systems.known_losses import BY_DESIGN, KnownLoss
 
 KNOWN_LOSSES: Final = (
     KnownLoss(
-        ("3.10.8",),
         "confirmed messages that are not persistent, when the node loses power",
         "rabbitmq-transient",
-        "`--set client.delivery_mode=2`",
-        "RabbitMQ's manual, publisher confirms",
+        seen_in=("3.10.8",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"client.delivery_mode": "2"}),),
+        source="RabbitMQ's manual, publisher confirms",
     ),
     KnownLoss(
-        ("3.10.8",),
         "what a killed consumer had got with automatic acknowledgement",
         "rabbitmq-auto-ack",
-        "`--set client.auto_ack=false`",
-        "RabbitMQ's manual, acknowledgements",
+        seen_in=("3.10.8",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"client.auto_ack": "false"}),),
+        source="RabbitMQ's manual, acknowledgements",
     ),
 )

@@ -12,11 +12,11 @@ import pytest
 
 import brokerlab
 from checkers.reasons import Sentence, SentenceKind
+from checkers.remedy import Remedy
 from checkers.summary import Cause
 from lab.assessment.assess import read_candidates
 from lab.assessment.rendering.screen import render_text
 from lab.assessment.rendering.tradeoffs import tradeoffs
-from lab.assessment.trials.rows import why_nothing_at_risk
 from lab.errors import PlanError, SetupError
 from lab.plans.planfile import build_plan, read_plan
 from lab.stored.outcome import Outcome
@@ -295,28 +295,6 @@ def test_all_unknown_events_are_named_before_anything_runs(runs):
     assert not runs.plans
 
 
-@pytest.mark.parametrize(
-    ("faults", "words"),
-    [
-        ({"leader": FAULT}, ""),
-        ({"leader": FAULT | {"before": SERVED | {"producers": False}}}, "no fresh message"),
-        ({"leader": FAULT | {"reaction": {"failover": False}, "producers": "none visible"}}, "no other node took"),
-        ({"leader": FAULT | {"reaction": {"failover": False}, "producers": "after heal"}}, ""),
-        ({"lag": FAULT, "leader": FAULT}, "No follower was seen to fall behind"),
-        ({"lag": FAULT, "leader": FAULT | {"before": SERVED | {"behind": ["broker-a-1"]}}}, ""),
-        ({"lag": FAULT, "leader": FAULT | {"before": SERVED | {"producers": False}}}, ""),
-        ({"backlog": FAULT, "consumer": FAULT}, "held no message"),
-        ({"leader": FAULT | {"backlog": 0}}, "had emptied the queue"),
-        ({"all": FAULT | {"backlog": 0}}, "had emptied the queue"),
-        ({"leader": FAULT | {"backlog": 40}}, ""),
-    ],
-)
-def test_an_event_that_put_nothing_at_risk_is_not_survived(faults, words):
-    reason = why_nothing_at_risk(SURVIVED, faults)
-    assert words in reason
-    assert bool(reason) == bool(words)
-
-
 def test_side_by_side_a_candidate_without_advice_has_a_latency_too(runs):
     def outcome_of(plan):
         ms = 4.0 if plan.broker.get("flush") == "true" else 1.0
@@ -370,3 +348,10 @@ def test_the_first_lines_name_the_setting_that_the_lab_gave_its_new_consumer_gro
     lacking, having = assess("now.toml", "set.toml", only=["restart"]).candidates
     assert "without `start=first`" in lacking.configuration.conditions[0]
     assert not having.configuration.conditions
+
+
+def test_a_loss_that_another_client_avoids_is_not_called_unavoidable(runs):
+    runs.outcome_of = lambda plan: losing(50, Remedy(client="java").to_table())
+    advice = assess(only="late-requests").rows[0].advice
+    assert (advice.remedy, advice.is_unavoidable, advice.is_confirmed) == (Remedy(client="java"), False, False)
+    assert len(runs.plans) == 1

@@ -4,18 +4,19 @@ from dataclasses import replace
 
 import pytest
 
+from lab.assessment.conclusions.comparison import Alternative, differences, recommendation
+from lab.assessment.conclusions.verdict import headline_of
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.rendering.comparison import CHOICE, comparisons
 from lab.assessment.rendering.summary import closing_lists, headline
-from lab.assessment.result import Advice
-from lab.assessment.trials.rows import REACHES_BACK
-from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessment, candidate, cured
+from lab.assessment.result import REACHES_BACK, Advice
+from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessment, candidate, cured, exposure
 
 KEPT = (cured(LOSING), cured(UNSYNCED))
 NOW = candidate(LOSING, UNSYNCED, name="now", changes=(ACKS,), advised_rows=(replace(KEPT[0], stalls=True), KEPT[1]))
 NEW = candidate(KEPT[0], UNSYNCED, name="new")
 STAYING, MOVING = "“now” with the advice", "compared with"
-ROCKETMQ = {"system": "rocketmq", "version": "5.5.1", "mode": "master-slave"}
+FULL_DISK = exposure("rocketmq", "rocketmq/full-disk")
 
 
 def text_below(heading, *candidates):
@@ -37,11 +38,12 @@ def test_the_name_of_a_candidate_stays_text_in_the_headings():
 
 def test_a_candidate_is_safer_only_by_a_promise_that_it_kept():
     assert text_below(MOVING, NEW, NOW).startswith("It is less safe when the leader is cut off")
-    assert not text_below(MOVING, candidate(replace(LOSING, lost=0)), candidate(*KEPT)), (
+    assert differences(NEW, NOW).safer == [KEPT[0]]
+    assert not differences(candidate(*KEPT), candidate(replace(LOSING, lost=0))).safer, (
         "the other may only have fewer checks"
     )
     for doubt in ({"is_promised": False}, {"verdict": "unknown"}, {"producers_down_s": (9.0, None)}):
-        assert "safer" not in text_below(MOVING, NOW, candidate(replace(KEPT[0], **doubt)))
+        assert not differences(candidate(replace(KEPT[0], **doubt)), NOW).safer
 
 
 def test_moving_has_its_gain_and_its_drawbacks():
@@ -58,15 +60,15 @@ def test_staying_has_its_price():
     staying = text_below(STAYING, NOW, NEW)
     assert staying.startswith(f"With `{ACKS}`, it lost nothing in any event that was tried, one run each. Sends stop")
     assert "replica" not in staying
-    staying = text_below(STAYING, replace(NOW, advice_needs_all_replicas=True, **ROCKETMQ), NEW)
+    staying = text_below(STAYING, replace(NOW, advice_needs_all_replicas=True, exposures=(FULL_DISK,)), NEW)
     assert "maintenance" in staying
-    assert "found 2 losses without a known remedy" in staying
+    assert "found 1 loss without a known remedy" in staying
     undecided = replace(NOW, advised_rows=(NOW.advised_rows[0], UNDECIDED))
     assert "not every event has a result. Sends stop" in text_below(STAYING, undecided, NEW)
 
 
 def test_the_first_candidate_is_blamed_like_the_others():
-    rows = (replace(LOSING, needs_promotion=True, notes=(REACHES_BACK,)), replace(LUCKY, exceeds_downtime=True))
+    rows = (replace(LOSING, needs_promotion=True, reaches_back=True), replace(LUCKY, exceeds_downtime=True))
     first, other = comparisons(assessment(candidate(*rows), candidate(*rows, name="new"))).values()
     assert first == other
     assert first[0].endswith(f"an operator promotes a replica, it lost 412 acknowledged messages. {REACHES_BACK}")
@@ -86,16 +88,18 @@ def test_staying_is_only_advised_if_every_other_candidate_is_unsafe():
     lucky = candidate(KEPT[0], replace(KEPT[1], is_promised=False))
     assert text_below(MOVING, NOW, lucky).endswith("but its settings do not promise that.")
     for other in (NEW, lucky):
-        assert "keep “now”" in text_below(CHOICE, NOW, other)
+        assert recommendation(NOW, [other]).stalling == [NOW.advised_rows[0]]
     accepted = candidate(KEPT[0], replace(UNSYNCED, is_accepted=True))
     assert text_below(MOVING, NOW, accepted).endswith("You have accepted this event.")
     for other in (candidate(*KEPT), replace(NEW, advised_rows=KEPT), candidate(KEPT[0], UNDECIDED), accepted):
-        assert "keep “now”" not in text_below(CHOICE, NOW, other)
+        assert recommendation(NOW, [other]) is None
 
 
 def test_a_move_is_only_advised_to_a_supported_candidate_that_goes_on_sending():
     choice = text_below(CHOICE, NOW, replace(NEW, name="old", is_deprecated=True), NEW)
     assert ", move to “new”, with" in choice
+    found = recommendation(NOW, [replace(NEW, name="old", is_deprecated=True), NEW])
+    assert (found.alternatives, found.deprecated) == ([Alternative("new", needs_advice=False)], ["old"])
     assert "Do not move to “old”" in choice
     stalling = candidate(replace(KEPT[0], waited_for_healing=("producers",)), UNSYNCED)
     assert "no candidate to recommend" in text_below(CHOICE, NOW, stalling)
@@ -107,19 +111,21 @@ def test_the_headline_names_the_only_safe_candidate_and_the_untried_events():
     assert "1 event was not tried" in headline(assessment(NOW, NEW, omitted_events=("restart",)))
     lucky = candidate(KEPT[0], replace(KEPT[1], is_promised=False))
     assert headline(assessment(NOW, lucky)).endswith("lost none, which may have been luck")
-    assert "only" not in headline(assessment(NOW, candidate(*KEPT)))
+    assert not headline_of(assessment(NOW, candidate(*KEPT))).safe_only_with_advice
 
 
 def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_losses():
-    now = candidate(LOSING, **ROCKETMQ)
-    new = replace(now, rows=KEPT, mode="controller")
-    assert "tested with" not in text_below(MOVING, now, new)
-    configuration = replace(new.configuration, tables={"broker": {"allAckInSyncStateSet": True}})
-    text = text_below(MOVING, now, replace(new, configuration=configuration))
-    assert "tested with `allAckInSyncStateSet=true`;" in text
-    assert "found 5 losses without a known remedy" in text
-    (losses,) = closing_lists(assessment(now, replace(new, name="new"))).values()
-    assert all(text.endswith("affect “new”.") is ("controllers" in text) for text in losses)
+    now = candidate(LOSING, exposures=(FULL_DISK,))
+    avoided = exposure("rocketmq", "rocketmq/controller-as-shipped", protective_settings={"allAck": "true"})
+    new = candidate(
+        *KEPT, name="new", exposures=(FULL_DISK, avoided, exposure("rocketmq", "rocketmq/controller-power-cut"))
+    )
+    text = text_below(MOVING, now, new)
+    assert "tested with `allAck=true`;" in text
+    assert "found 2 losses without a known remedy" in text
+    ((of_both, of_new, _),) = closing_lists(assessment(now, new)).values()
+    assert of_both.endswith("affect “conf” and “new”.")
+    assert of_new.endswith("affect “new”.")
 
 
 @pytest.mark.parametrize(

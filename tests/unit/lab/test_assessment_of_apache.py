@@ -32,7 +32,7 @@ def candidate(tmp_path, monkeypatch):
 def test_the_timer_wheel_is_switched_off_and_the_result_says_so(candidate):
     runs = candidate()
     for variant in (runs.users, runs.users.changed({"flushDiskType": "SYNC_FLUSH"})):
-        assert variant.given_value("timerWheelEnable") == "false"
+        assert not variant.lacking({"timerWheelEnable": "false"})
     assert "--set timerWheelEnable=true" in runs.configuration.assumed[-1]
 
 
@@ -48,7 +48,7 @@ def test_the_timer_wheel_is_switched_off_and_the_result_says_so(candidate):
 )
 def test_the_timer_wheel_is_left_alone_where_it_matters_or_does_not_exist(candidate, reason):
     runs = candidate(**reason)
-    assert runs.users.given_value("timerWheelEnable") != "false"
+    assert runs.users.lacking({"timerWheelEnable": "false"})
     assert not runs.configuration.assumed
 
 

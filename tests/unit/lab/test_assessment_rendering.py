@@ -8,9 +8,9 @@ import pytest
 from lab.assessment.assess import read_candidates
 from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
 from lab.assessment.rendering.phrases import shown_row
-from lab.assessment.rendering.summary import closing_lists, open_questions, three_answers, verdict_text
+from lab.assessment.rendering.summary import open_questions, three_answers, verdict_text
 from lab.assessment.rendering.tradeoffs import tradeoffs
-from lab.assessment.result import Advice, Change
+from lab.assessment.result import Advice, Change, Worse, Worsening
 from lab.stored.spread import Spread
 from lab.systems.configuration import Location
 from tests.assessments import (
@@ -26,6 +26,7 @@ from tests.assessments import (
     assessment,
     candidate,
     cured,
+    exposure,
 )
 
 
@@ -53,16 +54,17 @@ def test_each_form_has_the_rows_the_advice_and_the_limits_of_the_assessment(rend
         "this machine",
         "since it loads a class",
         "after an unclean election",
+        "by design; seen in 4.1.0",
+        "as tested in “conf”",
     ):
         assert part in text
-    assert "last in-sync replica loses power” (3.9.1)" in text, "that loss is not one of the tested version"
     assert text.index("It needs root") < text.index("412 of 4,020"), "the first lines name what was not tried"
 
 
 @every_form
 def test_candidates_with_different_events_stand_side_by_side(render):
     other = candidate(SAFE, name="planned", system="nats", title="NATS", version="2.15.4")
-    text = render(assessment(candidate(LOSING), other))
+    text = render(assessment(advised(), replace(other, exposures=(exposure("nats", "nats-power"),))))
     assert "Known losses of Kafka 4.1.0" in text
     assert "Known losses of NATS 2.15.4" in text
 
@@ -177,7 +179,14 @@ def test_advice_is_praised_only_as_far_as_its_table_goes(advised_rows, expected)
 def test_text_from_files_stays_text(text):
     change = Change(text, text, text, (Location(Path(text), 1, text),), text, text)
     row = replace(LOSING, title=text, reason=text, command=text, notes=(text,), advice=Advice((change,), text))
-    hostile = candidate(row, name=text, version=text, changes=(change,), advised_rows=(row,), worse={row.event: text})
+    hostile = candidate(
+        row,
+        name=text,
+        version=text,
+        changes=(change,),
+        advised_rows=(row,),
+        worsenings={row.event: Worsening(Worse.STALL, text)},
+    )
     result = assessment(hostile, candidate(SAFE), command=text)
     assert "<img" not in page_text(result)
     assert "\x1b" not in page_text(result) + render_text(result) + render_markdown(result)
@@ -214,34 +223,14 @@ def test_files_to_forward_have_no_absolute_path_and_no_password(tmp_path, monkey
 @every_form
 def test_an_upgrade_names_the_losses_that_only_the_new_version_has(render):
     nats = candidate(SAFE, system="nats", title="NATS", version="2.12.1")
-    assert "nats-catch-up" not in render(assessment(nats))
-    text = " ".join(render(assessment(replace(nats, upgrade_to="2.15.3"))).split())
-    assert text.count("a loss is known of 2.15.3, and not of 2.12.1") == 1, "a flipped bit harms both"
+    exposures = (exposure("nats", "nats-bit-flip"), exposure("nats", "nats-catch-up", is_added_by_upgrade=True))
+    text = " ".join(render(assessment(replace(nats, upgrade_to="2.15.3", exposures=exposures))).split())
+    assert text.count("2.15.3 has a known loss that 2.12.1 does not have") == 1, "a flipped bit harms both"
     assert "Consider 2.14.10 instead" in text
     assert "lab run nats-catch-up" in text
     assert "Known losses of NATS 2.12.1 and 2.15.3" in text
     assert "message was lost; but the upgrade to 2.15.3 adds a known loss" in text
-    assert "after one flipped bit on one node (NATS 2.12.1, 2.15.3)" in text
-
-
-UNCLEAN = "unclean.leader.election.enable"
-
-
-@pytest.mark.parametrize(
-    ("tables", "system", "remedies"),
-    [
-        ({}, "kafka", 1),
-        ({}, "compose.yml", 0),
-        ({"broker": {UNCLEAN: False}, "client": {"acks": "all"}}, "kafka", 2),
-        ({"broker": {UNCLEAN: False}, "topic": {UNCLEAN: "true"}}, "kafka", 0),
-        ({"broker": {f"topic.{UNCLEAN}": "true"}}, "kafka", 0),
-        ({"load": {"client": "java"}}, "kafka", 4),
-    ],
-)
-def test_a_known_loss_says_if_the_user_has_its_remedy(tables, system, remedies):
-    kafka = candidate(SAFE, system=system, server_system="kafka")
-    text = render_markdown(assessment(replace(kafka, configuration=replace(kafka.configuration, tables=tables))))
-    assert text.count("as tested in") == remedies
+    assert "after one flipped bit on one node (seen in NATS 2.12.1, 2.15.3)" in text
 
 
 @pytest.mark.parametrize("render", [render_markdown, page_text])
@@ -253,73 +242,19 @@ def test_a_page_begins_with_the_loss_and_says_a_promise_once(render):
 
 
 def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
-    one, two = (
-        three_answers(candidate(other, UNSYNCED, changes=(FLUSH,), advised_rows=(cured(other), cured(UNSYNCED))))[2]
-        for other in (SAFE, LOSING)
-    )
+    older = candidate(SAFE, UNSYNCED, changes=(FLUSH,), advised_rows=(SAFE, cured(UNSYNCED)))
+    one = three_answers(older)[2]
     assert "needed the change only when all nodes lose power" in one
-    assert "needed the change only" not in two
-    assert "other tests" not in one
-    lucky = candidate(LUCKY, UNSYNCED, changes=(FLUSH,), advised_rows=(LUCKY, cured(UNSYNCED)))
-    assert "needed the change only" not in three_answers(lucky)[2]
-    older = candidate(SAFE, UNSYNCED, version="3.9.1", changes=(FLUSH,), advised_rows=(SAFE, cured(UNSYNCED)))
+    older = replace(older, exposures=(exposure("kafka", "kafka-power", is_remedied_by_advice=True),))
     assert "when the last in-sync replica loses power”. Make it unless" in three_answers(older)[2]
-    assert "Make it" not in three_answers(replace(older, advised_rows=older.rows))[2]
-
-
-@pytest.mark.parametrize(("version", "is_told"), [("2.12.1", True), ("2.10.22", False)])
-def test_a_remedy_counts_only_in_a_version_in_which_it_was_tried(version, is_told):
-    nats = candidate(SAFE, system="nats", version=version)
-    configuration = replace(nats.configuration, tables={"broker": {"sync_interval": "always"}})
-    assert ("as tested" in render_markdown(assessment(replace(nats, configuration=configuration)))) is is_told
-
-
-@pytest.mark.parametrize(("version", "upgrade_to", "warns"), [("2.12.1", "2.15.1", True), ("2.15.1", "2.15.4", False)])
-def test_an_upgrade_to_an_untested_version_within_a_regression_warns(version, upgrade_to, warns):
-    nats = candidate(SAFE, system="nats", version=version, upgrade_to=upgrade_to)
-    assert ("adds a known loss" in verdict_text(assessment(nats))) is warns
-
-
-@pytest.mark.parametrize("mode", ["master-slave", "dledger"])
-def test_the_first_lines_have_no_known_loss_of_another_mode(mode):
-    (texts,) = closing_lists(assessment(candidate(SAFE, system="rocketmq", version="5.5.1", mode=mode))).values()
-    assert any("DLedger" in text for text in texts) is (mode == "dledger")
-
-
-@pytest.mark.parametrize("mode", ["master-slave", "controller"])
-def test_a_remedy_counts_only_in_its_mode(mode):
-    apache = candidate(SAFE, system="rocketmq", version="5.5.1", mode=mode)
-    configuration = replace(apache.configuration, tables={"broker": {"flushDiskType": "SYNC_FLUSH"}})
-    text = render_markdown(assessment(replace(apache, configuration=configuration)))
-    assert ("as tested" in text) is (mode == "master-slave")
-
-
-@pytest.mark.parametrize("table", ["master", "slave", "namesrv", "proxy"])
-def test_a_remedy_counts_only_on_the_node_that_acknowledges(table):
-    apache = candidate(SAFE, system="rocketmq", version="5.5.1", mode="master-slave")
-    configuration = replace(apache.configuration, tables={table: {"inSyncReplicas": 2}})
-    text = render_markdown(assessment(replace(apache, configuration=configuration)))
-    assert ("as tested" in text) is (table == "master")
 
 
 def test_the_first_lines_say_how_several_events_got_worse():
-    worse = dict.fromkeys((LOSING.event, UNSYNCED.event), "With the advice, sends stop.")
-    result = candidate(LOSING, UNSYNCED, changes=(ACKS,), advised_rows=(cured(LOSING), cured(UNSYNCED)), worse=worse)
+    worse = dict.fromkeys((LOSING.event, UNSYNCED.event), Worsening(Worse.STALL, "sends stop"))
+    result = candidate(
+        LOSING, UNSYNCED, changes=(ACKS,), advised_rows=(cured(LOSING), cured(UNSYNCED)), worsenings=worse
+    )
     assert three_answers(result)[2].endswith("(one run each: sends stop).")
-
-
-@pytest.mark.parametrize("mode", ["master-slave", "controller"])
-def test_an_upgrade_adds_no_loss_of_another_mode(mode):
-    apache = candidate(SAFE, system="rocketmq", version="5.3.3", upgrade_to="5.5.1", mode=mode)
-    assert ("With controllers" in " ".join(open_questions(apache))) is (mode == "controller")
-
-
-def test_an_upgrade_adds_no_loss_that_a_default_avoids():
-    apache = candidate(SAFE, system="rocketmq", version="4.9.7", upgrade_to="5.3.3")
-    only_on_slave = replace(apache.configuration, tables={"slave": {"inSyncReplicas": 2}})
-    text = " ".join(open_questions(replace(apache, configuration=only_on_slave)))
-    assert "SYNC_MASTER waits for no slave" in text
-    assert "transientStorePoolEnable" not in text
 
 
 def test_the_first_table_has_the_standstill_that_the_advice_costs():
@@ -362,12 +297,6 @@ def test_the_first_lines_say_that_java_consumers_are_assumed(tmp_path, has_consu
         (tmp_path / "consumer.properties").write_text("bootstrap.servers=kafka:9092\ngroup.id=orders\n")
     (configuration,) = read_candidates([tmp_path], None, None, [], None)
     assert any("librdkafka" in text for text in configuration.conditions) is not has_consumer
-
-
-@pytest.mark.parametrize(("version", "is_named"), [("2.12.1", False), ("3.0.0", True)])
-def test_a_loss_of_another_version_is_named_unless_the_tested_one_is_known_to_lack_it(version, is_named):
-    text = render_markdown(assessment(candidate(SAFE, system="nats", version=version)))
-    assert ("while catching up" in text) is is_named
 
 
 def test_the_first_lines_say_that_publisher_confirms_are_assumed(tmp_path):

@@ -8,15 +8,19 @@ from checkers.claims import Claims
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy
 from checkers.summary import Cause
-from lab.assessment.events import EVENTS, OPERATOR, Target
+from lab.assessment.events import EVENTS, Target
+from lab.assessment.events.faults import OPERATOR
 from lab.assessment.rendering.phrases import shown_row
+from lab.assessment.result import Worse
 from lab.assessment.trials.advice import Trial
-from lab.assessment.trials.rows import new_copies_text, row_of, what_got_worse, why_nothing_at_risk
+from lab.assessment.trials.rows import row_of
+from lab.assessment.trials.worsening import new_copies_text, what_got_worse
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.stored.formatting import cell
 from lab.stored.outcome import Outcome
+from nemesis.restarting import Handover
 from tests.unit.lab.judged_outcomes import interrupted_run, judged, two_sends
 
 EVENT = {event.name: event for event in EVENTS}
@@ -34,7 +38,8 @@ SURVIVED = Outcome("valid", True, 900, 0, 0, (4.0, 4.2))
 
 def row(fault_id="leader", outcome=SURVIVED, claims=None, downtime_s=None, **fault):
     outcome = replace(outcome, examined={"faults": {fault_id: FAULT | fault}})
-    return row_of(EVENT["kill-leader"], claims or Claims(), outcome, "", downtime_s)
+    event = {"all": "power-all", "consumer": "kill-consumer", "disk": "disk-full"}.get(fault_id, "kill-leader")
+    return row_of(EVENT[event], claims or Claims(), outcome, "", downtime_s)
 
 
 def saying(*parts):
@@ -66,12 +71,12 @@ def test_a_standstill_that_this_machine_prolonged_is_not_blamed_on_the_advice():
     waited = row(outcome=slow, processor_wait={"node": "broker-a-1", "s": 46.0})
     assert "had no processor for broker-a-1 for 46 s" in waited.notes[0]
     assert not what_got_worse(row(), waited)
-    assert "instead of 4.0–4.2 s" in what_got_worse(row(), row(outcome=slow))
+    assert what_got_worse(row(), row(outcome=slow)).kind is Worse.LONGER_DOWNTIME
 
 
 def test_the_advice_is_blamed_only_for_a_stall_that_it_brings():
     stalling = row(producers="after heal")
-    assert "sends stop" in what_got_worse(row(), stalling)
+    assert what_got_worse(row(), stalling).kind is Worse.STALL
     assert not what_got_worse(stalling, stalling)
 
 
@@ -124,14 +129,9 @@ def test_a_loss_without_a_cause_is_not_called_old_and_has_no_asides():
 
 def test_only_a_loss_of_nearly_all_messages_before_the_last_fault_may_reach_further_back():
     losing = replace(SURVIVED, verdict="invalid", lost=160, causes=(Cause("taken-over", "lost", 160, (), (0.0, 4.0)),))
-    assert "reaches back" in row(outcome=losing).notes[0]
+    assert row(outcome=losing).reaches_back
     faults = {"lag": FAULT, "leader": FAULT | {"before": {"acknowledged": 310}}}
     assert not row_of(EVENT["kill-leader"], Claims(), replace(losing, examined={"faults": faults}), "", None).notes
-
-
-@pytest.mark.parametrize(("producers", "is_survived"), [("none visible", False), ("after heal", True)])
-def test_a_full_disk_that_nobody_noticed_is_not_survived(producers, is_survived):
-    assert bool(why_nothing_at_risk(SURVIVED, {"disk": FAULT | {"producers": producers}})) is not is_survived
 
 
 def test_a_fault_that_the_lab_cannot_give_a_system_is_refused_unless_it_plays_the_operator():
@@ -189,7 +189,7 @@ def test_luck_does_not_count_where_delivery_empties_the_queue(early, verdict):
 
 def test_a_restart_says_how_the_nodes_were_stopped():
     assert row("roll.1", roll="roll").notes[0].endswith("Leaders came last.")
-    assert "after a request to hand over" in row("roll.1", roll="roll", done="asked a to hand over to b").notes[0]
+    assert "moved the leadership" in row("roll.1", roll="roll", handover="done").notes[0]
     outcome = replace(SURVIVED, examined={"faults": {"roll.1": FAULT | {"roll": "roll"}}, "failed sends": 21})
     assert row_of(EVENT["restart"], Claims(), outcome, "", None).notes[1].startswith("21 sends failed")
     assert not row().notes
@@ -207,3 +207,16 @@ def test_the_age_of_a_loss_says_if_the_run_had_no_older_messages(lost, reaches_b
     cause = Cause("taken-over", "lost", lost, ("leader",), (0.0, 3.0), 0, {})
     shown = shown_row(row(outcome=replace(SURVIVED, verdict="invalid", lost=lost, causes=(cause,))))
     assert ("the beginning of the run" in shown.other_figures[0]) is reaches_back
+
+
+@pytest.mark.parametrize(
+    ("done", "handover"),
+    [
+        ("asked a to step down; a ended", Handover.DONE),
+        ("asked a to hand over to b; a ended", Handover.DONE),
+        ("no handover: asked a to step down, and no other node took over", Handover.FAILED),
+        ("a ended", Handover.NONE),
+    ],
+)
+def test_the_handover_of_a_run_that_an_earlier_release_stored_is_read_from_its_text(done, handover):
+    assert row("roll.1", roll="roll", done=done).handover is handover

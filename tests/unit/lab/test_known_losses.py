@@ -1,45 +1,117 @@
-"""The known losses of the products are those of the manual's tables."""
+"""Which known losses a version has, which of them an upgrade adds, and which remedies a cluster has."""
 
-from dataclasses import replace
-from pathlib import Path
+from types import SimpleNamespace
 
+import pytest
+
+from lab.assessment.exposures import exposures_of
+from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
+from lab.assessment.variant import COMMON_LOAD, Variant
 from lab.plans.system_names import ENTRIES
-from lab.systems.known_losses import KnownLoss
+from lab.reference.chapter_tables import updated_chapters
+from lab.systems.configuration import Configuration
+from lab.systems.product import Review
 from lab.systems.registry import product_named
+from lab.systems.rocketmq.apache.release import Release
 
-DOCS = Path(__file__).resolve().parents[3] / "docs"
-
-
-def table_below(chapter, heading):
-    text = (DOCS / chapter).read_text().partition(f"# {heading}\n")[2]
-    lines = text[text.index("\n|") :].strip().partition("\n\n")[0].splitlines()[2:]
-    return [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
+UNCLEAN = "unclean.leader.election.enable"
+STOCK, LONE = "rocketmq/sync-master-stock", "rocketmq/controller-lone-master"
 
 
-def loss_of(versions, what, run, avoided_by, source=""):
-    listed = tuple(versions.split(", "))
-    return KnownLoss(listed, what, run.strip("`"), "" if avoided_by == "none known" else avoided_by, source)
+@pytest.fixture(autouse=True)
+def without_servers(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    monkeypatch.setattr("lab.systems.files.programs.refused_faults", lambda file, plan: {})
+    for system in ("rocketmq", "kafka"):
+        monkeypatch.setattr(type(product_named(system)), "installed_review", lambda self, plan: Review())
+    monkeypatch.setattr("lab.systems.rocketmq.apache.release.release", lambda name, part: Release(name, tmp_path))
 
 
-def test_the_manual_and_the_products_list_the_same_losses():
-    manual = {name: [] for name in ENTRIES}
-    for name in ("kafka", "nats", "rabbitmq", "valkey"):
-        manual[name] = [loss_of(*row) for row in table_below(f"{name}.md", "Known losses")]
-    manual["rocketmq"] = [loss_of(*row) for row in table_below("rocketmq.md", "Acknowledged messages are lost")]
-    for name in ENTRIES:
-        losses = product_named(name).known_losses()
-        assert [replace(loss, is_default=False, mode="") for loss in losses] == manual[name]
+def exposures(system, version, upgrade_to="", advice=None, cluster=None, **tables):
+    """Return the known losses of a cluster by the names of their plans."""
+    users = Variant({"cluster": {"system": system, "version": version, **(cluster or {})}, **tables})
+    return {each.loss.run.split()[0]: each for each in exposures_of(users, advice or {}, upgrade_to)}
 
 
-def test_a_loss_fits_only_the_versions_in_which_it_was_seen():
-    loss = KnownLoss(("2.10.2", "5.x"), "", "")
-    versions = ("2.10.2", "2.10.22", "5.3.3", "55.1", "4.5.1", "")
-    assert [version for version in versions if loss.fits(version)] == ["2.10.2", "5.3.3"]
+@pytest.mark.parametrize(
+    ("system", "version", "upgrade_to", "added"),
+    [
+        ("kafka", "3.9.1", "4.1.0", []),
+        ("valkey", "redis-7.2.11", "9.1.0", []),
+        ("nats", "2.10.22", "2.12.1", []),
+        ("nats", "2.12.1", "2.14.11", []),
+        ("nats", "2.14.11", "2.15.1", ["nats-catch-up"]),
+        ("nats", "2.12.1", "mirror:5000/nats:2.15-alpine", ["nats-catch-up"]),
+        ("nats", "2.12.1", "nats:latest", []),
+        ("nats", "2.15.1", "2.15.4", []),
+        ("rocketmq", "4.9.7", "5.3.3", [STOCK]),
+        ("rocketmq", "5.3.3", "5.5.1", []),
+    ],
+)
+def test_an_upgrade_adds_only_what_the_old_version_is_known_to_lack(system, version, upgrade_to, added):
+    found = exposures(system, version, upgrade_to)
+    assert found
+    assert [plan for plan, each in found.items() if each.is_added_by_upgrade] == added
 
 
-def test_a_loss_may_fit_its_major_version_unless_another_version_avoids_it():
-    versions = ("1.9", "2.1", "2.3", "2.4", "2.5", "2.10", "")
-    unfixed, fixed, regression = (KnownLoss(("2.4",), "", "", by) for by in ("", "`--version 2.5`", "`--version 2.3`"))
-    assert list(filter(unfixed.may_fit, versions)) == ["2.1", "2.3", "2.4", "2.5", "2.10"]
-    assert list(filter(fixed.may_fit, versions)) == ["2.1", "2.3", "2.4"]
-    assert list(filter(regression.may_fit, versions)) == ["2.4", "2.5", "2.10"]
+@pytest.mark.parametrize(
+    ("version", "plans"),
+    [("2.10.22", {"nats-kills"}), ("2.10.23", set()), ("2.14.11", set()), ("2.15.0", {"nats-catch-up"})],
+)
+def test_a_defect_belongs_to_its_range_of_versions(version, plans):
+    assert exposures("nats", version).keys() & {"nats-kills", "nats-catch-up"} == plans
+
+
+@pytest.mark.parametrize(
+    ("version", "tables", "plan", "is_remedied"),
+    [
+        ("4.1.0", {}, "kafka-unclean", True),
+        ("4.1.0", {"broker": {UNCLEAN: False}, "topic": {UNCLEAN: "true"}}, "kafka-unclean", False),
+        ("4.1.0", {"client": {"acks": "all"}}, "kafka-acks", True),
+        ("4.1.0", {"client": {"acks": "1"}}, "kafka-acks", False),
+        ("4.1.0", {}, "kafka-late-commit", False),
+        ("4.1.0", {"load": {"client": "java"}}, "kafka-late-commit", True),
+        ("3.9.1", {"load": {"client": "java"}}, "kafka-late-commit", False),
+    ],
+)
+def test_a_remedy_counts_if_it_is_in_force_and_the_version_obeys_it(version, tables, plan, is_remedied):
+    assert exposures("kafka", version, **tables)[plan].is_remedied is is_remedied
+
+
+@pytest.mark.parametrize("table", ["master", "slave", "namesrv"])
+def test_a_remedy_counts_only_on_the_node_that_acknowledges(table):
+    found = exposures("rocketmq", "5.5.1", **{table: {"inSyncReplicas": 2}})[STOCK]
+    assert found.is_remedied is (table == "master")
+    assert found.protective_settings == ({"inSyncReplicas": "2"} if found.is_remedied else {})
+
+
+def test_a_setting_that_the_lab_adds_for_its_runs_is_no_remedy_of_the_user(tmp_path):
+    tables = {"cluster": {"system": "kafka", "version": "4.1.0"}, "client": {"auto.offset.reset": "latest"}}
+    runs = CandidateRuns(Configuration("conf", tables), "conf", COMMON_LOAD, tmp_path, Gate(), is_local=False)
+    assert not runs.users.lacking({"auto.offset.reset": "earliest"})
+    runs.events = []
+    found = runs.result(SimpleNamespace()).exposures
+    assert [each.is_remedied for each in found if each.loss.run == "kafka-offset-reset"] == [False]
+
+
+@pytest.mark.parametrize(("version", "plans"), [("2.12.1", ["nats-power", "nats-power-one"]), ("2.10.22", [])])
+def test_advice_avoids_the_losses_whose_remedy_it_completes(version, plans):
+    found = exposures("nats", version, advice={"sync_interval": "always"})
+    assert [plan for plan, each in found.items() if each.is_remedied_by_advice] == plans
+
+
+@pytest.mark.parametrize("replicas", [2, 3])
+def test_a_lone_master_has_a_remedy_in_a_pair_and_other_modes_have_other_losses(replicas):
+    found = exposures("rocketmq", "5.5.1", cluster={"mode": "controller", "replicas": replicas})
+    assert found[LONE].is_unavoidable is (replicas == 3)
+    assert {each.loss.mode for each in found.values()} == {"", "controller"}
+
+
+def test_each_loss_was_seen_within_its_range_and_its_sound_version_is_outside():
+    for loss in (loss for name in ENTRIES for loss in product_named(name).known_losses()):
+        assert all(version in loss.affects for version in loss.seen_in), loss
+        assert not any(remedy.version in loss.affects for remedy in loss.remedies if remedy.version), loss
+
+
+def test_the_tables_of_the_manual_are_up_to_date():
+    assert [path.name for path, text in updated_chapters().items() if path.read_text() != text] == [], "make reference"

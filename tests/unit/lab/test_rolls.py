@@ -62,7 +62,7 @@ def test_a_roll_takes_the_leader_last_after_a_handover_and_waits_for_a_fault_dur
     first, paused, *brokers = verdict.faults
     assert (first["id"], first["targets"], paused["id"]) == ("f1.1", ["namesrv-1"], "f2")
     assert brokers[0]["from"][0] > paused["to"][1]
-    assert ["hand over" in step["done"] for step in brokers] == [False, False, True]
+    assert [step["evidence"]["inject"]["handover"] for step in brokers] == ["none", "none", "done"]
     assert [(roll.is_complete, len(roll.restarted), roll.untold) for roll in rolls(history)] == [(True, 4, ())]
     assert not history.meta.claims.synced, "the run is judged by the weaker promise"
 

@@ -1,79 +1,100 @@
-"""The known losses of RocketMQ, as docs/rocketmq.md lists them."""
+"""The known losses of RocketMQ. `make reference` writes their table in docs/rocketmq.md."""
 
 from typing import Final
 
-from lab.systems.known_losses import KnownLoss
+from checkers.remedy import Remedy
+from lab.systems.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Versions
 
 KNOWN_LOSSES: Final = (
-    KnownLoss(("5.x",), "SYNC_MASTER waits for no slave.", "rocketmq/sync-master-stock", "`inSyncReplicas=2`"),
     KnownLoss(
-        ("5.x",),
-        "With controllers, an isolated master goes on acknowledging.",
-        "rocketmq/controller-as-shipped",
-        "`allAckInSyncStateSet=true`",
-        mode="controller",
-    ),
-    KnownLoss(
-        ("5.3.3",),
-        "`transientStorePoolEnable` acknowledges from the process's memory.",
-        "rocketmq/transient-store-pool",
-        "`transientStorePoolEnable=false`",
-        is_default=True,
-    ),
-    KnownLoss(
-        ("4.x", "5.x"),
-        "A power cut of all brokers takes what the slave had confirmed.",
-        "power-loss --system rocketmq --version 4.9.7 --set brokerRole=SYNC_MASTER "
-        "--set flushDiskType=ASYNC_FLUSH --time-limit 40s",
-        "`flushDiskType=SYNC_FLUSH`, but not with controllers or DLedger",
+        "SYNC_MASTER waits for no slave.",
+        "rocketmq/sync-master-stock",
+        seen_in=("5.x",),
+        affects=Versions(first="5.0", is_by_design=True),
+        remedies=(Remedy({"inSyncReplicas": "2"}),),
         mode="master-slave",
     ),
     KnownLoss(
-        ("4.x", "5.x"),
+        "With controllers, an isolated master goes on acknowledging.",
+        "rocketmq/controller-as-shipped",
+        seen_in=("5.x",),
+        affects=Versions(first="5.0", is_by_design=True),
+        remedies=(Remedy({"allAckInSyncStateSet": "true"}),),
+        mode="controller",
+    ),
+    KnownLoss(
+        "`transientStorePoolEnable` acknowledges from the process's memory.",
+        "rocketmq/transient-store-pool",
+        seen_in=("5.3.3",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"transientStorePoolEnable": "false"}),),
+    ),
+    KnownLoss(
+        "With master and slave, a power cut of all brokers takes what the slave had confirmed.",
+        "power-loss --system rocketmq --version 4.9.7 --set brokerRole=SYNC_MASTER --set flushDiskType=ASYNC_FLUSH "
+        "--time-limit 40s",
+        seen_in=("4.x", "5.x"),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"flushDiskType": "SYNC_FLUSH"}),),
+        mode="master-slave",
+    ),
+    KnownLoss(
         "A broker goes on acknowledging after a failed sync.",
         "failed-sync --system rocketmq --version 4.9.7 --rate 100 --time-limit 40s",
+        seen_in=("4.x", "5.x"),
+        affects=UNBOUNDED,
     ),
     KnownLoss(
-        ("4.9.7",),
         "A former master returns with its old file and serves beside the new one.",
         "returning-master --system rocketmq --version 4.9.7 --set brokerRole=ASYNC_MASTER --time-limit 60s",
-        "make it a slave with an empty store first",
+        seen_in=("4.9.7",),
+        affects=BY_DESIGN,
+        procedure="make it a slave with an empty store first",
+        mode="master-slave",
     ),
     KnownLoss(
-        ("5.5.1",),
         "With controllers, a master whose slaves have dropped out acknowledges alone, and may then lose its disk; "
         "`minInSyncReplicas=2` refuses only new sends.",
         "rocketmq/controller-lone-master",
+        seen_in=("5.5.1",),
+        affects=Versions(first="5.0"),
+        remedies=(Remedy({"inSyncReplicas": "2", "allAckInSyncStateSet": "false"}),),
+        remedies_replicas=2,
         mode="controller",
     ),
     KnownLoss(
-        ("5.5.1",),
         "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH` (1 of 5 runs).",
         "rocketmq/controller-power-cut",
+        seen_in=("5.5.1",),
+        affects=Versions(first="5.0"),
         mode="controller",
     ),
     KnownLoss(
-        ("5.5.1",),
-        "With controllers, consumers read unacknowledged messages from an isolated master, and skip those offsets at "
-        "its successor (5 of 5 runs).",
+        "With controllers, consumers read unacknowledged messages from an isolated master, and skip those offsets "
+        "at its successor (5 of 5 runs).",
         "rocketmq/controller-unconfirmed-read",
+        seen_in=("5.5.1",),
+        affects=Versions(first="5.0"),
         mode="controller",
     ),
     KnownLoss(
-        ("5.5.1",),
         "A master whose disk is suddenly full leaves messages out of its consume queues.",
         "rocketmq/full-disk",
+        seen_in=("5.5.1",),
+        affects=UNBOUNDED,
     ),
     KnownLoss(
-        ("5.3.3", "5.5.0"),
         "DLedger reuses queue offsets after two of three members were killed.",
         "rocketmq/dledger-majority-killed",
+        seen_in=("5.3.3", "5.5.0"),
+        affects=UNBOUNDED,
         mode="dledger",
     ),
     KnownLoss(
-        ("4.9.7", "5.5.1"),
         "DLedger reuses queue offsets after a power cut.",
         "power-loss --mode dledger --replicas 3 --rate 400 --system rocketmq --version 4.9.7 --time-limit 45s",
+        seen_in=("4.9.7", "5.5.1"),
+        affects=UNBOUNDED,
         mode="dledger",
     ),
 )

@@ -1,0 +1,79 @@
+"""The main reason for the verdict of an assessment, and what limits it."""
+
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from lab.assessment.conclusions.known_losses import added_by_upgrade
+from lab.assessment.conclusions.table import Table
+from lab.assessment.result import INVALID, UNKNOWN, VALID, Assessment, Candidate
+
+
+class Ground(Enum):
+    """Why an assessment is invalid or unknown, or how far it is valid."""
+
+    LOSS = auto()
+    NO_RECOVERY = auto()
+    FAILED_CHECK = auto()
+    LONG_DOWNTIME = auto()
+    INCOMPLETE = auto()
+    VALID_BUT_ACCEPTED = auto()
+    VALID_BUT_INAPPLICABLE = auto()
+    VALID = auto()
+
+
+class Standing(Enum):
+    """How one candidate has done with its own settings."""
+
+    LOSES = auto()
+    FAILS = auto()
+    SAFE = auto()
+    LUCKY = auto()
+    OPEN = auto()  # some event is undecided or untried, or has failed and is accepted
+
+
+@dataclass(frozen=True, slots=True)
+class Headline:
+    """What the first line of an assessment says."""
+
+    ground: Ground
+    excepted_events: int  # of a valid assessment: the accepted or inapplicable ones that its ground refers to
+    risky_upgrades: tuple[str, ...]  # of a valid assessment: the versions that add a known loss
+    safe_only_with_advice: tuple[str, ...]  # the names of those, if all of several candidates are unsafe as they are
+
+
+def headline_of(assessment: Assessment) -> Headline:
+    """Return the headline. A valid upgrade must not read as an approval of a version with a known loss."""
+    candidates = assessment.candidates
+    risky = [each.upgrade_to for each in candidates if assessment.verdict == VALID and added_by_upgrade(each)]
+    are_all_unsafe = len(candidates) > 1 and all(Table(each.rows).is_unsafe for each in candidates)
+    cured = [each.name for each in candidates if are_all_unsafe and Table(each.advised_rows).is_safe]
+    return Headline(*_ground(assessment), tuple(dict.fromkeys(risky)), tuple(cured))
+
+
+def standing_of(candidate: Candidate) -> Standing:
+    """Return the standing. An accepted event is not held against a candidate, and does not make it safe either."""
+    table = Table(candidate.rows)
+    if table.unaccepted.failures:
+        return Standing.LOSES if table.unaccepted.losing else Standing.FAILS
+    if table.has_survived:
+        return Standing.SAFE if table.is_safe else Standing.LUCKY
+    return Standing.OPEN
+
+
+def _ground(assessment: Assessment) -> tuple[Ground, int]:
+    table = Table(assessment.rows)
+    if assessment.verdict == INVALID:
+        return _worst_failure(table.unaccepted), 0
+    if assessment.verdict == UNKNOWN:
+        return Ground.INCOMPLETE, 0
+    if excused := sum(row.verdict != VALID or row.exceeds_downtime for row in table.rows if row.is_accepted):
+        return Ground.VALID_BUT_ACCEPTED, excused
+    return Ground.VALID_BUT_INAPPLICABLE if table.untried else Ground.VALID, len(table.untried)
+
+
+def _worst_failure(table: Table) -> Ground:
+    if table.losing:
+        return Ground.LOSS
+    if table.unrecovered:
+        return Ground.NO_RECOVERY
+    return Ground.FAILED_CHECK if table.failed_checks else Ground.LONG_DOWNTIME

@@ -1,0 +1,11 @@
+"""The events of an assessment. `catalogue` defines each as one value, from `faults`, `promises` and `evidence`.
+
+An event reads a cluster's claims and its topology, and never asks which system it is.
+"""
+
+from lab.assessment.events.catalogue import CATALOGUE, EVENTS, events_of
+from lab.assessment.events.event import Event, Operator, Victim
+from lab.assessment.events.faults import Step
+from lab.assessment.events.target import NotApplicableError, Target
+
+__all__ = ["CATALOGUE", "EVENTS", "Event", "NotApplicableError", "Operator", "Step", "Target", "Victim", "events_of"]

@@ -1,0 +1,182 @@
+"""All events, in the order of the table."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from lab.assessment.events import evidence, faults, promises
+from lab.assessment.events.event import Event, Operator, Victim
+from lab.assessment.events.target import Target
+from lab.plans.topology import NAMESRV
+
+Upgrade = tuple[str, str]
+"""The present version and the next one."""
+
+
+@dataclass(frozen=True, slots=True)
+class Family:
+    """Events that follow from the cluster or from an option. `name` and `help` stand for all of them in the help."""
+
+    name: str
+    help: str
+    events: Callable[["Family", Target, Upgrade | None], Iterator[Event]]
+
+
+def _of_roles(family: Family, target: Target, _: Upgrade | None) -> Iterator[Event]:
+    for role in (role for role in target.topology.roles if role != target.topology.broker_role):
+        noun = "name server" if role == NAMESRV else role
+        yield Event(
+            name=f"kill-{role}",
+            title=f"{'An' if noun[0] in 'aeiou' else 'A'} {noun} is killed",
+            help=family.help,
+            faults=partial(faults.killed_node, role),
+            promise=promises.always(f"No {noun} holds a message."),
+            evidence=(evidence.queue_had_messages,),
+            operator=Operator.WAITS,
+        )
+
+
+def _of_upgrade(family: Family, _: Target, upgrade: Upgrade | None, *, goes_back: bool = False) -> Iterator[Event]:
+    if upgrade is None:
+        return
+    first, version = upgrade
+    forward = f"The nodes are upgraded to {version}, one after the other"
+    yield Event(
+        name=family.name,
+        title=f"After that upgrade the nodes go back to {first}" if goes_back else forward,
+        help=family.help,
+        faults=partial(faults.upgrade, version, first if goes_back else ""),
+        promise=promises.on_all_nodes(faults.ROLL),
+        evidence=(evidence.queue_had_messages,),
+        operator=Operator.WAITS,
+    )
+
+
+_OF_FAILOVER: Final = (evidence.leader_was_missed, evidence.queue_had_messages)
+
+CATALOGUE: Final[tuple[Event | Family, ...]] = (
+    Event(
+        name="kill-leader",
+        title="The leader is killed",
+        help="the leader gets SIGKILL",
+        faults=faults.on_leader(faults.KILL),
+        promise=promises.on_one_node(faults.KILL),
+        evidence=_OF_FAILOVER,
+        operator=Operator.PROMOTES,
+    ),
+    Event(
+        name="pause-leader",
+        title="The leader freezes",
+        help="the leader freezes",
+        faults=faults.on_leader(faults.PAUSE, is_silent=True),
+        promise=promises.on_one_node(faults.PAUSE),
+        evidence=_OF_FAILOVER,
+        operator=Operator.PROMOTES,
+    ),
+    Event(
+        name="isolate-leader",
+        title="The leader is cut off from the other nodes",
+        help="the leader is cut off from the other nodes, and clients still reach it",
+        faults=faults.isolation,
+        promise=promises.on_one_node(faults.ISOLATION),
+        evidence=_OF_FAILOVER,
+        operator=Operator.PROMOTES,
+    ),
+    Event(
+        name="power-leader",
+        title="The leader loses power",
+        help="the leader loses power",
+        faults=faults.on_leader(faults.POWER),
+        promise=promises.on_one_node(faults.POWER),
+        evidence=_OF_FAILOVER,
+        operator=Operator.PROMOTES,
+    ),
+    Event(
+        name="power-all",
+        title="All brokers lose power at once",
+        help="all brokers lose power at once",
+        faults=faults.power_cut_of_all,
+        promise=promises.on_all_nodes(faults.POWER),
+        evidence=(evidence.queue_had_messages,),
+        operator=Operator.WAITS,
+        victim=Victim.ALL_BROKERS,
+    ),
+    Event(
+        name="destroy-leader",
+        title="The leader loses its disk",
+        help="the leader loses its disk, and returns empty",
+        faults=faults.on_leader(faults.DESTRUCTION),
+        promise=promises.on_one_node(faults.DESTRUCTION),
+        evidence=_OF_FAILOVER,
+        operator=Operator.PROMOTES,
+    ),
+    Event(
+        name="disk-full",
+        title="The leader's disk is full",
+        help="the leader's disk is full",
+        faults=faults.full_disk,
+        promise=promises.on_one_node(faults.FULL_DISK),
+        evidence=(evidence.room_was_needed, evidence.queue_had_messages),
+        operator=Operator.WAITS,
+    ),
+    Event(
+        name="late-requests",
+        title="Requests arrive after their clients have given up",
+        help="the clients' connections are held until they have given up, and then deliver their requests",
+        faults=faults.late_requests,
+        promise=promises.always("A late request must not change what was acknowledged since."),
+        evidence=(evidence.queue_had_messages,),
+        operator=Operator.WAITS,
+    ),
+    Event(
+        name="kill-consumer",
+        title="A consumer is killed at work",
+        help="a consumer is killed while it works off a backlog",
+        faults=faults.killed_consumer,
+        promise=promises.with_late_acknowledgement,
+        evidence=(evidence.consumer_held_messages,),
+        operator=Operator.WAITS,
+        victim=Victim.CONSUMER,
+        preparations=(faults.BACKLOG,),
+        load={"consumers": 1, "handling": "10ms"},
+        repeats=3,  # about one kill in five falls between two batches
+    ),
+    Family("kill-ROLE", "one node of each further role is killed: controller, sentinel, namesrv, …", _of_roles),
+    Event(
+        name="lag-then-lose-leader",
+        title="Followers fall behind and then the leader is lost",
+        help="the followers fall behind, and then the leader loses its disk; where a majority must confirm, one "
+        "follower falls behind",
+        faults=faults.lag_then_loss,
+        promise=promises.with_lagging_followers,
+        evidence=(evidence.followers_lagged, *_OF_FAILOVER),
+        operator=Operator.PROMOTES,
+        preparations=(faults.LAG,),
+    ),
+    Event(
+        name="restart",
+        title="All nodes are restarted, one after the other",
+        help="all nodes are restarted in turn, the leaders last",
+        faults=faults.rolling_restart,
+        promise=promises.on_all_nodes(faults.ROLL),
+        evidence=(evidence.queue_had_messages,),
+        operator=Operator.WAITS,
+    ),
+    Family("upgrade", "with --upgrade-to: a rolling restart with that version, and a failover", _of_upgrade),
+    Family("rollback", "that upgrade, and then the way back", partial(_of_upgrade, goes_back=True)),
+)
+EVENTS: Final = tuple(entry for entry in CATALOGUE if isinstance(entry, Event))
+"""The events that every cluster is given."""
+
+
+def events_of(target: Target, upgrade: Upgrade | None = None) -> tuple[Event, ...]:
+    """Return all events for a cluster. A role such as "consumer" gets none if a common event has its name."""
+    common_names = {event.name for event in EVENTS}
+    events: list[Event] = []
+    for entry in CATALOGUE:
+        if isinstance(entry, Event):
+            events.append(entry)
+        else:
+            events += (event for event in entry.events(entry, target, upgrade) if event.name not in common_names)
+    return tuple(events)

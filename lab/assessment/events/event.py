@@ -1,0 +1,64 @@
+"""An event: all that the assessment, its help and the manual know of one row of the table."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Any
+
+from checkers.claims import Claims
+from lab.assessment.events.evidence import Proof
+from lab.assessment.events.faults import Step, promotion
+from lab.assessment.events.promises import Promised, PromiseRule, with_promotion
+from lab.assessment.events.target import Target
+
+
+class Operator(Enum):
+    """What the lab does during an event, in a cluster in which no node takes over by itself."""
+
+    WAITS = auto()
+    PROMOTES = auto()  # a follower, during the fault with the id `LEADER`
+
+
+class Victim(Enum):
+    """What an event hits, as far as its load and its downtime depend on that."""
+
+    PART_OF_CLUSTER = auto()
+    ALL_BROKERS = auto()  # so no cluster can serve before the healing
+    CONSUMER = auto()  # so the messages at risk are those that it holds, and the drain waits for their redelivery
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Event:
+    """One row of the table."""
+
+    name: str  # as --only and --accept take it
+    title: str  # of its row; it must also read well after "when"
+    help: str  # what happens, for --help and the manual
+    faults: Callable[[Target], Sequence[Step]]
+    promise: PromiseRule
+    evidence: tuple[Proof, ...]
+    operator: Operator
+    victim: Victim = Victim.PART_OF_CLUSTER
+    preparations: tuple[str, ...] = ()  # the ids of faults that only prepare the main one
+    load: Mapping[str, Any] = field(default_factory=dict)  # keys that overrule the common load
+    repeats: int = 1  # how often a run without a result is repeated
+
+    def __post_init__(self) -> None:
+        if not self.evidence:
+            raise ValueError(f"the event {self.name} needs a proof that it has put messages at risk")
+
+    def steps(self, target: Target) -> list[Step]:
+        """Return its faults with the operator's step. Raises NotApplicableError if the cluster cannot have the event,
+        and PlanError if it can, but not in the lab."""
+        steps = list(self.faults(target))
+        if self.operator is Operator.PROMOTES and target.needs_operator:
+            steps.append(promotion(target))
+        return steps
+
+    def promised(self, claims: Claims) -> Promised:
+        """Return whether a cluster with these claims promises to survive the event and the operator's step, and why."""
+        return self.promise(with_promotion(claims) if self.operator is Operator.PROMOTES else claims)
+
+    def is_promised(self, claims: Claims) -> bool:
+        """Return `promised` without its reason."""
+        return self.promised(claims).holds

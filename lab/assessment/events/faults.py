@@ -1,0 +1,158 @@
+"""The faults of each event on a given cluster, as the tables of a plan."""
+
+import math
+from collections.abc import Callable
+from typing import Any, Final
+
+from checkers.claims import Claims
+from lab.assessment.events.target import OPERATOR_S, RESUMING_S, NotApplicableError, Target
+from lab.errors import PlanError
+from lab.plan_checks.upgrade import upgrade_steps
+from lab.plans.fault_tables import FAILOVER, SERVICE
+from nemesis.catalogue import kind_of
+
+Step = dict[str, Any]
+"""One table [[fault]] of a plan."""
+LEADER: Final = "leader"
+"""The id of the fault that takes a leader away."""
+LAG: Final = "lag"
+OPERATOR: Final = "operator"
+CONSUMER: Final = "consumer"
+DISK: Final = "disk"
+BACKLOG: Final = "backlog"
+
+WARM_UP_S: Final = 60.0
+"""The first fault waits at most so long for a cluster that serves."""
+BRIEF_S: Final = 5.0
+"""How long a fault lasts to which nothing can react."""
+FULL_DISK_S: Final = 10.0
+HOLD_S: Final = 75.0
+"""A hold ends when sends succeed over new connections, or else after this time. A client of Kafka may need 30 s to give
+up its connection to the leader, and 30 s more for that to another broker."""
+
+
+KILL: Final = "kill:{}"
+PAUSE: Final = "pause:{}"
+ISOLATION: Final = "partition:isolate:{},clients=free"
+POWER: Final = "power:{}"
+DESTRUCTION: Final = "destroy:{},rejoin=yes"
+FULL_DISK: Final = "disk:{},how=full"
+ROLL: Final = "roll"
+
+
+def _first(fault_id: str, kind: str, **keys: Any) -> Step:
+    return {"id": fault_id, "kind": kind, "at": "0s", "await_service": _duration(WARM_UP_S), **keys}
+
+
+def _duration(seconds: float) -> str:
+    return f"{math.ceil(seconds)}s"
+
+
+def _loss_of_leader(target: Target, step: Step, *, is_silent: bool = False) -> list[Step]:
+    """Return a fault of the leader that lasts until the cluster has reacted.
+
+    Where no other node can take over, only a fault that `is_silent` has timers to wait for.
+    """
+    claims = target.claims
+    if claims.successor == "leaderless":
+        return [step | {"until": SERVICE, "for": _duration(max(claims.recovery_s, BRIEF_S) + RESUMING_S)}]
+    if not claims.fails_over and not target.needs_operator:
+        has_timers = is_silent and len(target.topology.brokers) > 1 and claims.election_s
+        return [step | {"for": _duration(max(claims.recovery_s, BRIEF_S) if has_timers else BRIEF_S)}]
+    return [step | {"until": FAILOVER, "for": _duration(target.failover_s)}]
+
+
+def on_leader(kind: str, *, is_silent: bool = False) -> Callable[[Target], list[Step]]:
+    """Return the faults of an event that hits the leader; `kind` has {} in place of its target."""
+
+    def faults(target: Target) -> list[Step]:
+        if reason := _why_untried(target.claims, kind):
+            raise PlanError(f"{reason}.")
+        return _loss_of_leader(target, _first(LEADER, kind.format(target.of_group("leader"))), is_silent=is_silent)
+
+    return faults
+
+
+def _why_untried(claims: Claims, kind: str) -> str:
+    """Return why the lab cannot give a system this fault, although it can happen to it; empty if the lab can."""
+    return "" if kind_of(kind) in claims.operated_faults else claims.untried_faults.get(kind_of(kind), "")
+
+
+def isolation(target: Target) -> list[Step]:
+    """The leader is cut off from the other nodes, and not from the clients."""
+    if len(target.topology.brokers) < 2 or target.claims.successor == "never":
+        raise NotApplicableError("The leader depends on no other node that holds messages.")
+    return on_leader(ISOLATION, is_silent=True)(target)
+
+
+def full_disk(target: Target) -> list[Step]:
+    """A node notices a full disk at once, so only an election can follow. An operator would only make room."""
+    step = _first(DISK, FULL_DISK.format(target.of_group("leader")))
+    if not target.claims.fails_over:
+        return [step | {"for": _duration(FULL_DISK_S)}]
+    return [step | {"until": FAILOVER, "for": _duration(max(FULL_DISK_S, target.claims.election_s + RESUMING_S))}]
+
+
+def killed_consumer(target: Target) -> list[Step]:
+    """A pause leaves the consumer a backlog, so that it is at work when it is killed."""
+    if target.no_consumers:
+        raise NotApplicableError(target.no_consumers)
+    kill = {"id": CONSUMER, "kind": "kill:consumer", "after": BACKLOG, "at": "300ms", "for": _duration(BRIEF_S)}
+    return [_first(BACKLOG, "pause:consumer", **{"for": "2s"}), kill]
+
+
+def lag_then_loss(target: Target) -> list[Step]:
+    """The followers stay behind until the leader acknowledges without them, or its timers say that it will not.
+
+    A leader that needs a majority would only step down, so there a single follower falls behind.
+    """
+    claims = target.claims
+    if not claims.fails_over and not target.needs_operator:
+        raise NotApplicableError("No follower can take over from a leader.")
+    if claims.successor == "majority":
+        if claims.replicas < 3:
+            raise NotApplicableError("The leader acknowledges nothing without its only follower.")
+        lag = f"partition:isolate:{target.of_group('follower')},clients=free"
+        wait_s = claims.recovery_s + RESUMING_S
+    else:
+        port = claims.replication_port
+        lag = f"block:brokers,port={port}" if port else "partition:replication"
+        wait_s = claims.lag_s + RESUMING_S
+    kind = KILL if _why_untried(claims, DESTRUCTION) else DESTRUCTION
+    loss = {"id": LEADER, "kind": kind.format(target.of_group("leader")), "during": LAG, "at": "0s"}
+    loss["await_service"] = _duration(wait_s)
+    return [_first(LAG, lag, until=LEADER), *_loss_of_leader(target, loss)]
+
+
+def late_requests(target: Target) -> list[Step]:
+    """The clients' connections are held until they have given them up and send over new ones."""
+    return [_first("hold", "hold:clients", until=SERVICE, **{"for": _duration(HOLD_S)})]
+
+
+def power_cut_of_all(_: Target) -> list[Step]:
+    """No node is left to react, so the power returns soon."""
+    return [_first("all", POWER.format("all"), **{"for": _duration(BRIEF_S)})]
+
+
+def killed_node(role: str, target: Target) -> list[Step]:
+    """One node of a further role is killed: its leader, if the role has one."""
+    lasting = {"for": _duration(max(target.claims.election_s, BRIEF_S))}
+    if role in target.led_roles:
+        return [_first("node", f"kill:{role}/leader", until=FAILOVER, **lasting)]
+    return [_first("node", f"kill:{role}", **lasting)]
+
+
+def rolling_restart(_: Target) -> list[Step]:
+    """A roll that changes nothing."""
+    return [_first(ROLL, ROLL)]
+
+
+def upgrade(version: str, back_to: str, target: Target) -> list[Step]:
+    """A roll to `version` and a failover; with `back_to` also a roll to that version."""
+    return upgrade_steps(version, target.failover_s if target.claims.fails_over else None, back_to)
+
+
+def promotion(target: Target) -> Step:
+    """An operator promotes a follower while the fault `LEADER` lasts."""
+    kind = f"promote:{target.of_group('follower')}"
+    return {"id": OPERATOR, "kind": kind, "during": LEADER, "at": _duration(OPERATOR_S)}

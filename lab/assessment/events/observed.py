@@ -1,0 +1,107 @@
+"""What the faults of a run saw of the cluster. An outcome keeps it as JSON, since its folder may be elsewhere."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
+from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
+from checkers.history.older_verdicts import handover_in
+from lab.stored.outcome import Outcome
+from nemesis.restarting import Handover
+
+AFTER_HEAL: Final = "after heal"
+NO_OUTAGE: Final = (None, "none visible", "no data")
+"""Values of a fault's ``rto.state`` in verdict.json."""
+
+
+class Service(msgspec.Struct, frozen=True):
+    """The state of the cluster just before a fault."""
+
+    producers: bool | None = None  # sends were acknowledged steadily
+    acknowledged: int = 0
+    behind: tuple[str, ...] | None = None  # the followers that lagged
+
+
+class Reaction(msgspec.Struct, frozen=True):
+    """What had happened when a fault was healed; None where the lab did not watch for it."""
+
+    failover: bool | None = None
+    producers: bool | None = None  # they were served again
+    consumers: bool | None = None
+
+
+class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
+    """One fault, or one step of a roll."""
+
+    kind: str = ""
+    targets: tuple[str, ...] = ()
+    lasted_s: float = 0.0
+    roll: str | None = None  # the id of the roll of which it is a step
+    handover: Handover = Handover.NONE
+    backlog: int | None = None  # the messages in the queue at its beginning, if consuming removes them
+    before: Service | None = None
+    reaction: Reaction = Reaction()
+    producers: str | None = None  # how their downtime ended
+    consumers: str | None = None
+    processor_wait: dict[str, Any] | None = None
+
+    @property
+    def producers_waited(self) -> bool:
+        """Whether no send was seen to succeed again before the healing."""
+        return self.producers == AFTER_HEAL and not self.reaction.producers
+
+    @property
+    def consumers_waited(self) -> bool:
+        """The same for deliveries."""
+        return self.consumers == AFTER_HEAL and not self.reaction.consumers
+
+
+class Observed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What an assessment needs of a run beyond its summary."""
+
+    faults: dict[str, ObservedFault] = {}  # by their ids, in the order of time
+    unsupported: str = ""  # sentences, if the vendor does not support a change of the version
+    never_recovered: bool = msgspec.field(default=False, name=NEVER_RECOVERED)
+    failed_sends: int = msgspec.field(default=0, name="failed sends")
+
+
+def observed_in(outcome: Outcome) -> Observed:
+    """Return what an outcome has kept of `observed_from`, also if an earlier release stored it."""
+    faults = {
+        name: fault if "handover" in fault else {**fault, "handover": handover_in(fault.get("done", ""))}
+        for name, fault in outcome.examined.get("faults", {}).items()
+    }
+    return msgspec.convert({**outcome.examined, "faults": faults}, Observed)
+
+
+def observed_from(verdict: Mapping[str, Any]) -> Observed:
+    """Read the content of verdict.json."""
+    records = verdict["records"]
+    anomalies = {(each["type"], each["severity"]) for record in records for each in record["anomalies"]}
+    counts = {record["checker"]: record["counts"] for record in records}.get(HISTORY_SOUND, {})
+    return Observed(
+        faults={fault["id"]: _fault(fault) for fault in verdict["faults"]},
+        unsupported=" ".join(dict.fromkeys(filter(None, (way["unsupported"] for way in verdict.get("ways", ()))))),
+        never_recovered=(NEVER_RECOVERED, "violation") in anomalies,
+        failed_sends=counts.get("send fail", 0) + counts.get("send info", 0),
+    )
+
+
+def _fault(stored: Mapping[str, Any]) -> ObservedFault:
+    injection, healing = stored["evidence"].get("inject") or {}, stored["evidence"].get("heal") or {}
+    of_producers, of_consumers = stored["rto"] or {}, stored["consumer rto"] or {}
+    return ObservedFault(
+        kind=stored["kind"],
+        targets=tuple(stored["targets"]),
+        lasted_s=stored["to"][0] - stored["from"][1],
+        roll=injection.get("roll"),
+        handover=Handover(injection.get("handover", Handover.NONE)),
+        backlog=stored.get("backlog"),
+        before=msgspec.convert(injection.get("service"), Service | None),
+        reaction=msgspec.convert(healing.get("reaction") or {}, Reaction),
+        producers=of_producers.get("state"),
+        consumers=of_consumers.get("state"),
+        processor_wait=of_producers.get("processor_wait"),
+    )

@@ -1,0 +1,62 @@
+"""Whether the claims of a cluster promise that an event loses nothing, and why."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from checkers.claims import Claims
+from lab.generator.envelope import Reach, envelope_for, family_of
+
+
+@dataclass(frozen=True, slots=True)
+class Promised:
+    """`why` has the sentences from which follows whether the promise `holds`."""
+
+    holds: bool
+    why: str
+
+
+PromiseRule = Callable[[Claims], Promised]
+
+
+def always(why: str) -> PromiseRule:
+    """Return the rule for an event that no setting excuses."""
+    return lambda _: Promised(True, why)
+
+
+def on_one_node(kind: str) -> PromiseRule:
+    """Return the rule for a fault of a single broker; `kind` has {} in place of its target."""
+    return lambda claims: _by_copies(claims, _reach(kind, claims) in (Reach.ANY, Reach.ONE))
+
+
+def on_all_nodes(kind: str) -> PromiseRule:
+    """Return the rule for a fault of all brokers."""
+    return lambda claims: _by_copies(claims, _reach(kind, claims) is Reach.ANY)
+
+
+def with_lagging_followers(claims: Claims) -> Promised:
+    """The leader must never acknowledge alone, and its successor must be a replica that has everything."""
+    return _by_copies(claims, claims.copies > 1 and claims.successor_has_all)
+
+
+def with_late_acknowledgement(claims: Claims) -> Promised:
+    """What a dead consumer held comes again only if it was not acknowledged yet."""
+    if claims.to_acknowledge_late:
+        return Promised(False, "A message may count as consumed before it is handled.")
+    return Promised(True, "A message counts as consumed only after it is handled.")
+
+
+def with_promotion(claims: Claims) -> Claims:
+    """Return the claims of a cluster whose operator promotes a follower, which has all only if sends wait for all."""
+    if claims.successor != "by-hand":
+        return claims
+    return replace(claims, successor="in-sync" if claims.copies >= claims.replicas else "any")
+
+
+def _reach(kind: str, claims: Claims) -> Reach | None:
+    return envelope_for(replace(claims, untried_faults={})).reach.get(family_of(kind.format("leader")))
+
+
+def _by_copies(claims: Claims, holds: bool) -> Promised:
+    return Promised(holds, " ".join(envelope_for(claims).premises))

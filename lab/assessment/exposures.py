@@ -1,0 +1,45 @@
+"""Which known losses a cluster may have, and whether it has their remedies. The events need not provoke them."""
+
+from checkers.remedy import Remedy
+from lab.assessment.result import Exposure
+from lab.assessment.variant import Changes, Variant
+from lab.systems.known_losses import KnownLoss
+from lab.systems.registry import product_named, product_of
+
+
+def exposures_of(users: Variant, advice: Changes, upgrade_to: str = "") -> tuple[Exposure, ...]:
+    """Return the known losses of the mode and version of the user's cluster, and of the version after its upgrade.
+
+    `users` must not have the settings that the lab adds for its own runs, since these protect no real cluster.
+    """
+    plan, product = users.plan, product_of(users.plan)
+    versions = [product.version(plan), *filter(None, [upgrade_to])]
+    return tuple(
+        _exposure(loss, users, advice, versions)
+        for loss in product_named(product.server_system(plan)).known_losses()
+        if loss.fits_mode(plan.cluster.mode or "") and any(version in loss.affects for version in versions)
+    )
+
+
+def _exposure(loss: KnownLoss, users: Variant, advice: Changes, versions: list[str]) -> Exposure:
+    remedies = loss.remedies if loss.remedies_replicas in (None, users.claims.replicas) else ()
+    is_mode_certain = loss.mode in ("", users.plan.cluster.mode)
+    are_obeyed = all(loss.remedies_work_in(version) for version in versions if version in loss.affects)
+    working = remedies if are_obeyed and is_mode_certain else ()
+    applied = next((remedy for remedy in working if _has(users, remedy, {})), None)
+    if applied is not None:
+        chosen = {key: value for key, value in applied.settings.items() if users.given_value(key) is not None}
+        return Exposure(loss, remedies, is_remedied=True, protective_settings=chosen)
+    return Exposure(
+        loss,
+        remedies,
+        is_remedied_by_advice=any(_has(users, remedy, advice) for remedy in working),
+        is_added_by_upgrade=is_mode_certain and loss.is_added(versions[0], versions[-1]),
+    )
+
+
+def _has(cluster: Variant, remedy: Remedy, changes: Changes) -> bool:
+    """Return whether the cluster has a remedy after these changes. One that has a loss lacks the version without it."""
+    has_client = remedy.client in ("", cluster.plan.load.client)
+    has_settings = cluster.lacking(remedy.settings).items() <= cluster.lacking(changes).items()
+    return has_client and has_settings and not remedy.version

@@ -1,0 +1,44 @@
+"""The tables in the manual's chapters that follow from the code: the events, and the known losses of each broker."""
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from checkers.report.text_tables import render_markdown
+from lab.assessment.events import CATALOGUE
+from lab.assessment.rendering.known_losses import remedies_text, versions_text
+from lab.plans.system_names import ENTRIES
+from lab.reference.pages import FOLDER
+from lab.systems.known_losses import KnownLoss
+from lab.systems.registry import product_named
+
+_HEAD: Final = ("what is lost", "versions", "`lab run …`", "avoided by", "source")
+
+
+def updated_chapters() -> dict[Path, str]:
+    """Return the text of each such chapter with an up-to-date table. Raises ValueError if one has no place for it."""
+    events = [(f"`{entry.name}`", entry.help) for entry in CATALOGUE]
+    tables = {FOLDER.parent / "assess.md": render_markdown(("event", "what happens"), events)}
+    for name in ENTRIES:
+        if losses := product_named(name).known_losses():
+            tables[FOLDER.parent / f"{name}.md"] = _losses_table(losses)
+    return {path: _with_table(path, table) for path, table in tables.items()}
+
+
+def _with_table(path: Path, table: str) -> str:
+    """Return the text of a chapter with `table` in place of the one that has the same head."""
+    head = table.partition("\n")[0]
+    around = re.split(rf"^{re.escape(head)}(?:\n\|.*)*", path.read_text(encoding="utf-8"), flags=re.MULTILINE)
+    if len(around) != 2:
+        raise ValueError(f"{path} needs one table with the head {head}")
+    return table.join(around)
+
+
+def _losses_table(losses: Sequence[KnownLoss]) -> str:
+    head = _HEAD if any(loss.source for loss in losses) else _HEAD[:-1]
+    rows = [
+        (loss.what, versions_text(loss), f"`{loss.run}`", remedies_text(loss, as_options=True), loss.source)
+        for loss in losses
+    ]
+    return render_markdown(head, [row[: len(head)] for row in rows])
