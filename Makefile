@@ -11,12 +11,14 @@ OTHERS := $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
 PARTITION_TESTS = $(filter-out %/test_partition_matrix.py,$(shell grep -rl --include='*.py' mark.partition tests))
 # clusters are judged by their times, so what only computes makes way for them
 LOW_PRIORITY := nice -n 19
-# the three parts of `make test` run at the same time; each prints its output when it ends
-ALL_PARTS := --no-print-directory --jobs=3 --output-sync=target test-clusters lint test-others
+# tests with clusters mostly wait, so the other parts run at the same time; each prints its output when it ends
+IN_PARALLEL := --no-print-directory --jobs=3 --output-sync=target
+# an expression of markers that narrows test-clusters and test-others
+MARKED :=
 # writing mypy's cache takes a third of its time, so only `make lint` makes one
-ALL_PARTS += $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
+MYPY_CACHE := $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
 
-.PHONY: model test-headlines coverage docs pins help tools bytecode install demo test test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: model test-headlines coverage docs pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
@@ -37,18 +39,21 @@ lint: tools ## ruff on everything, mypy strict on the source, import contracts
 unit: install ## the tests that need no namespaces and no Java
 	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
 
-test: tools ## lint, unit and simulated tests, and a sample of real runs; under ten minutes on two cores
-	@$(MAKE) $(ALL_PARTS)
+test: tools ## lint, the quick unit and simulated tests, and a sample of real runs; under five minutes on two cores
+	@$(MAKE) $(IN_PARALLEL) $(MYPY_CACHE) MARKED='not slow' CLUSTER_JOBS=2 test-clusters lint test-others
+
+test-slow: tools ## the tests marked slow: most real runs, other projects' clients, the browser and long simulations
+	@$(MAKE) $(IN_PARALLEL) MARKED=slow test-clusters test-others
 
 # collecting writes the bytecode of the tests and of their libraries, which each process would otherwise make for itself
 bytecode: tools
 	@$(PYTEST) --collect-only -qqq >/dev/null || true
 
 test-clusters: bytecode
-	$(PYTEST) -n $(CLUSTER_JOBS) $(CLUSTERS)
+	$(PYTEST) -n $(CLUSTER_JOBS) -m '$(MARKED)' $(CLUSTERS)
 
 test-others: bytecode
-	$(LOW_PRIORITY) env $(PYTEST) -n 4 $(OTHERS)
+	$(LOW_PRIORITY) env $(PYTEST) -n 4 -m '$(MARKED)' $(OTHERS)
 
 test-headlines: tools ## one real run each of NATS, Kafka, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut
 	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m headline $(CLUSTERS)

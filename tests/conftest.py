@@ -47,6 +47,8 @@ FIRST = (
     "tests/live/test_hurt_machines.py",
     "tests/interop/",
     "tests/live/test_own_application.py",
+    "tests/live/test_assess.py",
+    "tests/model/test_seeds.py",
     "tests/unit/nodes/test_raft_",
     "tests/browser/",
     "tests/released/",
@@ -61,6 +63,8 @@ LAST = (
     "tests/unit/checkers/",
 )
 """The same of short groups. Those of the checkers never wait, so they keep all cores busy to the end."""
+CLUSTERS = ("tests/live/", "tests/interop/")
+"""The folders whose tests are slow unless they are marked `sample`."""
 AGAIN = "made once more"
 SLOWEST = 10
 
@@ -92,6 +96,12 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> SideBySid
 def pytest_sessionstart() -> None:
     """Let the lab print the same commands whether or not sudo has started the tests."""
     os.environ.pop("SUDO_UID", None)
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark tests with clusters as slow, so that a new one does not lengthen `make test`."""
+    if item.nodeid.startswith(CLUSTERS) and not item.get_closest_marker("sample"):
+        item.add_marker("slow")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -1,4 +1,4 @@
-"""How much a test tries: few examples and cases in `make test`, all of them in `make test-all`."""
+"""How much a test tries: few examples and cases by default, all of them in `make test-all`."""
 
 import os
 

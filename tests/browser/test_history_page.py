@@ -6,6 +6,7 @@ import random
 from pathlib import Path
 from typing import Any
 
+import pytest
 from playwright.sync_api import Page, expect
 
 from checkers import Budget, History, Operation, check, write_report
@@ -13,6 +14,8 @@ from checkers.linearizability.subhistory import lines, write_lines
 from tests.browser.conftest import Open
 from tests.unit.checkers.history_page.pages import WRITE_SKEW, in_turn, stored
 from tests.unit.checkers.linearizability import histories, oracle, transaction_histories
+
+pytestmark = pytest.mark.slow
 
 KIND = histories.KINDS["cas-register"]
 DRAWING = """() => {

@@ -13,6 +13,8 @@ from checkers.report.html import write_report
 from tests.browser.conftest import Open
 from tests.unit.checkers.story import Story
 
+pytestmark = pytest.mark.slow
+
 MARKUP = "<img src=x onerror=\"document.title='taken'\"></script><script>document.title='taken'</script>&amp;"
 CONTROLS = "a\x00b\x1b[31mc\u202edlrow\u2066"
 SHOWN = "a\\u0000b\\u001b[31mc\\u202edlrow\\u2066"

@@ -26,6 +26,8 @@ from tests.released.programs import typed
 from tests.unit.checkers.partitioned import failover
 from tests.unit.checkers.story import MS, QUEUE, Story
 
+pytestmark = pytest.mark.slow
+
 RIM_S = 0.02
 CUT_OFF = """() => {
   document.querySelectorAll("details").forEach((details) => (details.open = true));

@@ -13,6 +13,8 @@ from lab.stored.comparison_page import write_page
 from lab.stored.index_page import write_index
 from tests.browser.conftest import Open
 
+pytestmark = pytest.mark.slow
+
 RECORDINGS = Path(__file__).resolve().parents[1] / "released" / "recordings"
 HOSTILE = "<script>document.title='taken'</script><img src=x onerror=alert(1)>"
 PHONE = {"width": 390, "height": 844}

@@ -54,7 +54,7 @@ def apache_of(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[st
 
 @pytest.fixture(params=[thorough(version) for version in SERVER_VERSIONS])
 def apache(request: pytest.FixtureRequest, apache_of: Callable[[str], ApacheCluster]) -> ApacheCluster:
-    """The same, for each version, in `make test-all`. In `make test` our client meets a release in test_lab_run.py."""
+    """The same, for each version, in `make test-all`. Otherwise our client meets a release in test_lab_run.py."""
     return apache_of(request.param)
 
 

@@ -84,7 +84,7 @@ FAILOVERS: Mapping[str, tuple[str, ...]] = {
 }
 
 USUAL = ("4.9.8", "master-slave")
-"""The one pair that `make test` runs. test_java_worker.py has the other client with the other kind of group."""
+"""The one pair that `make test-slow` runs. test_java_worker.py has the other client with the other kind of group."""
 PAIRS = [(version, kind) for kind in CLUSTERS for version in VERSIONS]
 
 pytestmark = [pytest.mark.interop, pytest.mark.timeout(1800)]  # the first test waits for all cases of its driver

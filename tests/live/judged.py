@@ -43,7 +43,7 @@ simulated_and_real = pytest.mark.parametrize(
         pytest.param((), id="real", marks=[pytest.mark.live, pytest.mark.thorough]),
     ],
 )
-"""For a test of behaviour: `make test` runs it in virtual time, and `make test-all` on a real cluster, too."""
+"""For a test of behaviour: it runs in virtual time, and in `make test-all` on a real cluster, too."""
 UNKNOWN = 3
 
 

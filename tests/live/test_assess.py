@@ -26,6 +26,7 @@ def assessed(folder, *arguments, **options):
     return judged.code, json.loads(judged.out)
 
 
+@pytest.mark.sample
 def test_a_system_file_loses_unsynced_messages_and_the_advice_names_its_line(tmp_path):
     (tmp_path / "mine.py").write_text(first_system_file(None))
     (tmp_path / "mine.toml").write_text(PLAN)

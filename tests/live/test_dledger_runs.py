@@ -13,6 +13,7 @@ from tests.released.fields import missing
 SHORT = ("--time-limit", "14s")
 
 
+@pytest.mark.sample
 @simulated_and_real
 @pytest.mark.parametrize(("replicas", "seed"), [(3, 1), thorough(5, 2), thorough(3, 3)])  # no fault in common
 def test_a_group_survives_mixed_faults(lab_options: tuple[str, ...], replicas: int, seed: int, tmp_path: Path) -> None:

@@ -29,6 +29,7 @@ def own_system(folder, *, deletes):
     return str(folder / "mine.py")
 
 
+@pytest.mark.sample
 @pytest.mark.parametrize("deletes", [True, pytest.param(False, marks=pytest.mark.thorough)])
 def test_a_system_file_serves_two_tests_and_keeps_its_nodes_if_it_can_delete(tmp_path, deletes):
     system = own_system(tmp_path, deletes=deletes)

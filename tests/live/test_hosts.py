@@ -16,7 +16,7 @@ from lab.cluster.networking.hosts import HOSTS_MAX, Hosts
 from lab.cluster.networking.nft import Nft, NftError, NftLever, rules
 from lab.cluster.networking.reachability import GRACE_S, ReachabilityProber
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.sample]
 
 WAIT_S = 20.0
 

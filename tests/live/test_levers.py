@@ -73,6 +73,7 @@ PARTITIONS = (
 )
 
 
+@pytest.mark.sample
 @pytest.mark.partition
 @pytest.mark.parametrize("lever", [LeverName.NFT, pytest.param(LeverName.IPTABLES, marks=pytest.mark.live("iptables"))])
 def test_partitions_are_proven_and_heal_completely(with_cluster: Play, lever: LeverName) -> None:
@@ -190,6 +191,7 @@ PROCESS_FAULTS = (
 )
 
 
+@pytest.mark.sample
 @pytest.mark.parametrize("use_cgroups", [pytest.param(True, marks=pytest.mark.live("cgroup2")), False])
 @pytest.mark.parametrize("spec", PROCESS_FAULTS)
 def test_a_fault_of_processes_is_proven_and_heals(with_cluster: Play, spec: str, use_cgroups: bool) -> None:

@@ -50,6 +50,7 @@ def short_run(folder, fault, old="", new="", **options):
     return lab(folder / "runs", "run", str(plan), **options)
 
 
+@pytest.mark.sample
 @cuts_power
 def test_the_first_system_file_is_valid_after_a_power_cut_and_is_read_under_load(tmp_path):
     judged = short_run(tmp_path, "power:all")

@@ -34,7 +34,7 @@ def test_hanging(brokerlab):
 
 @pytest.fixture(scope="module")
 def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The Python of a fresh environment with the wheel and pytest; in `make test` that of the tests."""
+    """The Python of a fresh environment with the wheel and pytest; in `make test-slow` that of the tests."""
     if not THOROUGH:
         return Path(sys.executable)
     folder = tmp_path_factory.mktemp("user")

@@ -11,6 +11,7 @@ SELDOM = ("--set", "flushDiskType=ASYNC_FLUSH", "--set", "flushIntervalCommitLog
 """So that no cut comes right after a sync."""
 
 
+@pytest.mark.sample
 @pytest.mark.parametrize(
     ("options", "code"),
     [

@@ -16,6 +16,8 @@ from nodes.replication.master_slave.master_epochs import promotion_count
 from tests.live.judged import ROOT
 from tests.live.leftovers import assert_nothing_left
 
+pytestmark = pytest.mark.sample
+
 PATIENCE_S = 120.0
 FOLDER = "runs #1 \\" + 10 * " of a long name"  # too long for a socket, and with what property files heed
 

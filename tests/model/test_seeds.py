@@ -9,6 +9,7 @@ from tests.model.trial import trial_of
 
 SEEDS = 300
 SEEDS_OF_A_TEST = 20
+LATER_SEEDS = [pytest.param(first, marks=pytest.mark.slow) for first in range(SEEDS_OF_A_TEST, SEEDS, SEEDS_OF_A_TEST)]
 
 RARE_SEEDS = {
     "unanswered sends before an early fault": 2582,
@@ -34,7 +35,7 @@ RARE_SEEDS = {
 }
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, SEEDS_OF_A_TEST))
+@pytest.mark.parametrize("first", [0, *LATER_SEEDS])
 def test_the_record_contradicts_no_statement_of_the_lab(first):
     wrong = {seed: trial_of(seed).wrong for seed in range(first, first + SEEDS_OF_A_TEST)}
     assert {seed: statements[0] for seed, statements in wrong.items() if statements} == {}

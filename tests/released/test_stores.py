@@ -217,6 +217,7 @@ def test_a_group_that_elects_opens_its_stores(today):
     one_more(today, today.leader)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("old", ["master", "slave"])
 def test_a_master_and_its_slave_may_differ_in_release(old, tmp_path):
     """Whichever is upgraded first: the slave takes the log and the tables as the master sends them."""
@@ -230,6 +231,7 @@ def test_a_master_and_its_slave_may_differ_in_release(old, tmp_path):
             assert until(lambda: slave.get(21)[1] == master.get(21)[1])
 
 
+@pytest.mark.slow
 def test_going_back_and_forward_again_keeps_the_topics(tmp_path):
     """The release ignores the journal, shows the topic of half messages, and brings back a deleted topic."""
     cluster, names = Cluster(tmp_path), [f"{number:0120}" for number in range(60)]
@@ -260,6 +262,7 @@ def test_going_back_and_forward_again_keeps_the_topics(tmp_path):
         cluster.stop()
 
 
+@pytest.mark.slow
 def test_members_of_a_group_may_differ_in_release(tmp_path):
     """A member of today leads two of 0.1.0, and follows one of them."""
     with running(tmp_path, MEMBERS, released=["n1", "n2"]) as cluster:

@@ -85,6 +85,7 @@ def test_every_bench_has_a_help_page():
         assert bench.summary in " ".join(run(bench, "--help").output.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [

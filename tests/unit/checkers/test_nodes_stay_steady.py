@@ -156,6 +156,7 @@ FURTHER_SLOPES = (0, 9)
 """Rows of GROWING that show a steeper growth of what another row shows."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "grows", "text_part"),
     [(thorough if at in FURTHER_SLOPES else pytest.param)(*one, id=f"{one[0]}-{at}") for at, one in enumerate(GROWING)],
@@ -274,6 +275,7 @@ def test_what_only_looks_like_growth_is_none() -> None:
     assert record.valid is Validity.VALID, record.reasons
 
 
+@pytest.mark.slow
 def test_a_node_much_slower_than_its_fellow_is_found_unless_it_had_no_processor() -> None:
     slow = {"took": lambda node, number: 12 if node == A else 1}
     record = steady(**slow)

@@ -13,6 +13,8 @@ from lab.commands.result_screen import result_text
 from lab.generator.faults import FaultPlan, with_leader
 from tests.simulated import SMALL, simulate
 
+pytestmark = pytest.mark.slow
+
 QUICK = {"adaptive": True, "lasting": "700ms"}
 
 

@@ -14,6 +14,7 @@ ADD = {"id": "in", "kind": "add-group:broker-b", "at": "3s"}
 REMOVE = {"kind": "remove-group:broker-a", "after": "in", "at": "4s"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "consume"),
     [

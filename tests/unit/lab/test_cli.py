@@ -337,6 +337,7 @@ def test_administration_is_mounted() -> None:
     assert "host:port" in found.output
 
 
+@pytest.mark.slow
 def test_scenarios_and_the_matrix_name_their_expected_verdicts() -> None:
     """Each plan exists, each configuration is known, and both halves of the truth are in the table."""
     scenarios = read_scenarios(PLANS)

@@ -89,6 +89,7 @@ def test_values_on_a_narrow_screen_stay_in_their_columns(runs: Path) -> None:
     assert sorted(wide.split()) == sorted(narrow.split())
 
 
+@pytest.mark.slow
 def test_the_page_keeps_users_text_as_text_and_replaces_no_page_of_others(runs: Path) -> None:
     plan = runs / "valid" / "plan.toml"
     plan.write_text(plan.read_text().replace('topic = "lab"', 'topic = "<img src=x>"'))

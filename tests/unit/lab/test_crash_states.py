@@ -53,6 +53,7 @@ def form(left):
     return "all" if left == UNSYNCED else "prefix" if UNSYNCED.startswith(left) else "holes"
 
 
+@pytest.mark.slow
 def test_crash_states_differ_and_keep_every_synced_byte(tmp_path):
     seen = set()
     for number in range(120):

@@ -59,6 +59,7 @@ def test_a_report_is_written_into_the_folder_and_nowhere_else(run):
         assert not (run / name).is_symlink()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "kind"),
     [

@@ -30,6 +30,7 @@ def raising(error):
     return function
 
 
+@pytest.mark.slow
 def test_a_run_leaves_its_folder_and_its_report(tmp_path):
     outcome = outcome_with(carry_out, tmp_path)
     assert outcome.ran

@@ -18,6 +18,7 @@ def without_other_labs(tmp_path, monkeypatch):
     monkeypatch.setattr(killed, "TEMPORARY", tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("then", "left"), [((DEVICE, NOTHING), []), ((DEVICE, DEVICE), ["loops: loop7 /a.img"])])
 def test_what_stays_is_named(tmp_path, monkeypatch, then, left):
     """The lab itself has no plan and ends at once."""

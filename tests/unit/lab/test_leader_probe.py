@@ -16,6 +16,7 @@ def events_of_brokers(folder):
     return "".join(log.read_text() for log in folder.path.glob("nodes/broker-*/log.jsonl"))
 
 
+@pytest.mark.slow
 def test_a_silent_leader_is_replaced_early_and_a_stalled_or_badly_connected_one_stays(tmp_path):
     harmless = ["pause:leader", "pause:follower", "pause:all", "line:leader,delay=80ms"]
     faults = [{"kind": kind, "at": f"{1 + turn}s", "for": "380ms"} for turn, kind in enumerate(harmless)]

@@ -76,6 +76,7 @@ def test_logs_are_followed_through_rotation_and_truncation(tmp_path):
     tails.close()
 
 
+@pytest.mark.slow
 def test_faults_wait_for_the_states_of_a_running_cluster(tmp_path, monkeypatch):
     """Without the election logs, as on every other system."""
     monkeypatch.setattr(RocketMQ, "feed", lambda self: None)

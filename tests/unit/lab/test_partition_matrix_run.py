@@ -27,6 +27,7 @@ def run_replication(tmp_path: Path, cell: str) -> Result:
     return CliRunner().invoke(main, ["--simulated", "--matrix", str(matrix), "--out", str(tmp_path / "runs")])
 
 
+@pytest.mark.slow
 def test_a_cell_draws_its_cut_and_links_to_the_report_of_its_run(tmp_path: Path) -> None:
     result, out = run_replication(tmp_path, '"valid"'), tmp_path / "runs"
     assert result.exit_code == 0, result.output
@@ -42,6 +43,7 @@ def test_a_cell_draws_its_cut_and_links_to_the_report_of_its_run(tmp_path: Path)
     assert "partition:replication" in report.with_name("plan.toml").read_text()
 
 
+@pytest.mark.slow
 def test_a_valid_run_without_the_effect_of_its_cell_fails_the_matrix(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -144,6 +144,7 @@ def test_a_bug_report_stands_alone_and_only_its_plan_has_the_password(played, se
     assert (plan.parent / tomllib.loads(plan.read_text())["cluster"]["system"]).read_text() == source
 
 
+@pytest.mark.slow
 def test_shrinking_begins_with_the_faults_beside_which_messages_were_lost(played, search):
     played.drawn = lambda seed: ("pause:broker-a-0",) * 25 + ("kill:all",) + ("pause:broker-a-0",) * 14
     played.rule = lambda plan: LOSS if has(plan, "kill:all") else "valid"
@@ -308,6 +309,7 @@ def test_a_run_is_examined_and_only_a_failed_one_keeps_its_folder(tmp_path, flus
         assert [step.kind for step in build_plan(tomllib.loads(run.schedule), "").fault] == ["power:all"]
 
 
+@pytest.mark.slow
 def test_a_cluster_that_does_not_recover_is_named_among_the_reasons_of_an_unknown_run(tmp_path):
     faults = [{"kind": "destroy:master", "at": "3s"}]
     tables = {**SMALL, "cluster": {"replicas": 1}, "fault": faults}

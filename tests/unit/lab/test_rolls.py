@@ -87,6 +87,7 @@ def test_a_lever_that_does_not_do_its_work_makes_a_roll_unknown(tmp_path, flaw):
     assert [(roll.is_complete, len(roll.steps)) for roll in rolls(history)] == [(False, 1)]
 
 
+@pytest.mark.slow
 def test_a_node_that_does_not_come_back_stops_the_roll_and_what_follows_it(tmp_path, refusing_brokers):
     verdict, _ = rolled(tmp_path, {"kind": f"roll:brokers,{CHANGE}", "at": "2s"}, {"kind": "kill:all", "after": "f1"})
     ((node,),) = (fault["targets"] for fault in verdict.faults)

@@ -38,6 +38,7 @@ def test_an_error_is_raised_where_the_run_was_asked_for(
         run(plan, tmp_path)
 
 
+@pytest.mark.slow
 def test_a_refused_run_has_an_outcome_and_a_mistaken_plan_has_none(tmp_path: Path) -> None:
     with RunProcess("refused", tmp_path) as refused:
         outcome = refused.outcome()
@@ -46,6 +47,7 @@ def test_a_refused_run_has_an_outcome_and_a_mistaken_plan_has_none(tmp_path: Pat
         mistaken.outcome()
 
 
+@pytest.mark.slow
 def test_an_interrupt_ends_the_whole_series(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The run that it hits ends in order, with a verdict; the next one must not begin."""
     made: list[object] = []

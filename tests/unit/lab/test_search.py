@@ -166,6 +166,7 @@ cli.main()
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["search search-dledger", "suite --simulated --only S7"])
 def test_sigterm_ends_a_batch_with_its_workers(command, tmp_path):
     arguments = [sys.executable, "-c", ENDLESS_RUNS, *command.split(), "--jobs", "1", "--out", str(tmp_path)]

@@ -51,6 +51,7 @@ def faults_of(folder: Path, *steps, **cluster):
 KILL = {"id": "kill", "kind": "kill:leader", "at": "0s", "await_service": "60s", "until": "failover", "for": "12s"}
 
 
+@pytest.mark.slow
 def test_a_fault_ends_soon_after_the_failover_and_one_before_it_when_it_begins(tmp_path):
     lag = {"id": "lag", "kind": "pause:follower", "at": "0s", "await_service": "60s", "until": "kill"}
     faults = faults_of(tmp_path, lag, KILL | {"during": "lag", "for": "100s"}, mode="dledger")
@@ -63,6 +64,7 @@ def test_a_fault_ends_soon_after_the_failover_and_one_before_it_when_it_begins(t
     assert kill["to"][0] - kill["rto"]["certain"][1] > 5, "sends that the healing fails would prolong the outage"
 
 
+@pytest.mark.slow
 def test_without_a_failover_the_fault_lasts_to_its_limit_and_the_load_until_the_cluster_serves(tmp_path):
     kill = faults_of(tmp_path, KILL, mode="master-slave")["kill"]
     assert kill["to"][0] - kill["from"][1] == pytest.approx(12, abs=0.5)
@@ -91,6 +93,7 @@ def test_the_stored_plan_keeps_the_waits(tmp_path):
     assert build_plan(read_plan(tmp_path / "plan.toml"), "stored") == plan
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "role", "verdict"),
     [("kill:leader", "SYNC_MASTER", "valid"), ("partition:isolate:leader,clients=free", "ASYNC_MASTER", "invalid")],

@@ -15,12 +15,14 @@ def judged(*faults, **tables):
     return judge_simulated(build_plan({**SMALL, "simulated": True, "fault": list(faults), **tables}, "test"))
 
 
+@pytest.mark.slow
 def test_requests_that_arrive_late_are_no_violation():
     verdict = judged(LONG)
     assert verdict, verdict.why
     assert verdict.faults[0]["evidence"]["heal"]["abandoned"] > 0
 
 
+@pytest.mark.slow
 def test_a_hold_in_which_no_timeout_ran_out_is_not_survived():
     verdict = judged(SHORT)
     assert verdict.valid.word == "unknown"

@@ -42,6 +42,7 @@ def broken(verdict):
     return {anomaly.type for anomaly in invariants_of(verdict).anomalies}
 
 
+@pytest.mark.slow
 def test_correct_nodes_keep_all_invariants_through_a_truncation_and_a_snapshot():
     verdict = judged(
         cluster={"mode": "dledger", "more_topics": 60},
@@ -56,6 +57,7 @@ def test_correct_nodes_keep_all_invariants_through_a_truncation_and_a_snapshot()
     assert not broken(verdict)
 
 
+@pytest.mark.slow
 def test_the_filling_topics_let_the_first_file_of_the_log_be_deleted(tmp_path):
     tables = {"cluster": {"mode": "dledger", "more_topics": FILLING_TOPICS}, "simulation": {"delete_first_files": True}}
     result = simulate({**SMALL, **tables, "broker": {"mappedFileSizeCommitLog": 16_384}}, tmp_path)
@@ -71,6 +73,7 @@ def test_a_long_log_makes_trial_crashes_rarer_at_frequent_moments_only():
     assert crashes(2.0, 1000) == crashes(2.0, 0)
 
 
+@pytest.mark.slow
 def test_a_vote_that_leaves_before_it_is_synced_is_recorded_and_explained(monkeypatch, tmp_path):
     take = SharedState.take
 
@@ -94,12 +97,14 @@ def test_a_leader_must_not_count_its_unsynced_log(monkeypatch):
     assert "commit-without-majority" in broken(judged(simulation={}))
 
 
+@pytest.mark.slow
 def test_a_vote_must_not_go_to_an_older_log(monkeypatch):
     monkeypatch.setattr(Elections, "_would_vote", lambda elections, request: True)
     faults = [{"kind": "partition:isolate-follower", "at": "2s", "for": "2s"}, {**DEPOSED[1], "at": "3s", "for": "3s"}]
     assert "vote-for-older-log" in broken(judged(fault=faults, simulation={}))
 
 
+@pytest.mark.slow
 def test_the_simulated_disk_runs_the_replacement_of_the_real_one(monkeypatch):
     def replace_without_sync(disk, path, data):
         disk.open(f"{path}.tmp", create=True).pwrite(0, data)
@@ -110,6 +115,7 @@ def test_the_simulated_disk_runs_the_replacement_of_the_real_one(monkeypatch):
     assert {"vote-not-synced", "recovery-fails"} <= broken(judged())
 
 
+@pytest.mark.slow
 def test_a_start_syncs_the_vote_that_a_killed_process_has_only_renamed(monkeypatch):
     """A kill between the rename of state.json and the sync of its folder: the next process relied on that vote."""
     monkeypatch.setattr("lab.simulation.invariants.trial_crashes.KILL_SHARE", 1.0)
@@ -137,6 +143,7 @@ def test_a_search_finds_and_shrinks_a_checkpoint_of_queues_that_are_not_synced(m
     assert "invariants-hold" in result.smallest.checks
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("workload", "flaws", "failing"),
     [
@@ -154,12 +161,14 @@ def test_pop_loads_are_simulated_and_judged_by_their_checks(workload, flaws, fai
     assert bool(verdict) if failing is None else records[failing].valid.word == "invalid", verdict.why
 
 
+@pytest.mark.slow
 def test_the_transactions_that_a_killed_client_has_left_open_are_rolled_back():
     load = {**SMALL["load"], "workload": "transactions", "consume": "pop", "transaction_time": "400ms", "clients": 24}
     verdict = judged(load=load, fault=[{"kind": "kill:consumer", "at": "5s", "for": "1s"}], simulation={})
     assert verdict, verdict.why
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("forgets", "times", "word"),
     [(True, 3, "invalid"), thorough(True, 1, "valid"), thorough(False, 3, "valid")],

@@ -35,6 +35,7 @@ def result(tmp_path_factory):
     return simulate({**SMALL, "fault": FAULTS}, tmp_path_factory.mktemp("runs"))
 
 
+@pytest.mark.slow
 def test_a_correct_cluster_survives_proven_faults(result):
     assert result.verdict, result.verdict.why
     assert [fault["injection proven"] for fault in result.verdict.faults] == ["true"] * len(FAULTS)
@@ -52,12 +53,14 @@ def test_every_answer_says_that_it_was_simulated_and_what_was_not_judged(result)
     assert "simulated" in (result.folder.path.parent.parent / "index.html").read_text()
 
 
+@pytest.mark.slow
 def test_another_process_with_other_hashes_makes_the_same_history(result, tmp_path):
     command = [sys.executable, "-m", "lab", "replay", str(result.folder.path), "--out", str(tmp_path)]
     subprocess.run(command, env={**os.environ, "PYTHONHASHSEED": "7"}, check=True, capture_output=True)
     assert history_digest(tmp_path / "latest") == history_digest(result.folder.path)
 
 
+@pytest.mark.slow
 def test_slower_polls_make_fewer_status_requests_and_leave_the_invariants_on(result, tmp_path):
     slower = simulate({**SMALL, "fault": FAULTS, "simulation": {"slower_polls": 4}}, tmp_path)
     assert slower.verdict, slower.verdict.why
@@ -78,6 +81,7 @@ def test_a_power_cut_loses_what_an_asynchronous_master_has_acknowledged():
     assert verdict.summary.lost
 
 
+@pytest.mark.slow
 def test_a_fault_waits_until_a_removed_member_is_back():
     """Found with seed 548 of soak-dledger: the partition met a group of two, which has no minority."""
     faults = [
@@ -88,6 +92,7 @@ def test_a_fault_waits_until_a_removed_member_is_back():
     assert verdict, verdict.why
 
 
+@pytest.mark.slow
 def test_a_fault_waits_until_a_killed_node_runs_again():
     """Found with seeds 155 and 218 of search-dledger: the second fault met a node that was not running."""
     faults = [{"kind": "power:leader", "at": "2s", "for": "1s"}, {"kind": "kill:all", "at": "3s", "for": "1s"}]
@@ -95,6 +100,7 @@ def test_a_fault_waits_until_a_killed_node_runs_again():
     assert verdict, verdict.why
 
 
+@pytest.mark.slow
 def test_a_fault_that_waited_until_the_load_had_ended_is_not_survived():
     faults = [
         {"kind": "power:follower", "at": "8s", "for": "1990ms"},
@@ -105,6 +111,7 @@ def test_a_fault_that_waited_until_the_load_had_ended_is_not_survived():
     assert "kill" in " ".join(verdict.summary.why)
 
 
+@pytest.mark.slow
 def test_a_member_whose_disk_refused_an_order_reports_only_what_its_log_holds():
     """Found with seed 371 of search-dledger: it called bytes committed that it had failed to write."""
     faults = [
@@ -140,6 +147,7 @@ def test_seed_5955_of_a_small_master_and_slave_is_valid(tmp_path):
     assert run_search(plan, RunOptions(simulated=True), options, tmp_path).verdicts == {"valid": 1}
 
 
+@pytest.mark.slow
 def test_an_unknown_simulated_run_names_its_unanswered_requests_and_not_the_machine(monkeypatch):
     """The unanswered requests of this seed lie in the recovery from its faults, so none is claimed here."""
     monkeypatch.setattr("lab.systems.rocketmq.claims.recovery_s", lambda plan, settings: 0.0)

@@ -257,6 +257,7 @@ TOML = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.dictionaries(KEYS, TOML, max_size=6))
 def test_whatever_a_plan_holds_its_run_is_listed(tables: dict[str, Any]) -> None:
     assert all(isinstance(value, str) for value in changed_settings(tables).values())

@@ -179,6 +179,7 @@ def plan_of_cell(cell, seed, rate):
     return Plan(name=cell.configuration, seed=seed)
 
 
+@pytest.mark.slow
 def test_a_run_that_cannot_start_says_why(tmp_path):
     """And is made again, as it says nothing about its cell."""
     cell = Cell("S0", "of another release", "sync", "valid", seed=1, rate=200)
@@ -205,6 +206,7 @@ def dies_once(folder: Path, plan: Plan, out: str) -> tuple[Outcome, bytes]:
     raise AssertionError
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:Creating scratch directories")  # Dask, where a disk takes more than a second
 @pytest.mark.parametrize("are_processes", [False, thorough(True)])
 def test_other_machines_carry_a_suite_out_though_one_of_them_dies(tmp_path, are_processes):

@@ -44,7 +44,7 @@ class Keep(Enum):
 
 
 def crash_points(operations: int, keep: Keep) -> range:
-    """The operations at which a test crashes: in `make test` each with one kind of power loss, otherwise with all."""
+    """The operations at which a test crashes: each with one kind of power loss, in `make test-all` with all."""
     return range(operations) if THOROUGH else range(list(Keep).index(keep), operations, len(Keep))
 
 

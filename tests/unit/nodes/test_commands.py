@@ -101,6 +101,7 @@ def broker_file(folder: Path, name_server: int, port: int, ha_port: int, **more:
     return path
 
 
+@pytest.mark.slow
 def test_the_commands_of_the_manual_from_a_checkout(programs: Programs) -> None:
     """mqnamesrv, mqbroker, mqadmin and mqshutdown through sh bin/..., as the RocketMQ manual types them."""
     port, broker_port, ha_port = free_ports(3)

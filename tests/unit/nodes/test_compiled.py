@@ -107,6 +107,7 @@ def test_no_compiled_function_gives_one_name_to_errors_of_two_types() -> None:
     assert clashes == []
 
 
+@pytest.mark.slow
 def test_no_interpreted_class_inherits_from_a_compiled_one() -> None:
     """That works with the sources, which the tests use, and raises TypeError once the nodes are compiled."""
     root = Path(compiled.__file__).parents[1]

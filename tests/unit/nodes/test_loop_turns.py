@@ -83,6 +83,7 @@ async def longest_turns(node: Node) -> dict[str, float]:
     return longest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["master", "dledger"])
 def test_no_request_holds_up_the_loop_of_a_broker(tmp_path: Path, mode: str) -> None:
     async def story() -> dict[str, float]:
@@ -96,6 +97,7 @@ def test_no_request_holds_up_the_loop_of_a_broker(tmp_path: Path, mode: str) -> 
     assert {request: took_s for request, took_s in longest.items() if took_s > LONGEST_TURN_S} == {}
 
 
+@pytest.mark.slow
 def test_what_is_computed_at_once_is_seen(tmp_path: Path) -> None:
     """The same answer without pauses: the measurement that the test above relies on shows it."""
 

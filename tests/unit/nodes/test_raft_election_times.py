@@ -49,6 +49,7 @@ def at(share: float, values: list[float]) -> float:
     return values[min(len(values) - 1, int(share * len(values)))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("voters", [3, 5])
 @pytest.mark.parametrize(("fault", "median", "p95"), [("kill", 0.15, 0.4), ("blackhole", 1.0, 1.5)])
 def test_a_new_leader_within(fault: str, voters: int, median: float, p95: float) -> None:

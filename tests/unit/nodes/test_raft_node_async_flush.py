@@ -66,6 +66,7 @@ def test_saved_tables_never_tell_of_more_than_the_log_holds() -> None:
     run(story())
 
 
+@pytest.mark.slow
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(1, 2)))
 def test_kill_9_takes_nothing(seed: int) -> None:
@@ -124,6 +125,7 @@ def test_a_witness_believes_nobody_twice() -> None:
             made.heard(*said[1])
 
 
+@pytest.mark.slow
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(1, 3)))
 def test_power_loss_may_take_promises_but_gives_no_term_two_leaders(seed: int, witness: Witness) -> None:

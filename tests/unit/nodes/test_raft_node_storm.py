@@ -129,6 +129,7 @@ async def storm(seed: int, hurt: Hurt = power_loss, **more: Any) -> None:
         await cluster.close()
 
 
+@pytest.mark.slow
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(1, 4)))
 def test_promises_are_kept_in_any_weather(seed: int) -> None:

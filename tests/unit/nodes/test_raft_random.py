@@ -127,6 +127,7 @@ def test_lost_power_under_async_flush_takes_what_was_committed_but_never_elects_
     assert stopped > 0, "nobody has met a leader without what it holds as committed"
 
 
+@pytest.mark.slow
 @pytest.mark.flaws
 @pytest.mark.parametrize(
     ("flaw", "story", "seeds"),

@@ -206,6 +206,7 @@ def test_every_acknowledged_message_survives_a_crash_at_every_operation(keep: Ke
             raise AssertionError(f"crash at operation {crash_at} after {last!r}: {error}") from error
 
 
+@pytest.mark.slow
 def test_a_crash_during_recovery_harms_nothing() -> None:
     total = operations()
     for crash_at in range(0, total, 7):

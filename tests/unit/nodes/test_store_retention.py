@@ -162,6 +162,7 @@ def test_a_store_that_is_emptied_while_files_are_deleted_keeps_its_new_messages(
         assert len(bodies(state, count=200)) == 30
 
 
+@pytest.mark.slow
 def test_a_crash_after_deletion_at_any_time() -> None:
     crash_at, through = 0, False
     while not through:

@@ -102,6 +102,7 @@ def line(text):
     return b"%08x %b\n" % (crc32(text), text)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*TableFile, "topics.json.journal", "topics.json.mark"])
 def test_after_a_flipped_bit_a_broker_has_everything_or_refuses(files, name):
     path, whole, refusals = f"{FOLDER}/{name}", everything(start(files)[0]), []

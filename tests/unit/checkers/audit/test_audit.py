@@ -69,6 +69,7 @@ def test_it_tells_what_was_lost_since_when_and_where(tmp_path):
     assert "7003" in top["why"][0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "saved",
     [
@@ -188,6 +189,7 @@ def table(head: str, rows: str) -> str:
     return "\n".join([head, *rows.split()]) + "\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sent", "seen", "verdict", "lost"),
     [
@@ -219,6 +221,7 @@ def test_each_partition_and_each_topic_is_a_queue_of_its_own(tmp_path, sent, see
     assert (result.validity.word, result.comparison.lost) == (verdict, lost)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sent", "seen", "options", "verdict"),
     [
@@ -290,6 +293,7 @@ def test_a_send_that_was_not_acknowledged_is_not_lost(tmp_path):
 SENT_5 = "id,{}\n1,{}\n2,{}\n3,{}\n4,{}\n5,{}\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("column", "words", "verdict"),
     [
@@ -418,6 +422,7 @@ def test_clocks_that_may_be_apart_excuse_an_order_that_they_cannot_tell(tmp_path
     assert judged(tmp_path, SENT, lines(SEEN), in_order=True, tolerance_us=50_000).comparison.out_of_order == 1
 
 
+@pytest.mark.slow
 def test_random_logs_are_judged_as_by_a_plain_comparison(tmp_path):
     """Random pairs of logs: losses, repeats and overtaken messages, counted one by one."""
     draw = random.Random(18)

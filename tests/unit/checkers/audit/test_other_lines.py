@@ -7,6 +7,8 @@ import pytest
 from checkers.audit.log_text import LogError
 from tests.unit.checkers.audit.test_audit import judged, short
 
+pytestmark = pytest.mark.slow
+
 WARNING = (
     "[2026-03-02 10:00:00,150] WARN [Producer clientId=p] Error with correlation id 7 : {t=LEADER_NOT_AVAILABLE}\n"
 )

@@ -89,6 +89,7 @@ def still_inside(ops: Sequence[Operation]) -> bool:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.random
 def test_all_three_verdicts_of_a_total_queue_with_drains() -> None:
     rng, verdicts, hits = random.Random("drains"), Counter[str](), Counter[str]()
