@@ -41,6 +41,7 @@ def test_the_record_contradicts_no_statement_of_the_lab(first):
     assert {seed: statements[0] for seed, statements in wrong.items() if statements} == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", RARE_SEEDS)
 def test_the_lab_is_right_in_a_rare_case(case):
     assert trial_of(RARE_SEEDS[case]).wrong == ()

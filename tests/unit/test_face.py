@@ -53,6 +53,7 @@ def test_the_commands_work_beside_an_application_on_the_import_path(tmp_path):
     assert (done.returncode, "kill" in done.stdout) == (0, True), done.stderr
 
 
+@pytest.mark.slow
 def test_an_installed_package_of_the_same_name_is_named_after_a_failed_import(pytester, monkeypatch):
     monkeypatch.setattr("importlib.metadata.packages_distributions", lambda: {"nodes": ["brokerlab", "shop"]})
     pytester.makepyfile("from nodes import checkout")

@@ -159,6 +159,7 @@ def test_a_verdict_is_kept_as_json() -> None:
     assert stored["not_applicable"] == {"C7": "this run was made up and has no replica dumps"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("told", [True, False], ids=["by the lab", "by the group's settings alone"])
 @pytest.mark.parametrize("flush", ["ASYNC_FLUSH", "SYNC_FLUSH"])
 def test_every_report_calls_a_promise_without_fsync_weaker(flush: str, told: bool) -> None:

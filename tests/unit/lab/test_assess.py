@@ -274,6 +274,7 @@ def test_a_cluster_that_does_not_start_is_not_started_for_every_event(runs):
     assert {row.reason for row in result.rows if row.is_applicable} == {"broker-a-0 exited"}
 
 
+@pytest.mark.slow
 def test_an_interrupted_assessment_continues_without_repeating_a_run(runs):
     def interrupted(plan):
         if len(runs.plans) == 3:
@@ -295,6 +296,7 @@ def test_all_unknown_events_are_named_before_anything_runs(runs):
     assert not runs.plans
 
 
+@pytest.mark.slow
 def test_side_by_side_a_candidate_without_advice_has_a_latency_too(runs):
     def outcome_of(plan):
         ms = 4.0 if plan.broker.get("flush") == "true" else 1.0

@@ -216,6 +216,7 @@ def test_a_terminal_without_our_signs_gets_others(tmp_path: Path) -> None:
     assert found.output.startswith('name = "\\u4e3b\\u4ece"\ntext = "3-5 s"\n')
 
 
+@pytest.mark.slow
 def test_a_closed_output_is_no_bug_of_the_lab(tmp_path: Path) -> None:
     """As some schedulers start programs."""
     words = ["sh", "-c", '"$@" >&- 2>&-', "sh", sys.executable, "-m", "lab", "runs", "--out", str(tmp_path)]

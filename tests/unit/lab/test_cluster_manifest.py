@@ -52,6 +52,7 @@ def abandoned(tmp_path: Path, registry: Path) -> tuple[Manifest, Path]:
     return manifest, run.nodes
 
 
+@pytest.mark.slow
 def test_a_node_starts_while_another_is_reaped(tmp_path: Path, registry: Path) -> None:
     """The parent thread adds one entry while the event loop's thread deletes another."""
     manifest = Manifest(tmp_path / "run" / "manifest.json", registry=registry)

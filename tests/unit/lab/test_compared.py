@@ -65,6 +65,7 @@ def test_every_cell_of_the_comparison_is_there_once() -> None:
     assert set(COMPARISON.systems) == {"ours", "4.9.7", "5.3.3"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", COMPARISON.modes)
 def test_cells_are_possible_and_differ_in_nothing_but_what_they_compare(mode: str) -> None:
     """Times of the fault, load and seed are those of the plan, whatever the system."""

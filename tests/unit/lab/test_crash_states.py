@@ -75,6 +75,7 @@ def test_crash_states_differ_and_keep_every_synced_byte(tmp_path):
     assert files_after(tmp_path, CrashState(119)) == (files, told)
 
 
+@pytest.mark.slow
 def test_a_journaled_state_has_all_changes_of_names_or_none_and_grows_by_pages(tmp_path):
     seen = set()
     for state in map(CrashState, range(1_000_000, 1_000_060)):

@@ -94,6 +94,7 @@ def test_an_interrupt_during_the_start_of_a_tool_ends_the_tool(tmp_path, monkeyp
         started[0].kill()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 def test_an_interrupted_download_leaves_nothing(go, tmp_path, monkeypatch, ending):
     go(HANGS)

@@ -149,6 +149,7 @@ def test_a_replica_is_compared_with_its_master(monkeypatch, at_replica, log_end,
     assert all(expected in alert.cause for alert in alerts)
 
 
+@pytest.mark.slow
 def test_a_real_slave_does_not_differ_while_messages_arrive(tmp_path, monkeypatch):
     monkeypatch.setattr(replica_comparison, "SETTLE_S", 0.2)
 

@@ -24,6 +24,7 @@ class ThisHost:
         return [*argv]
 
 
+@pytest.mark.slow
 def test_nothing_is_broken_before_the_monitoring_has_looked_once() -> None:
     """On a busy machine the monitor once took longer to start than the first fault. It then never reported the missing
     node, because it had never seen it."""

@@ -168,6 +168,7 @@ def test_half_of_the_runs_must_reach_a_verdict(played, search, unknown, code):
     assert search("--seeds 4").exit_code == code
 
 
+@pytest.mark.slow
 def test_runs_of_one_defect_become_one_finding_and_few_folders(played, search, tmp_path):
     """The kinds of faults of odd and even seeds differ, until shrinking shows that kills are enough."""
     played.drawn = lambda seed: ("kill:all", "pause:broker-a-0" if seed % 2 else "partition:bridge")

@@ -21,6 +21,7 @@ def played(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "PROGRAM", "tests.unit.lab.played_run")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("plan", "error", "words"),
     [
@@ -74,6 +75,7 @@ def test_a_batch_that_is_left_ends_its_runs(tmp_path: Path) -> None:
     assert (tmp_path / "ended").exists()
 
 
+@pytest.mark.slow
 def test_a_run_whose_caller_is_gone_does_not_begin(tmp_path: Path) -> None:
     """It was killed in the half second that the program of the run takes to start."""
     command = python_command("lab.commands.run_process", "demo", str(tmp_path / "runs"), str(tmp_path / "result"), "1")

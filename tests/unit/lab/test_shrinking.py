@@ -229,6 +229,7 @@ def test_the_smallest_plan_is_told_with_its_rate_and_runs_are_not_made_twice(fai
     assert Played.made == made
 
 
+@pytest.mark.slow
 def test_an_interrupted_search_goes_on(failed_run, monkeypatch):
     """What it had found is there, and the rest of the runs are as many as it lacked."""
     assert shrink(failed_run.path, None, None, 3, Duration.seconds(600), Silent())[0] == 0

@@ -123,6 +123,7 @@ def test_a_member_whose_disk_refused_an_order_reports_only_what_its_log_holds():
     assert verdict.record("positions-go-forward").valid.word == "valid", verdict.why
 
 
+@pytest.mark.slow
 def test_a_slave_is_read_only_when_it_has_synced_and_indexed_what_it_has_written(monkeypatch):
     """Found with seed 619 of search-master-slave: the newest records seemed to be missing in the slave's queues."""
     monkeypatch.setattr("nodes.replication.master_slave.replica_client.WRITTEN_DELAY_S", 0.4)
@@ -254,6 +255,7 @@ def real_table():
     return verdicts
 
 
+@pytest.mark.slow
 def test_a_simulated_suite_expects_the_verdicts_of_the_real_table():
     cells = select_cells(read_scenarios(SHIPPED), options=RunOptions(simulated=True))
     assert {cell.key: cell.expected for cell in cells} == real_table()

@@ -136,6 +136,7 @@ def test_the_table_tells_losses_by_how_often_they_came(tmp_path):
     assert "lab run 7 &#39;a b&#39;" in page
 
 
+@pytest.mark.slow
 def test_cells_are_chosen_by_scenario_and_configuration():
     scenarios = read_scenarios(SHIPPED)
     assert [cell.key for cell in select_cells(scenarios, ("s7,S10", "async"))] == [("S7", "async"), ("S10", "async")]

@@ -32,6 +32,7 @@ def records_read(monkeypatch):
     return records
 
 
+@pytest.mark.slow
 def test_a_new_master_does_not_read_about_all_timers_behind_a_long_one(records_read):
     async def story():
         async with brokers() as cluster:

@@ -138,6 +138,7 @@ def test_the_commands_of_the_manual_from_a_checkout(programs: Programs) -> None:
     assert list((programs.folder / "home" / "run").iterdir()) == []
 
 
+@pytest.mark.slow
 def test_the_programs_through_links_with_their_log_and_their_stop(programs: Programs) -> None:
     """/usr/local/bin/mqnamesrv is a link on many machines, and may be stopped without its ROCKETMQ_HOME."""
     for name in ("mqnamesrv", "mqshutdown"):
@@ -234,6 +235,7 @@ def test_a_store_that_is_in_use_names_the_way_out(programs: Programs, tmp_path: 
     assert f"another process uses the store {store}/lock: stop it, or set another storePathRootDir" in result.stderr
 
 
+@pytest.mark.slow
 def test_assertions_are_not_optional(programs: Programs) -> None:
     result = programs.run(sys.executable, "-O", "-m", "nodes", "namesrv")
     assert result.returncode == 2

@@ -154,6 +154,7 @@ def test_a_message_is_sent_and_found_by_all_its_names(cluster_thread: ClusterThr
     assert "begins at 0 and ends at 1" in cluster_thread.run("queryMsgByOffset -n NS -t found -b broker-a -i 0 -o 7")[1]
 
 
+@pytest.mark.slow
 def test_a_message_cannot_steer_the_terminal_that_shows_it(cluster_thread: ClusterThread) -> None:
     """Output to a pipe still contains every byte."""
     cluster_thread.run("updateTopic -n NS -t hostile -c DefaultCluster -r 1 -w 1")

@@ -379,6 +379,7 @@ def piece(data: bytes) -> bytes:
     return struct.pack(">i", len(data)) + data
 
 
+@pytest.mark.slow
 def test_compressed_registration_bodies() -> None:
     version = piece(json.dumps({"counter": 1, "stateVersion": 2, "timestamp": 3}).encode())
     raw = version + struct.pack(">i", 2) + piece(b"T 2 3 4 SINGLE_TAG") + piece(b'U 1 1 6 SINGLE_TAG {"+a":"b c"}')

@@ -253,6 +253,7 @@ def test_mqadmin_shows_a_group_and_changes_it(tmp_path: Path) -> None:
     run(story())
 
 
+@pytest.mark.slow
 def test_a_group_made_anew_takes_the_place_of_a_stopped_one_of_its_name(tmp_path: Path) -> None:
     """Its terms begin at 1 again, and name servers and clients refuse masters of older terms."""
 

@@ -3,6 +3,8 @@
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from nodes.replication.raft.ready import Role
 from tests.unit.nodes.broker_support import FakeNameServer, until
 from tests.unit.nodes.group_support import group
@@ -10,6 +12,7 @@ from tests.unit.nodes.raft_world import Weather, World
 from tests.unit.nodes.test_raft_node_group import run, same_logs
 
 
+@pytest.mark.slow
 def test_a_follower_that_does_not_read_holds_up_nobody(tmp_path: Path) -> None:
     """Heartbeats, sends and the other follower go on, and when it reads again it has everything soon."""
 

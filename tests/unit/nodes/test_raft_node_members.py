@@ -223,6 +223,7 @@ def test_a_member_that_meets_the_impossible_stops_and_says_so(tmp_path: Path) ->
     run(story())
 
 
+@pytest.mark.slow
 def test_a_member_behind_the_first_file_gets_the_tables_and_the_rest(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(

@@ -276,6 +276,7 @@ def whole(order: Order = as_decided) -> tuple[int, Truth]:
     return disk.steps, truth
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keep", list(Keep))
 def test_a_table_tells_the_truth_after_a_crash_at_every_operation(keep: Keep) -> None:
     steps, truth = whole()
@@ -304,6 +305,7 @@ def test_a_wrong_order_is_caught(order: Order) -> None:
     assert any(truth.lies(Broker("replica", survivor)) for survivor in survivors)
 
 
+@pytest.mark.slow
 def test_a_crash_while_coming_back_harms_nothing() -> None:
     """Two crashes: the second one at every operation of recovery and of the first meeting after it."""
     steps, truth = whole()

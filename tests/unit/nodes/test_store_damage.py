@@ -137,6 +137,7 @@ def test_a_flipped_bit_in_a_queue_serves_nothing_wrong_and_is_mended_by_a_start(
             file = disk.open(f"/store/consumequeue/{TOPIC}/0/{0:020d}")
 
 
+@pytest.mark.slow
 def test_a_flipped_bit_in_the_bounds_of_queues_hides_no_message_and_gives_no_offset_twice():
     disk = ForgetfulDisk()
     store = open_store(disk)

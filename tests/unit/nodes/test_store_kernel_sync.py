@@ -111,6 +111,7 @@ def test_settling_waits_for_all_even_if_nobody_else_does(written: RealFile) -> N
     on_kernel(work)
 
 
+@pytest.mark.slow
 def test_a_disk_serves_one_loop_after_another_and_gives_everything_back(written: RealFile) -> None:
     disk = RealDisk()
     gc.collect()  # what earlier tests left open is not to be closed meanwhile

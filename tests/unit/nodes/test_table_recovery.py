@@ -115,6 +115,7 @@ def test_after_a_flipped_bit_a_broker_has_everything_or_refuses(files, name):
     assert bool(refusals) == (path != MARK)
 
 
+@pytest.mark.slow
 def test_the_same_holds_for_the_journal_of_a_release(files):
     files, whole = as_released(files), OLD + NEW
     for case, content in flips(files[JOURNAL]):
@@ -125,6 +126,7 @@ def test_the_same_holds_for_the_journal_of_a_release(files):
         assert names == whole, case
 
 
+@pytest.mark.slow
 def test_after_a_cut_of_the_journal_a_broker_has_every_whole_line_and_says_so(files):
     journal = files[JOURNAL]
     for length in range(len(journal)):
@@ -135,6 +137,7 @@ def test_after_a_cut_of_the_journal_a_broker_has_every_whole_line_and_says_so(fi
     assert "table-journal-cut" in start(files | {JOURNAL: None})[1]
 
 
+@pytest.mark.slow
 def test_after_a_cut_of_the_table_a_broker_has_everything_or_refuses(files):
     table = files[TABLE]
     for length in range(len(table)):

@@ -86,6 +86,7 @@ def test_the_proxy_of_a_strict_broker_is_strict(monkeypatch):
     assert [config.strict_compatibility for config in configs] == [True, False]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("extra")
 def test_mqproxy_names_a_certificate_that_it_cannot_use(tmp_path):
     files = ["tlsTestModeEnable=false", f"tlsKeyPath={tmp_path}/key", f"tlsCertPath={tmp_path}/cert"]
@@ -100,6 +101,7 @@ def test_without_the_extra_the_proxy_says_what_to_install(monkeypatch, capsys):
     assert "pip install 'brokerlab[grpc]'" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_nodes_and_runs_without_a_proxy_import_nothing_of_the_extra():
     program = "import sys, nodes.commands.servers, lab.run.runner, lab.background.cluster; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()

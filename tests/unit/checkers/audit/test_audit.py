@@ -149,6 +149,7 @@ def test_zeros_that_rotating_a_log_leaves_hide_no_message(tmp_path, seen, verdic
     assert (result.validity.word, result.comparison.lost) == (verdict, 0)
 
 
+@pytest.mark.slow
 def test_groups_and_topics_that_come_late_in_a_log_count(tmp_path):
     """Whoever consumes at night stands behind thousands of lines of another one."""
     many = [str(number) for number in range(3000)]

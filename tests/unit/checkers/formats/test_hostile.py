@@ -258,6 +258,7 @@ def test_many_small_forms_are_no_long_one() -> None:
     assert len(imported(text, "register", limits=Limits(line=200), piece=64, format="edn").operations) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pack", [zstandard.ZstdCompressor().compress, gzip.compress])
 def test_a_damaged_wrapping(pack: Any, tmp_path: Path) -> None:
     """Cut short or garbled is said with the line that was being read; a bomb is not unfolded."""
@@ -275,6 +276,7 @@ def test_a_damaged_wrapping(pack: Any, tmp_path: Path) -> None:
         read_operations(path, "register", Options(limits=Limits(line=32 << 20)))
 
 
+@pytest.mark.slow
 def test_any_prefix_of_a_history_is_read_or_refused() -> None:
     """No cut anywhere makes anything else than operations or the message."""
     for name in ("register-stale.jsonl", "register-stale.log", "kv-stale.txt"):

@@ -83,6 +83,7 @@ def test_what_may_be_changed_without_changing_the_verdict(name: str) -> None:
         assert got.verdict == want.verdict
 
 
+@pytest.mark.slow
 @pytest.mark.random
 @pytest.mark.parametrize("name", KINDS)
 def test_metamorphic(name: str) -> None:

@@ -36,6 +36,7 @@ HISTORY = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["auto", "fallback"])
 @pytest.mark.parametrize(
     ("model", "budget", "spent"),

@@ -90,6 +90,7 @@ def test_no_further_parts_are_made_after_the_deadline() -> None:
     assert tried == []
 
 
+@pytest.mark.slow
 def test_the_failing_operation_is_found_where_its_prefix_takes_a_long_search() -> None:
     operations = history(KINDS["cas-register"], random.Random(1), 9000, 5, 0.003, 0)
     place = next(at for at in range(6000, 9000) if operations[at].f == "read" and operations[at].outcome == "ok")
