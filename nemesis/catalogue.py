@@ -149,8 +149,8 @@ class FaultSpec:
                 raise unknown_word(self.text, "target", name, [*known, *words])
 
 
-def parse(text: str) -> FaultSpec:
-    """Read a spec. Raises CatalogueError."""
+def parse(text: str, mask: Callable[[Mapping[str, str]], Mapping[str, str]] = dict) -> FaultSpec:
+    """Read a spec. ``mask`` returns the settings of a roll as its records may show them. Raises CatalogueError."""
     kind = kind_of(text)
     rest = text.strip()[len(kind) :].removeprefix(":")
     if kind in WORDS:
@@ -168,7 +168,7 @@ def parse(text: str) -> FaultSpec:
             raise CatalogueError(f"{text}: {dependent[0]} belongs to a moment; add one, such as when=elected")
         if THAT_NODE in text:
             raise CatalogueError(f"{text}: {THAT_NODE} is the node of a moment; add one, such as when=catching-up")
-        return _parse_kind(_Request(text, kind, asked, options, after_s, option_text))
+        return _parse_kind(_Request(text, kind, asked, options, after_s, option_text, mask))
     if effects_of(text).has(Effect.RESTARTS_PROCESS):
         raise CatalogueError(f"{text}: {kind} waits for a healthy cluster; let a fault during it wait for a moment")
     if kind == "add" and THAT_NODE in asked:
@@ -220,6 +220,7 @@ class _Request:
     options: Mapping[str, str]
     after_s: float = 0.0  # how long after its election a target that waits is hit
     after_text: str = ""  # the option that says so
+    mask: Callable[[Mapping[str, str]], Mapping[str, str]] = dict
 
     @property
     def word(self) -> str:
@@ -307,8 +308,11 @@ def _parse_roll(request: _Request) -> FaultSpec:
         raise CatalogueError(f"{text}: wait={wait}{render_nearest(wait, vocabulary.ROLL_WAITS)}")
     down_s = parse_seconds(text, "down", options["down"]) if "down" in options else None
     is_patient = wait == vocabulary.ROLL_WAITS[0]
+    if (masked := request.mask(change.settings)) != change.settings:
+        change = dataclasses.replace(change, masked=masked)
+        options = {**options, "set": "+".join(f"{key}={value}" for key, value in masked.items())}
     spec = request.spec(
-        lambda asked: Roll(asked, word=request.word, change=change, is_patient=is_patient, down_s=down_s)
+        lambda asked: Roll(asked, word=request.word, change=change, is_patient=is_patient, down_s=down_s), options
     )
     return dataclasses.replace(spec, change=change)
 

@@ -101,7 +101,7 @@ class Restart:
             started = await world.processes.start(node)
         finally:
             world.ledger.remove_nodes(self._fault_id)
-        settings = [f"{key}={value}" for key, value in self._change.settings.items()]
+        settings = [f"{key}={value}" for key, value in self._change.shown_settings.items()]
         changed = ", ".join([*([self.version] if self._change.version else []), *settings])
         return Done((node,), f"{started} with {changed}" if changed else started, world.now_ns())
 

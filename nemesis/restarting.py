@@ -12,6 +12,12 @@ class Change:
 
     version: str = ""
     settings: Mapping[str, str] = field(default_factory=dict, hash=False)
+    masked: Mapping[str, str] = field(default_factory=dict, compare=False)  # what records show for secret values
+
+    @property
+    def shown_settings(self) -> dict[str, str]:
+        """The settings as records and screens may have them."""
+        return {**self.settings, **self.masked}
 
     def __bool__(self) -> bool:
         return bool(self.version or self.settings)

@@ -190,7 +190,7 @@ class Roll:
 
     def _change_evidence(self, restarts: Restarts, versions: Mapping[str, str]) -> dict[str, object]:
         """Return from which version to which the roll led, which settings it changed, and what no node reported."""
-        evidence: dict[str, object] = {"settings": dict(self._change.settings)} if self._change.settings else {}
+        evidence: dict[str, object] = {"settings": self._change.shown_settings} if self._change.settings else {}
         if untold := sorted({name for restart, _ in self._steps for name in restart.untold if name != "version"}):
             evidence["untold"] = untold
         for restart, _ in self._steps:

@@ -1,7 +1,7 @@
 """Keeps passwords, tokens and access keys out of what is shown: screens, pages and bug reports.
 
-A value is secret because of the name of its setting or option, or because it stands in a URL. Only plans keep such
-values, since they must run again.
+A value is secret because of the name of its setting or option (`is_secret`), or because it stands in a URL. Only plans
+and the nodes' own files keep such values, since they must run again.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
@@ -24,7 +24,8 @@ _SECRET_WORD: Final = re.compile(
     ) (?![a-z])
     # Only at the end, since these words also begin the names of many ordinary settings:
     | (?: (?<![a-z])auth | authorization | jwt | nkeys?_seed(?:_str)?
-        | (?:keystore|ssl)[._-]?key | key\.pem | jaas[._]config | user\.info
+        | (?:keystore|ssl)[._-]?key | key\.pem | jaas[._]config | user\.info | jetstream\.(?:prev_)?(?:key|ek)
+        | initAuthenticationUser | socksProxyConfig | ExporterHeader
       ) $"""
 )
 _ABOUT_A_SECRET: Final = re.compile(
@@ -39,14 +40,36 @@ _ASSIGNMENT: Final = re.compile(
     r"""(?=(?P<value>\\?"[^"\n]*"|'[^'\n]*'|[^\s&;`'")]*[^\s&;`'"),\\]))"""
 )
 _SETTING_LINE: Final = re.compile(r"""([\w.-]{1,200})["'”]?(\s*[=:：＝]\s*|\s+)""")
-_USER_RULE: Final = re.compile(r'\buser_\w{1,100}="([^"\n]+)"|(?:^|\s)>([^\s"\'/&>$]+)')  # of JAAS and of Redis
+_USER_RULE: Final = re.compile(r'\buser_\w{1,100}="([^"\n]+)"|(?:^|\s)>([^\s"\'`]+)')  # of JAAS and of Redis
+_USER_SETTING: Final = re.compile(r"(?i)(?<![\w-])user=[^\n,'`]*")
+_ROLL_OPTION: Final = "set"
+_ROLL_SETTINGS: Final = re.compile(r"""(?m)(?<![\w.-])set(?:=| = ")([^,\n]*?)(?=(?:["'] ?[\]}]?)?(?:,|$))""")
+_ROLL_SETTING: Final = re.compile(r"(?P<name>[\w.-]{1,200}) ?= ?(?P<value>.*?)(?=\+[\w.-]+=|$)")
+_TABLE_PREFIX: Final = re.compile(r"^(?:role\.[\w-]+\.|(?:broker|master|slave|namesrv|proxy|topic|client)\.)+")
+_declared_names: Final[set[str]] = set()
 
 
 def is_secret(name: str) -> bool:
     """Return whether a setting, an option or a variable with this name holds a secret, and not the name or the path of
-    one. All of the lab decides that here."""
+    one. It does if it was declared so, or if it has a word such as ``password``. All of the lab decides that here."""
     name = name.strip()[-200:]
+    if _bare_name(name) in _declared_names:
+        return True
     return bool(_SECRET_WORD.search(name)) and not _ABOUT_A_SECRET.search(name)
+
+
+def declare_secrets(names: Iterable[str]) -> None:
+    """Make `is_secret` true for these settings, for the rest of this process: a text that quotes a setting does not say
+    to which system it belongs."""
+    _declared_names.update(filter(None, map(_bare_name, names)))
+
+
+def declare_secrets_of_plan(tables: Mapping[str, Any]) -> None:
+    """Declare the secrets that a stored plan lists, so that showing its run needs no system file."""
+    cluster = tables.get("cluster")
+    names = cluster.get("masked_settings") if isinstance(cluster, Mapping) else None
+    if isinstance(names, list | tuple):
+        declare_secrets(map(str, names))
 
 
 def secrets_in(tables: Any) -> set[str]:
@@ -64,6 +87,8 @@ def masked_tables(tables: Any, name: str = "") -> Any:
         return MASK
     if not isinstance(tables, str):
         return tables
+    if name == _ROLL_OPTION:
+        return masked_text(f"{name}={tables}").partition("=")[2]
     return masked_text(tables, set(_secrets(tables, name)) if _has_rules(name) else ())
 
 
@@ -112,11 +137,15 @@ def masked_arguments(words: Sequence[str]) -> list[str]:
         follows_option = before.startswith("--") and "=" not in before and not word.startswith("-")
         if follows_option and _is_secret_value(before, word):
             shown.append(MASK)
-        elif equals and not re.search(r"[\s/]", name.strip()):
+        elif equals and not re.search(r"[\s/,]", name.strip()):
             shown.append(masked_text(word.removesuffix(value)) + masked_tables(value, name))
         else:
             shown.append(masked_text(word))
     return shown
+
+
+def _bare_name(name: str) -> str:
+    return _TABLE_PREFIX.sub("", name.casefold())
 
 
 def _is_secret_value(name: str, value: object) -> bool:
@@ -124,7 +153,7 @@ def _is_secret_value(name: str, value: object) -> bool:
 
 
 def _has_rules(name: str) -> bool:
-    return name.strip(' "') == "user" or "jaas" in name
+    return _bare_name(name.strip(' "')) == "user" or "jaas" in name
 
 
 def _masked_rule(match: re.Match[str]) -> str:
@@ -139,7 +168,7 @@ def _secrets(value: Any, name: str) -> Iterator[str]:
         for inner in value:
             yield from _secrets(inner, name)
     else:
-        text = str(value)
+        text = f"{name}={value}" if name == _ROLL_OPTION else str(value)
         yield from [text] if _is_secret_value(name, value) else []
         yield from (text[begin:end].strip("\\\"'") for begin, end in _secret_spans(text))
         yield from ("".join(found) for found in _USER_RULE.findall(text) if _has_rules(name))
@@ -148,11 +177,14 @@ def _secrets(value: Any, name: str) -> Iterator[str]:
 def _secret_spans(text: str) -> list[tuple[int, int]]:
     """Return where a text has secrets that their surroundings give away; no two spans overlap."""
     spans = [match.span(1) for match in _URL_PASSWORD.finditer(text)] if "://" in text else []
-    spans += [
-        match.span("value")
+    ends = {
+        match.start("value"): match.end("value")
         for match in _ASSIGNMENT.finditer(text)
         if _is_secret_value(match["name"] or match["option"], match["value"].strip("\\\"'"))
-    ]
+    }
+    spans += (ends | dict(_spans_in_rolls(text))).items()
+    for user in _USER_SETTING.finditer(text):
+        spans += [rule.span(2) for rule in _USER_RULE.finditer(text, *user.span()) if rule[2]]
     apart: list[tuple[int, int]] = []
     for begin, end in sorted(spans):
         if apart and begin < apart[-1][1]:
@@ -160,6 +192,16 @@ def _secret_spans(text: str) -> list[tuple[int, int]]:
         else:
             apart.append((begin, end))
     return apart
+
+
+def _spans_in_rolls(text: str) -> Iterator[tuple[int, int]]:
+    """Yield where the secrets of ``roll,set=KEY=VALUE+KEY=VALUE`` are, which may have spaces without any quotes."""
+    for option in _ROLL_SETTINGS.finditer(text):
+        for setting in _ROLL_SETTING.finditer(text, *option.span(1)):
+            begin, end = setting.span("value")
+            if _is_secret_value(setting["name"], setting["value"]):
+                is_masked = setting["value"].startswith(MASK)  # then a sentence may go on behind it
+                yield begin, begin + len(MASK) if is_masked else end
 
 
 def _spellings(secret: str) -> set[str]:

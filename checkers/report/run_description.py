@@ -14,7 +14,7 @@ from markupsafe import Markup, escape
 from checkers.history.columns import History
 from checkers.history.meta import APPLICATION
 from checkers.report.escaping import clipped, visible
-from checkers.report.passwords import masked_plan, masked_tables, masked_text, secrets_in
+from checkers.report.passwords import declare_secrets_of_plan, masked_plan, masked_tables, masked_text, secrets_in
 from checkers.safe_files import read_regular
 
 PLAN_BYTES: Final = 1 << 20
@@ -92,7 +92,9 @@ def _plan(folder: Path | None) -> tuple[str, dict[str, Any]]:
         if folder is None:
             return "", {}
         source = read_regular(folder / "plan.toml", folder, PLAN_BYTES).decode()
-        return source, tomllib.loads(source)
+        tables = tomllib.loads(source)
+        declare_secrets_of_plan(tables)
+        return source, tables
     except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError):
         return "", {}
 

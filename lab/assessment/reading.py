@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.passwords import masked_tables
+from checkers.report.passwords import declare_secrets, masked_tables
 from lab.assessment.user_files import compose_file_in, configuration_of_files, is_compose_file
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
@@ -25,6 +25,7 @@ from lab.systems.configuration import Configuration, Location
 from lab.systems.file_reading import printable
 from lab.systems.plan_settings import origins_in
 from lab.systems.registry import product_named
+from lab.systems.secret_settings import secret_keys
 
 _OF_ONE_RUN: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
 """The keys of a plan that an assessment sets for each event."""
@@ -130,6 +131,7 @@ def _completed(configuration: Configuration, options: RunOptions, source: Source
     tables["cluster"]["system"] = cluster.system  # a path is absolute now
     value_origins = origins_in(_source_of(configuration), tables)
     settings = _resolved(plan, value_origins)
+    declare_secrets(secret_keys(plan, settings.declared))
     overruled = {settings.declared.name_of(key) for key in parse_properties(options.settings)}
     origins = {key: at for key, at in configuration.origins.items() if settings.declared.name_of(key) not in overruled}
     assumed += deviation_sentences(settings)

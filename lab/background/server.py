@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.report.passwords import masked_text, secrets_in
 from lab.background.cluster_reset import ClusterReset
 from lab.background.control_socket import LINE_MAX, peer_uid, short_path, takes_long
 from lab.background.hosted_programs import HostedPrograms
@@ -198,6 +199,7 @@ class Server:
             line = await reader.readline()
             if not line:
                 return
+            command: dict[str, Any] = {}
             try:
                 _refuse_others(writer.get_extra_info("socket"))
                 command = json.loads(line)
@@ -206,7 +208,7 @@ class Server:
                     return
                 answer = await self._run_command(command)
             except (LabError, CatalogueError, LeverError, OSError, ValueError) as error:
-                answer = {"error": str(error)}
+                answer = {"error": masked_text(str(error), secrets_in(command))}
             writer.write(json.dumps(answer).encode() + b"\n")
             await writer.drain()
         finally:
@@ -387,7 +389,7 @@ class Server:
             self._store_faults.append((spec, record.targets))
         if record.kind == "promote":
             await self._cluster.operator.replace_destroyed(self._fault_scheduler.open)
-        return self._injection_answer(spec, record)
+        return self._injection_answer(masked_text(spec), record)
 
     async def _inject_program_fault(self, command: Mapping[str, Any]) -> Answer:
         if self._fault_scheduler is None:

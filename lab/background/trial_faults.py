@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from checkers.report.passwords import masked_text
 from checkers.verdict import Severity
 from lab.background.application_history import Finding
 from lab.background.cluster import Cluster, Fault
@@ -163,7 +164,7 @@ class FaultedPrograms:
 
 def _too_short(lived_s: float, missed: Sequence[tuple[int, str]]) -> str:
     """Say that the program ended before these faults were due."""
-    faults = " and ".join(f"{spec} ({at_ns / 1e9:.1f} s)" for at_ns, spec in missed)
+    faults = " and ".join(f"{masked_text(spec)} ({at_ns / 1e9:.1f} s)" for at_ns, spec in missed)
     return (
         f"the program ended {lived_s:.1f} s after its first acknowledged message, before {faults}: "
         "give it more to do, or let the faults begin sooner with a shorter --time-limit"

@@ -2,6 +2,7 @@
 
 import dataclasses
 import hashlib
+import shlex
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from functools import partial
@@ -11,7 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers.explanation.formatting import many
-from checkers.report.passwords import masked_tables, secrets_in
+from checkers.report.passwords import masked_command, masked_tables, secrets_in
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import DaskExecutor, LocalExecutor, cores, run_on_worker
 from lab.batch.real_search.examined_run import examine
@@ -73,6 +74,7 @@ def run_real_search(
     if scheduler is None:
         refuse_lacking(base)
         envelope = _possible_here(envelope, base)
+    command = masked_command(shlex.split(command))  # only a checked plan knows the secrets of a system file
     subject = _subject(checked, None if as_written else envelope, command)
 
     def plan_of_seed(seed: int) -> Plan:

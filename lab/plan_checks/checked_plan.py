@@ -24,6 +24,7 @@ from lab.settings.resolved import Resolved
 from lab.settings.sentences import shadowed_sentences
 from lab.systems.plan_settings import origins_in, without_replaced
 from lab.systems.registry import product_of
+from lab.systems.secret_settings import with_masked_settings
 
 NOWHERE: Final = Source("")
 """The source of plans that a program made. Their mistakes have no file and no line."""
@@ -95,6 +96,7 @@ def _checked(
     plan: Plan, unread: Sequence[Mistake], source: Source, tables: Mapping[str, Any], *, may_start: bool = True
 ) -> CheckedPlan:
     product, bare_times = product_of(plan), [*times_without_unit(plan, tables)]
+    plan = with_masked_settings(plan, product.declared_settings())
     plan = product.with_roles(product.with_needs(plan), source)
     about_services: list[str] = []
     if product.survey is not None:

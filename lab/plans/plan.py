@@ -158,6 +158,10 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         dict[str, tuple[str, ...]],
         key_doc("added by a run: the services of a compose file, by their role", {"broker": ["kafka1", "kafka2"]}),
     ] = {}
+    masked_settings: Annotated[
+        tuple[str, ...],
+        key_doc("settings whose values are never shown; a run adds those that the system declares secret", ["licence"]),
+    ] = ()
     proxies: Annotated[
         int, Meta(ge=0, le=8), key_doc("proxies for the gRPC clients of RocketMQ 5, each on a host of its own", 2)
     ] = 0

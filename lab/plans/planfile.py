@@ -59,7 +59,7 @@ def write_plan(plan: Plan) -> str:
     if plan.cluster.has_system_file:
         defaults = plan_tables(Plan())["cluster"]
         tables["cluster"] |= {key: None for key in _ROCKETMQ_KEYS if tables["cluster"][key] == defaults[key]}
-    tables["cluster"]["services"] = tables["cluster"]["services"] or None
+    tables["cluster"] |= {key: tables["cluster"][key] or None for key in ("services", "masked_settings")}
     return tables_text(tables)
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Protocol
 
 from checkers.facts.restarts import ROLL
+from checkers.report.passwords import masked_tables
 from lab.generator.faults import FaultPlan
 from lab.plans.fault_tables import REACTIONS
 from lab.recording.event import LAB, NEMESIS, encode_line
@@ -352,7 +353,7 @@ class FaultScheduler:
 
 def make_fault(fault: FaultPlan) -> Fault:
     """Return the nemesis' fault for a fault of the plan."""
-    return catalogue.parse(fault.spec).fault()
+    return catalogue.parse(fault.spec, masked_tables).fault()
 
 
 def _proof(record: Record) -> str:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.report.passwords import masked_command, masked_text
+from checkers.report.run_description import secrets_of_run
 from lab.cluster.privileges.sudo_user import typed_command
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plans.topology import majority
@@ -126,12 +127,13 @@ class LabJournal:
     ) -> None:
         """Search the nodes' own log files for lines that must not be there; ``files`` are patterns as in
         `Declaration.log_files`."""
+        secrets = secrets_of_run(folder.path)
         for node in nodes:
             for pattern, line in _matches(folder.node(node), patterns, files):
                 value = {
                     "node": node,
                     "pattern": pattern.name,
-                    "line": masked_text(line)[:300],
+                    "line": masked_text(line, secrets)[:300],
                     "severity": pattern.severity,
                 }
                 self._write("log-pattern", value)

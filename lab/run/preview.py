@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.report.escaping import visible_line
-from checkers.report.passwords import masked_plan, masked_tables
+from checkers.report.passwords import masked_plan, masked_tables, masked_text
 from lab.errors import NotSurveyedError, SetupError
 from lab.generator.faults import FaultPlan, fault_schedule
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
@@ -63,7 +63,7 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
         fault_rows = [
             {
                 "id": fault.id,
-                "fault": fault.spec,
+                "fault": masked_text(fault.spec),
                 "at_s": fault.at_ns / 1e9,
                 "healed_s": None if fault.heal_ns is None else fault.heal_ns / 1e9,
             }
@@ -129,7 +129,7 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
         is_permanent = parse(fault.spec).permanent
         end = "for good" if is_permanent else "to the end" if fault.heal_ns is None else f"to {_seconds(fault.heal_ns)}"
         waits = _render_wait(fault) + _render_service_waits(fault)
-        yield f"{_seconds(fault.at_ns):>8} {end:<9} {fault.spec} ({fault.id}){waits}"
+        yield f"{_seconds(fault.at_ns):>8} {end:<9} {masked_text(fault.spec)} ({fault.id}){waits}"
     if plan.nemesis.adaptive:
         yield f"{'':>18} adaptive faults: {', '.join(plan.nemesis.faults) or 'one to three kinds, by the seed'}"
     yield f"{_seconds(plan.time_limit.ns):>8}           load ends; then healing, reading back, and judging"

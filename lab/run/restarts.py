@@ -8,10 +8,11 @@ from typing import Final
 import msgspec
 
 from checkers.facts.restarts import FAILED_START, FailedStart
-from checkers.report.passwords import masked_line
+from checkers.report.passwords import masked_line, masked_text, secrets_in
 from lab.errors import LabError
 from lab.infrastructure import NodeExit
 from lab.plans.plan import Plan
+from lab.plans.planfile import plan_tables
 from lab.recording.rundir import RunDir
 from lab.run.members import Members
 from lab.run.node_watch import USUAL_LOG_FILES
@@ -216,7 +217,9 @@ class NodeRestarts:
     def complaint(self, node: str) -> str:
         """See `Restarts`."""
         sizes = self._log_sizes.get((node, self._cluster.supervisor.incarnation(node)), {})
-        return masked_line(cause_since(self._folder.node(node), self._log_files(), sizes))
+        _, change = self._untried.get(node, ("", Change()))
+        secrets = secrets_in([plan_tables(self._cluster.plan), change.settings])
+        return masked_line(masked_text(cause_since(self._folder.node(node), self._log_files(), sizes), secrets))
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
         """See `Restarts`."""
@@ -231,7 +234,7 @@ class NodeRestarts:
             fault=fault_id,
             version=version,
             previous="" if previous == version else previous,
-            settings=dict(change.settings),
+            settings=change.shown_settings,
             ending=supervisor.ending(node),
             waited_s=round((cluster.clock.monotonic_ns() - supervisor.starts[node][-1]) / 1e9, 1),
             is_final=is_final,

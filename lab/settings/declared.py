@@ -11,6 +11,8 @@ from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING, TypeAlias
 
+from checkers.report.passwords import declare_secrets
+
 if TYPE_CHECKING:
     from lab.settings.resolved import Resolved
 
@@ -123,6 +125,8 @@ class Declarations:
         for key in setting.keys:
             if self._by_key.setdefault(key, setting) is not setting:
                 raise ValueError(f"the key {key} is declared twice")
+        if setting.secret:
+            declare_secrets(setting.keys)
 
     def __iter__(self) -> Iterator[Setting]:
         return iter(self._settings)

@@ -9,7 +9,7 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.passwords import masked_tables
+from checkers.report.passwords import declare_secrets_of_plan, masked_tables
 from checkers.safe_files import read_regular
 from lab.errors import PlanError
 from lab.plans.plan import JAVA_CLIENT, Cluster, Plan
@@ -33,7 +33,9 @@ PLAN_BYTES: Final = 1 << 20
 
 def read_tables(folder: RunDir) -> dict[str, Any]:
     """Read the tables of a run's plan without checking them. Raises OSError, and ValueError if the file is damaged."""
-    return tomllib.loads(read_regular(folder.plan, folder.path, PLAN_BYTES).decode())
+    tables = tomllib.loads(read_regular(folder.plan, folder.path, PLAN_BYTES).decode())
+    declare_secrets_of_plan(tables)
+    return tables
 
 
 def stored_plan(folder: RunDir) -> Plan:
@@ -60,6 +62,7 @@ def settings_of(tables: Mapping[str, Any]) -> Settings:
             settings |= {key if name in OPTION_TABLES else f"{name}.{key}": _text(item) for key, item in value.items()}
         else:
             settings[name] = _text(value)
+    settings.pop("masked_settings", None)
     settings.pop("judge.expect", None)  # the expected verdict does not influence the run
     return settings | {"seed": _text(tables.get("seed", ""))}
 

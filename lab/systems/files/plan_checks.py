@@ -18,6 +18,7 @@ from lab.settings.assignments import ROLE_TABLES, key_of, role_and_key, slots_in
 from lab.settings.declared import Scope
 from lab.systems.plan_settings import setting_tables
 from lab.systems.product import NEEDS_OWN_NODES
+from lab.systems.secret_settings import with_masked_settings
 from lab.workloads.flaws import ClientFlaw
 from lab.workloads.transactions import INPUTS_MAX, MESSAGES, input_count
 from nemesis.catalogue import CatalogueError, kind_of, parse, without_pattern
@@ -41,8 +42,8 @@ _LEADER_OF_ROLE: Final = re.compile(r"([\w-]+)/(?:leader|master)")
 
 
 def with_declared_roles(plan: Plan, source: Source) -> Plan:
-    """Execute the plan's system file, and return the plan with the roles that it declares, so that the plan alone tells
-    the names of all nodes. If the file cannot be executed, the plan is returned as it is: a later check says why."""
+    """Execute the plan's system file, and return the plan with the roles and secrets that it declares, so that the plan
+    alone tells them. If the file cannot be executed, the plan is returned as it is: a later check says why."""
     from lab.systems.files.system_file import system_file_of
 
     try:
@@ -52,7 +53,7 @@ def with_declared_roles(plan: Plan, source: Source) -> Plan:
     (broker_role, _), *others = file.role_counts(plan).items()
     mode = "" if plan.cluster.mode == DLEDGER else plan.cluster.mode
     cluster = replace(plan.cluster, mode=mode, broker_role=broker_role, roles=plan.cluster.roles | dict(others))
-    return replace(plan, cluster=cluster, versions={DIGEST_KEY: file.digest})
+    return with_masked_settings(replace(plan, cluster=cluster, versions={DIGEST_KEY: file.digest}), file.declared)
 
 
 def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:

@@ -55,6 +55,7 @@ DECLARED: Final = Declarations(
         deciding=False,
     ),
     Setting("timerWheelEnable", _since_5("true"), deciding=False),
+    Setting("metricsGrpcExporterHeader", secret=True, deciding=False, meaning=str),  # it carries the collector's token
     version=version_numbers(DEFAULT_VERSION),
     usual_key=lambda key: _USUAL_KEYS.get(key, key),
 )

@@ -39,7 +39,7 @@ SECRET_NAMES = """
     sasl.password sasl.jaas.config KAFKA_SASL_JAAS_CONFIG ssl.keystore.key ssl.key.pem basic.auth.user.info
     delegation.token.master.key password.encoder.secret sasl.oauthbearer.client.secret
     authorization.token jwt nkeys_seed_str default_pass password_hash RABBITMQ_ERLANG_COOKIE
-    accessKey secretKey tls.server.keyPassword innerClientAuthenticationCredentials
+    accessKey secretKey tls.server.keyPassword innerClientAuthenticationCredentials initAuthenticationUser
     AWS_ACCESS_KEY_ID api_key private-key passphrase DB_PASSWORD_PROD TOKEN2
 """
 OTHER_NAMES = """

@@ -1,0 +1,26 @@
+"""Notes in a plan which of its settings the system declares secret."""
+
+from msgspec.structs import replace
+
+from checkers.report.passwords import declare_secrets
+from lab.plans.plan import Plan
+from lab.settings.assignments import assignments_in, role_and_key
+from lab.settings.declared import Declarations
+from lab.systems.changes import changes_of
+from lab.systems.plan_settings import setting_tables
+
+
+def secret_keys(plan: Plan, declared: Declarations) -> set[str]:
+    """Return the settings that the plan or the system declares secret, as the plan and its rolls spell them."""
+    keys = [assignment.key for assignment in assignments_in(setting_tables(plan))]
+    keys += [role_and_key(key)[1] for _, change in changes_of(plan) for key in change.settings]
+    names = {*plan.cluster.masked_settings, *(key for key in keys if declared[key].secret)}
+    return names | {key for key in plan.role if declared[key.partition(".")[2]].secret}  # [role] has ROLE.KEY
+
+
+def with_masked_settings(plan: Plan, declared: Declarations) -> Plan:
+    """Return the plan with its `secret_keys` in ``cluster.masked_settings``, and mask them from now on. Whoever shows
+    the stored run later learns them from that list."""
+    names = secret_keys(plan, declared)
+    declare_secrets(names)
+    return replace(plan, cluster=replace(plan.cluster, masked_settings=tuple(sorted(names))))
