@@ -1,7 +1,6 @@
 """Derives the typed values of a verdict.json that an earlier release stored with sentences only.
 
-Only this module and `older_claims`, its counterpart for recordings, match brokerlab's own sentences. The wording is
-that of those releases, so it never changes.
+It matches the wording of those releases, which never changes.
 """
 
 from __future__ import annotations

@@ -12,6 +12,7 @@ import pytest
 
 from checkers.history.builder import load_history
 from lab.campaigns.leaks import list_resources
+from lab.stored.outcome import read_outcome
 from tests.live.judged import LIGHT, ROOT, with_few_polls
 from tests.live.leftovers import assert_nothing_left
 
@@ -52,6 +53,7 @@ def test_the_first_interrupt_ends_in_order(tmp_path: Path) -> None:
         out, progress = process.communicate(timeout=PATIENCE_S)
     assert process.returncode == 3, out
     assert "The run was interrupted." in out
+    assert read_outcome((tmp_path / "latest").resolve() / "verdict.json").interrupted
     history = load_history((tmp_path / "latest").resolve() / "history.jsonl.zst")
     steps = {event.value["rule"]: event.value["ok"] for event in history.lab("drain-step")}
     assert steps["D2"]

@@ -8,11 +8,11 @@ import msgspec
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.history.older_verdicts import handover_in
+from checkers.summary import RecoveryState
 from lab.stored.outcome import Outcome
 from nemesis.restarting import Handover
 
-AFTER_HEAL: Final = "after heal"
-NO_OUTAGE: Final = (None, "none visible", "no data")
+NO_OUTAGE: Final = (None, RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)
 """Values of a fault's ``rto.state`` in verdict.json."""
 
 
@@ -50,12 +50,12 @@ class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def producers_waited(self) -> bool:
         """Whether no send was seen to succeed again before the healing."""
-        return self.producers == AFTER_HEAL and not self.reaction.producers
+        return self.producers == RecoveryState.AFTER_HEAL and not self.reaction.producers
 
     @property
     def consumers_waited(self) -> bool:
         """The same for deliveries."""
-        return self.consumers == AFTER_HEAL and not self.reaction.consumers
+        return self.consumers == RecoveryState.AFTER_HEAL and not self.reaction.consumers
 
 
 class Observed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

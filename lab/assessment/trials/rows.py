@@ -13,11 +13,11 @@ from checkers.explanation.formatting import first_clause, many
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.safe_files import read_regular
-from checkers.summary import outage_text
+from checkers.summary import RecoveryState, outage_text
 from lab.assessment.events import Event, Victim
 from lab.assessment.events.evidence import Proof, missing_proof
 from lab.assessment.events.faults import OPERATOR
-from lab.assessment.events.observed import AFTER_HEAL, Observed, ObservedFault, observed_from, observed_in
+from lab.assessment.events.observed import Observed, ObservedFault, observed_from, observed_in
 from lab.assessment.events.promises import Promised
 from lab.assessment.result import (
     CONSUMERS,
@@ -260,7 +260,7 @@ def _fault_notes(event: Event, fault: ObservedFault) -> Iterator[str]:
     elif waiting:  # consumers may have stopped long after the fault began, so its length would mislead
         after = f" after {lasted}" if fault.producers_waited else ""
         yield f"{waiting} went on only when the lab had ended the fault{after}; a longer fault stops them longer."
-    if fault.producers == AFTER_HEAL and fault.reaction.producers:
+    if fault.producers == RecoveryState.AFTER_HEAL and fault.reaction.producers:
         yield "Sends worked again during the fault, but some failed until its end; the figure counts those."
 
 
