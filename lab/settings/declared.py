@@ -6,6 +6,7 @@ have several keys, one of which is its *name*.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
@@ -14,6 +15,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from checkers.report.passwords import declare_secrets
 
 if TYPE_CHECKING:
+    from lab.settings.assignments import Assignment
     from lab.settings.resolved import Resolved
 
 Computed: TypeAlias = "str | Callable[[Resolved], str | None] | None"
@@ -49,6 +51,14 @@ class Deviation:
 
 
 @dataclass(frozen=True, slots=True)
+class Candidates:
+    """Settings whose names the user chooses, such as the keys of policies, and of which one may supply a value."""
+
+    keys: str  # a pattern that matches their whole keys
+    chosen: Callable[[Resolved], Assignment | None]  # returns the one that applies
+
+
+@dataclass(frozen=True, slots=True)
 class Setting:
     """One setting on which a promise, a timer or advice depends."""
 
@@ -60,6 +70,7 @@ class Setting:
     scope: Scope | None = None  # by default the topic or the client if the name begins so, and else the servers
     lab: Deviation | None = None  # where the lab's own clusters differ from the vendor's default
     overrides: str = ""  # the name of the setting whose value it inherits, and replaces if it is set
+    candidates: Candidates | None = None  # it inherits from the chosen one of these rather than from `overrides`
     prevails: Callable[[Resolved, str, str], bool] | None = None
     """Given its own value and the inherited one, returns whether its own counts. By default it always does."""
     role: Computed = None  # the role whose value counts for the whole cluster, if that role has nodes
@@ -138,7 +149,15 @@ class Declarations:
         """Return the setting with this key. One that is not declared has no default, and decides nothing."""
         if key not in self._by_key:
             key = self.usual_key(key)
-        return self._by_key.get(key) or Setting(key, deciding=False)
+        if key in self._by_key:
+            return self._by_key[key]
+        if (supplied := self._supplied_by(key)) is not None:
+            return Setting(key, deciding=supplied.deciding, meaning=supplied.meaning, note=supplied.note)
+        return Setting(key, deciding=False)
+
+    def _supplied_by(self, key: str) -> Setting | None:
+        """Return the setting among whose `Candidates` this key is."""
+        return next((one for one in self if one.candidates and re.fullmatch(one.candidates.keys, key)), None)
 
     def name_of(self, key: str) -> str:
         """Return the name of the setting with this key."""
@@ -152,7 +171,7 @@ class Declarations:
 
     def most_specific(self, key: str) -> Setting:
         """Return the last of the settings that override this one, directly or not; the setting itself if none does."""
-        setting = self[key]
+        setting = self._supplied_by(key) or self[key]
         while setting.name in self._overriding:
             setting = self._overriding[setting.name]
         return setting

@@ -17,6 +17,7 @@ class Context:
     roles: Mapping[str, int] = field(default_factory=dict)  # the number of nodes; the first role acknowledges messages
     library: str = "python"  # the plan's load.client
     workload: str = "queue"
+    topic: str = ""  # the name of the load's topic
     configures_servers: bool = True  # False if they run as a compose file says, and so without the lab's deviations
 
 
@@ -75,6 +76,8 @@ class Resolved:
         setting = self.declared[key]
         own = self._configured(setting, self.deciding_role(key) or role or self._first_role)
         inherited = self.value(setting.overrides, role) if setting.overrides else None
+        if setting.candidates is not None:
+            inherited = setting.candidates.chosen(self) or inherited
         if own is None:
             return inherited or self.default(key)
         if inherited is None or setting.prevails is None or inherited == self.default(inherited.key):

@@ -26,6 +26,7 @@ def context_of(plan: Plan, version: str, roles: Mapping[str, int]) -> Context:
         roles=roles,
         library=plan.load.client,
         workload=plan.load.workload,
+        topic=plan.load.topic,
         configures_servers=not plan.cluster.names_compose_file,
     )
 

@@ -58,7 +58,11 @@ class Settings(dict[str, str]):
         layers = {key: Layer.PLAN if key in self.given else Layer.LAB for key in self}
         assignments = [Assignment(key, text, Origin(layers[key])) for key, text in self.items()]
         context = Context(
-            version=version_numbers(self.version), roles=self.roles, library=self.library, workload=self.workload
+            version=version_numbers(self.version),
+            roles=self.roles,
+            library=self.library,
+            workload=self.workload,
+            topic=self.topic,
         )
         return Resolved(declared, assignments, context)
 

@@ -1,6 +1,5 @@
 """Reads the files of a user's RabbitMQ: rabbitmq.conf with its conf.d, and exported definitions."""
 
-import fnmatch
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -23,6 +22,7 @@ from lab.systems.file_reading import (
     candidates,
 )
 from lab.systems.rabbitmq.queues import apply_queue, definitions_of, is_definitions
+from lab.systems.rabbitmq.server import is_in_schema, schema_keys
 from lab.systems.servers import server_folder
 
 USUAL_NODES: Final = 3
@@ -57,8 +57,7 @@ RULES: Final = Rules(
         "it is meant for the disk and the memory of your machines; RabbitMQ's default counts": r"disk_free_limit\..+"
         r"|total_memory_available_override_value",
     },
-    matters=r"net_ticktime|cluster_partition_handling|consumer_timeout|(raft|quorum_queue|classic_queue)\..+",
-    defaults={"net_ticktime": "60", "cluster_partition_handling": "ignore", "consumer_timeout": "1800000"},
+    matters=r"(raft|quorum_queue|classic_queue)\..+",
 )
 
 
@@ -102,14 +101,8 @@ def _read(reading: Reading) -> None:
     reading.apply("broker", parts, rules)
     reading.belongs("cluster_partition_handling", parts)
     apply_queue(reading, definitions, nodes)
-    client = {name: reading.value(f"client.{name}", "true") for name in ("confirms", "mandatory")}
-    reading.assumed.append(
-        f"Producers send with confirms={client['confirms']}, mandatory={client['mandatory']} and delivery_mode="
-        f"{reading.value('client.delivery_mode', '2')}, and consumers have auto_ack="
-        f"{reading.value('client.auto_ack', 'false')}. Most libraries use no confirms unless told to: "
-        "--set client.confirms=false tries that."
-    )
-    if not reading.value("client.confirms"):
+    if not reading.settings.is_given("client.confirms"):
+        reading.assumed.append("Most libraries use no confirms unless told to: --set client.confirms=false tries that.")
         reading.conditions.append(
             "This holds only if your producers wait for publisher confirms, which your files do not show."
         )
@@ -194,12 +187,10 @@ def _set_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
 def _known_by(version: str) -> Callable[[str], bool]:
     """Return whether a setting is one that the lab applies, and that the schema of this version has, if it is here."""
     try:
-        schemas = [*server_folder("rabbitmq", version).glob("lib/rabbitmq/plugins/rabbit-*/priv/schema/rabbit.schema")]
+        keys = schema_keys(server_folder("rabbitmq", version) / "lib")
     except SetupError:
-        schemas = []
-    keys = [key for path in schemas for key in re.findall(r'(?m)^\s*\{mapping,\s*"([^"]+)"', path.read_text("utf-8"))]
-    patterns = [re.sub(r"\$\w+", "*", key) for key in keys] or ["*"]
-    return lambda name: bool(APPLIED.fullmatch(name)) and any(fnmatch.fnmatchcase(name, one) for one in patterns)
+        keys = []
+    return lambda name: bool(APPLIED.fullmatch(name)) and (not keys or is_in_schema(name, keys))
 
 
 READER: Final = Reader(_recognized, _read)

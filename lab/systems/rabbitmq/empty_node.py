@@ -41,8 +41,11 @@ GROW: Final = """
     length(Members) < GroupSize, {resource, Host, _, Name} <- [amqqueue:get_name(Queue)]], true"""
 
 
-def commands(node: Node, cookie: str, arguments: Mapping[str, Any]) -> tuple[list[str | Path], list[str | Path]]:
-    """Return the commands to run before a node's server and beside it. `arguments` are those of the load's queue."""
+def commands(
+    node: Node, cookie: str, arguments: Mapping[str, Any], set_policies: str = "true"
+) -> tuple[list[str | Path], list[str | Path]]:
+    """Return the commands to run before a node's server and beside it. `arguments` are those of the load's queue, and
+    `set_policies` is the Erlang expression that sets its policies."""
     others = [address for address in node.peers.values() if address != node.address]
     files = (node.folder / "has-run", node.folder / "not-restored", node.store / f"rabbit@{node.address}")
 
@@ -50,7 +53,8 @@ def commands(node: Node, cookie: str, arguments: Mapping[str, Any]) -> tuple[lis
         program = python_command(__name__, step, json.dumps([node.address, cookie, *details]))
         return ["sh", "-c", script, *files, *program]
 
-    return command(BEFORE_START, "forget", others), command(AFTER_START, "restore", node.settings.topic, arguments)
+    after_start = command(AFTER_START, "restore", node.settings.topic, arguments, set_policies)
+    return command(BEFORE_START, "forget", others), after_start
 
 
 def forget(address: str, cookie: str, others: Sequence[str]) -> None:
@@ -66,7 +70,7 @@ def forget(address: str, cookie: str, others: Sequence[str]) -> None:
     _repeat(ask_one, FORGET_S)
 
 
-def restore(address: str, cookie: str, topic: str, arguments: dict[str, Any]) -> None:
+def restore(address: str, cookie: str, topic: str, arguments: dict[str, Any], set_policies: str) -> None:
     """Wait until the node runs; then declare the queue, and add the node to each quorum queue that lacks a member."""
     import aio_pika  # only here: it takes longer to load than all that comes before the node's start
 
@@ -76,6 +80,7 @@ def restore(address: str, cookie: str, topic: str, arguments: dict[str, Any]) ->
 
     def declare_and_grow() -> None:
         _evaluate(address, cookie, "true = rabbit:is_running()")
+        _evaluate(address, cookie, set_policies)  # a single node has lost them with its disk
         asyncio.run(declare())
         size = int(arguments.get("x-quorum-initial-group-size", 0))
         _evaluate(address, cookie, f"Node = node(), GroupSize = {size}, {GROW}")

@@ -57,6 +57,11 @@ def evaluate(address: str, port: int, cookie: str, expression: str, timeout_s: f
     return value
 
 
+def binary(text: str) -> str:
+    """Return the expression for a text. It consists of numbers, so no part of the text is evaluated."""
+    return f"list_to_binary({list(text.encode())})"
+
+
 def _shake_hands(connection: socket.socket, stream: BinaryIO, cookie: str) -> bytes:
     """Prove that the lab knows the cookie; return the encoded id of a process of the lab's node."""
     greeting = b"N" + struct.pack(">QI", CAPABILITIES | NAME_ME, 0) + _framed(">H", b"brokerlab")

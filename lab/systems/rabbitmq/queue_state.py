@@ -14,11 +14,12 @@ Home = node(amqqueue:get_pid(Queue)),
 Serves = {ok, Queue} == rabbit_amqqueue:lookup(Resource) andalso lists:member(Home, [node() | nodes()]),
 [case Serves andalso (Home =/= node() orelse is_process_alive(amqqueue:get_pid(Queue))) of
    true -> Home; false -> null end, 0, [Home], 0]"""
-QUORUM_COUNTS = """
+QUORUM_OVERVIEW = """
 Overview = case application:get_key(ra, vsn) of % Ra 3, of RabbitMQ 4.3, takes no function
   {ok, Version} when Version >= "3" -> {rabbit_fifo, overview, []};
   _ -> fun rabbit_fifo:overview/1 end,
-{ok, State, Leader} = ra:consistent_query(amqqueue:get_pid(Queue), Overview),
+{ok, State, Leader} = ra:consistent_query(amqqueue:get_pid(Queue), Overview)"""
+_COUNTS = """,
 #{num_ready_messages := Ready, num_checked_out := Out, num_consumers := Consumers, config := Config} = State,
 Deliveries = case Ready > 0 andalso ra:aux_command(Leader, {peek, 1}) of
   {ok, {#{acquired_count := Count}, _}} -> Count;
@@ -26,6 +27,7 @@ Deliveries = case Ready > 0 andalso ra:aux_command(Leader, {peek, 1}) of
   _ -> 0 end,
 Limit = maps:get(delivery_limit, Config, undefined),
 [Ready, Out, Consumers, Ready > 0 andalso is_integer(Limit) andalso Limit >= 0 andalso Deliveries + 1 >= Limit]"""
+QUORUM_COUNTS = QUORUM_OVERVIEW + _COUNTS
 CLASSIC_COUNTS = """
 Counts = rabbit_amqqueue:info(Queue, [messages_ready, messages_unacknowledged, consumers]),
 [Count || {_, Count} <- Counts, is_integer(Count)] ++ [false]"""

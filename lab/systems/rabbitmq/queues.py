@@ -1,4 +1,4 @@
-"""Finds a queue in RabbitMQ's exported definitions, and turns its arguments and policies into the plan's [topic]."""
+"""Finds a queue in RabbitMQ's exported definitions, and puts its arguments and policies into the plan's [topic]."""
 
 import re
 from collections.abc import Sequence
@@ -8,19 +8,28 @@ from checkers.explanation.formatting import many
 from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
+from lab.systems.rabbitmq.exported_policies import NO_SECOND_QUEUE, apply_policies, leave_out_policies
+from lab.systems.rabbitmq.policies import is_number
+from lab.systems.rabbitmq.promise import ignores_overflow
 
 DEFINITIONS_MARK: Final = re.compile(r'"(?:rabbit(?:mq)?_version"\s*:|(?:vhosts|queues)"\s*:\s*\[)')
 TYPE: Final = "x-queue-type"
+DEFAULT_TYPE: Final = "default_queue_type"
 GROUP_SIZE: Final = "x-quorum-initial-group-size"
-USUAL_GROUP_SIZE: Final = 3
-LIMITS: Final = ("x-max-length", "x-max-length-bytes", "x-message-ttl", "x-expires", "x-delivery-limit")
-"""Of these, the least value of argument, policy and operator policy counts. Otherwise the argument does."""
+OF_ALL_TYPES: Final = (
+    "x-max-length",
+    "x-max-length-bytes",
+    "x-message-ttl",
+    "x-expires",
+    "x-overflow",
+    "x-consumer-timeout",
+)
 ARGUMENTS: Final = {
-    "classic": (*LIMITS[:4], "x-overflow", "x-max-priority", "x-queue-mode", "x-queue-version"),
-    "quorum": (*LIMITS, "x-overflow", GROUP_SIZE, "x-max-in-memory-length", "x-max-in-memory-bytes"),
+    "classic": (*OF_ALL_TYPES, "x-max-priority", "x-queue-mode", "x-queue-version"),
+    "quorum": (*OF_ALL_TYPES, "x-delivery-limit", GROUP_SIZE, "x-max-in-memory-length", "x-max-in-memory-bytes"),
 }
 LEFT_OUT: Final = {
-    "the lab has no second queue, so a message that yours would move there counts as dropped": r"x-dead-letter-.*",
+    NO_SECOND_QUEUE: r"x-dead-letter-.*",
     "the lab chooses the first leader itself": r"x-queue-(leader|master)-locator",
     "all consumers of the lab take messages": r"x-single-active-consumer",
     OTHER_HOSTS: r"x-federation-.*",
@@ -66,7 +75,7 @@ def definitions_of(reading: Reading, files: Sequence[TextFile]) -> Definitions:
 
 
 def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part]) -> None:
-    """Put the arguments of the chosen queue into the plan, with what its policies add. Without a queue, RabbitMQ's
+    """Put the arguments of the chosen queue into the plan, and the policies that match it. Without a queue, RabbitMQ's
     defaults count."""
     queues = [pair for pair in definitions.objects.get("queues", ()) if isinstance(pair[0].get("name"), str)]
     names = [queue["name"] for queue, _ in queues]
@@ -78,24 +87,28 @@ def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part
     queue, file = by_label[label] if label is not None else (None, None)
     arguments = {} if queue is None or file is None else _members(queue.get("arguments"), file)
     vhost = "/" if queue is None else queue.get("vhost", "/")
-    kind = _type(reading, definitions, nodes, vhost, _members(queue, file).get("type") if file else None, arguments)
+    kind = _take_type(
+        reading, definitions, nodes, vhost, _members(queue, file).get("type") if file else None, arguments
+    )
     if queue is None or file is None:
         reading.assumed.append(f"No definitions describe a queue, so it is a durable {kind} queue without arguments.")
-        _refuse_unseen_mirrors(reading, definitions, kind)
+        leave_out_policies(reading, definitions.objects)
     else:
         where = f"{file.name}:{queue.lines['name']}"
         if not _is_lasting(queue):
             reading.refuse(where, f"the lab cannot build {label}, a transient or auto-delete queue")
-        _add_policies(reading, definitions, queue, kind, arguments)
-        rules = Rules({}, LEFT_OUT, ".*", {}, ARGUMENTS.get(kind, ()).__contains__, f"a {kind} queue ignores it")
+        is_known = ARGUMENTS.get(kind, ()).__contains__
+        rules = Rules(left_out=LEFT_OUT, is_known=is_known, unknown=f"a {kind} queue ignores it")
         part = Part(file, arguments)
         given = Part(file, {name: entry for name, entry in arguments.items() if name != TYPE})
         reading.apply("topic", [reading.applicable(given, rules)], rules)
         for name in (TYPE, GROUP_SIZE):
             reading.belongs(f"topic.{name}", [part], name)
-    reading.put("topic", TYPE, kind)
+        apply_policies(reading, definitions.objects, queue)
     if kind == "quorum":
-        _with_quorum_defaults(reading)
+        _fit_group_size(reading)
+    if ignores_overflow(reading.settings):
+        reading.assumed.append("A quorum queue ignores reject-publish-dlx, and drops its oldest messages when full.")
 
 
 def _is_lasting(queue: JsonObject) -> bool:
@@ -106,7 +119,7 @@ def _members(value: object, file: TextFile) -> dict[str, Entry]:
     return value.part(file).entries if isinstance(value, JsonObject) else {}
 
 
-def _type(
+def _take_type(
     reading: Reading,
     definitions: Definitions,
     nodes: Sequence[Part],
@@ -114,91 +127,33 @@ def _type(
     member: Entry | None,
     arguments: dict[str, Entry],
 ) -> str:
-    """Return the queue's type: by its argument, or else by the default of its virtual host or of the nodes."""
+    """Put the queue's type into the plan, and return it. Its argument decides, or else the default of its virtual host
+    or of the nodes."""
     hosts = [pair for pair in definitions.objects.get("vhosts", ()) if pair[0].get("name") == vhost]
     tables = [_members(table, file) for host, file in hosts for table in (host.get("metadata"), host)]
-    defaults = [table.get("default_queue_type") for table in (*tables, *(node.entries for node in nodes))]
+    if not reading.is_overruled(DEFAULT_TYPE):
+        tables += [node.entries for node in nodes]
+    defaults = [table.get(DEFAULT_TYPE) for table in tables]
     given = (entry for entry in (arguments.get(TYPE), member, *defaults) if entry and entry.value != "undefined")
     entry = next(given, None)
-    kind = reading.overruled.get(f"topic.{TYPE}", "classic" if entry is None else entry.value)
+    if entry is not None:
+        reading.take("topic", TYPE, entry)
+    elif default := reading.settings.value(DEFAULT_TYPE) or reading.settings.default(f"topic.{TYPE}"):
+        reading.put("topic", TYPE, default.text)
+    kind = reading.value(f"topic.{TYPE}")
     if kind not in ARGUMENTS and entry is not None:
         what = "a stream" if kind == "stream" else "this type of queue"
         reading.refuse(entry.where, f"the lab cannot build {what}, only classic and quorum queues")
     return kind
 
 
-def _add_policies(
-    reading: Reading, definitions: Definitions, queue: JsonObject, kind: str, arguments: dict[str, Entry]
-) -> None:
-    """Add to a queue's arguments what the matching policy and operator policy of the highest priority set."""
-    of_operators = [
-        (value, file, parameter.get("vhost", "/"))
-        for parameter, file in definitions.objects.get("parameters", ())
-        if parameter.get("component") == "operator_policy"
-        for value in objects_in(parameter.get("value"))
-    ]
-    of_users = [(policy, file, policy.get("vhost", "/")) for policy, file in definitions.objects.get("policies", ())]
-    for policies in (of_users, of_operators):
-        own = [(policy, file) for policy, file, vhost in policies if vhost == queue.get("vhost", "/")]
-        matching = [pair for pair in own if _matches(reading, *pair, queue["name"], kind)]
-        if not matching:
-            continue
-        policy, file = max(matching, key=lambda pair: _number(str(pair[0].get("priority", 0))))
-        for key, entry in _members(policy.get("definition"), file).items():
-            name = f"x-{key}"
-            if key == "ha-mode" and kind == "classic" and _has_mirrors(reading):
-                _refuse_mirrors(reading, entry)
-            elif key.startswith("ha-"):
-                reading.leave_out(key, entry.where, "this queue is not mirrored, whatever the policy says")
-            elif name not in arguments or (name in LIMITS and 0 <= _number(entry.value) < _limit(arguments[name])):
-                arguments[name] = entry
-
-
-def _matches(reading: Reading, policy: JsonObject, file: TextFile, name: str, kind: str) -> bool:
-    if policy.get("apply-to", "all") not in ("all", "queues", f"{kind}_queues"):
-        return False
-    try:
-        return re.search(str(policy.get("pattern", "")), name[:255]) is not None
-    except (re.error, RecursionError, OverflowError):
-        reading.refuse(f"{file.name}:{policy.lines['pattern']}", "the lab cannot read the pattern of this policy")
-        return False
-
-
-def _has_mirrors(reading: Reading) -> bool:
-    """Version 4 has removed mirroring, and ignores its policies."""
-    return not re.match(r"[4-9]\.", reading.version)
-
-
-def _refuse_mirrors(reading: Reading, entry: Entry) -> None:
-    words = f"the lab cannot build mirrored queues (ha-mode); --set topic.{TYPE}=quorum assesses their successor"
-    reading.refuse(entry.where, words)
-
-
-def _refuse_unseen_mirrors(reading: Reading, definitions: Definitions, kind: str) -> None:
-    """Applications declare the queues, so any policy may match theirs."""
-    for policy, file in definitions.objects.get("policies", ()):
-        for key, entry in _members(policy.get("definition"), file).items():
-            if key == "ha-mode" and kind == "classic" and _has_mirrors(reading):
-                _refuse_mirrors(reading, entry)
-            else:
-                reading.leave_out(key, entry.where, "it is in a policy, and no queue is defined that it could match")
-
-
-def _with_quorum_defaults(reading: Reading) -> None:
-    """The system file prefers a replica on every node, and no delivery limit."""
-    nodes, size = reading.tables["cluster"]["replicas"], reading.value(f"topic.{GROUP_SIZE}")
-    if _number(size) > nodes and f"topic.{GROUP_SIZE}" not in reading.overruled:
-        reading.tables["topic"][GROUP_SIZE] = str(nodes)
+def _fit_group_size(reading: Reading) -> None:
+    """Give a quorum queue as many replicas as RabbitMQ would."""
+    key = f"topic.{GROUP_SIZE}"
+    nodes, size = reading.tables["cluster"]["replicas"], reading.value(key)
+    if is_number(size) and int(size) > nodes and not reading.is_overruled(key):
+        del reading.tables["topic"][GROUP_SIZE]
+        reading.put("topic", GROUP_SIZE, str(nodes))
         reading.assumed.append(f"The queue asks for {size} replicas, and gets those of {many(nodes, 'node')}.")
-    if not size and nodes > USUAL_GROUP_SIZE and not reading.value("quorum_queue.initial_cluster_size"):
-        reading.put("topic", GROUP_SIZE, str(USUAL_GROUP_SIZE))
-    if not _has_mirrors(reading) and not reading.value("topic.x-delivery-limit"):
-        reading.assumed.append("The queue has no delivery limit, since reading it back counts; RabbitMQ 4's is 20.")
-
-
-def _number(text: str) -> int:
-    return int(text) if re.fullmatch(r"-?\d{1,18}", text) else 0
-
-
-def _limit(entry: Entry) -> float:
-    return _number(entry.value) if _number(entry.value) >= 0 else float("inf")
+    if key in reading.settings.deviations():
+        reading.keep_vendors_defaults()

@@ -11,6 +11,8 @@ ENABLE_ALL: Final = """
 Names = maps:keys(rabbit_feature_flags:list(disabled, stable)),
 [ok = rabbit_feature_flags:enable(Name) || Name <- Names], Names"""
 LAST_OF_3: Final = (3, 13)
+OLDEST_SOURCE: Final = {(3, 12): (3, 11, 18), (4, 3): (4, 2)}
+"""By release series, the oldest version from which an upgrade may reach that series or a later one."""
 
 
 def why_unsupported(version: str, next_version: str) -> str:
@@ -20,4 +22,11 @@ def why_unsupported(version: str, next_version: str) -> str:
         return "RabbitMQ supports no way back to an earlier release."
     if present[:1] == (3,) and present[1:] and present[:2] < LAST_OF_3 and following[:2] > (3, present[1] + 1):
         return f"RabbitMQ supports an upgrade from 3.{present[1]} only to 3.{present[1] + 1}."
+    for series, oldest in OLDEST_SOURCE.items():
+        if present < oldest[: len(present)] and following >= series:
+            return f"RabbitMQ supports an upgrade to {_dotted(series)} only from {_dotted(oldest)} or later."
     return ""
+
+
+def _dotted(numbers: tuple[int, ...]) -> str:
+    return ".".join(map(str, numbers))

@@ -16,7 +16,12 @@ from lab.systems.rabbitmq.compose.definitions import accounts, cookies
 
 NAMES = ("one", "two", "three")
 ENVIRONMENT = {"RABBITMQ_ERLANG_COOKIE": "biscuit", "RABBITMQ_DEFAULT_USER": "me", "RABBITMQ_DEFAULT_PASS": "p@ss/word"}
-SETTINGS = {"net_ticktime": "60", "cluster_partition_handling": "ignore", "consumer_timeout": "undefined"}
+SETTINGS = {
+    "net_ticktime": "60",
+    "cluster_partition_handling": "ignore",
+    "consumer_timeout": "undefined",
+    "classic_queue.default_version": "undefined",
+}
 
 
 def service(name="one", **fields):
@@ -27,7 +32,7 @@ class Cluster:
     """Three nodes, whose addresses are their names."""
 
     def __init__(self, monkeypatch):
-        self.cookie, self.host = "biscuit", {"quorum": False, "mirrored": False}
+        self.cookie, self.host = "biscuit", {"quorum": False, "mirrored": False, "policies": {}}
         self.running = {name: RunningService(service(name, environment=ENVIRONMENT), name, (5672,)) for name in NAMES}
         self.seen = dict.fromkeys(NAMES, NAMES)
         self.settings = {name: SETTINGS | {"quorum_queue.initial_cluster_size": "3"} for name in NAMES}
@@ -60,7 +65,25 @@ def cluster(monkeypatch):
 
 
 def promise(system, **changes):
-    return system.promise(Settings({**system.settings, **changes}), 3)
+    return system.promise(settings_of(system, **changes), 3)
+
+
+def settings_of(system, **changes):
+    settings = Settings({**system.settings, **changes})
+    settings.version, settings.topic = "4.2.5", "lab"
+    return settings
+
+
+def test_the_policies_of_the_servers_count_if_they_match_the_queue_and_are_set_only_if_changed(cluster):
+    cluster.host["policies"]["policy"] = [
+        {"name": "other", "pattern": "^orders", "priority": 2, "apply-to": "all", "max-length": 5},
+        {"name": "any", "pattern": "^l", "priority": 1, "apply-to": "all", "max-length": 7, "federation-upstream": "x"},
+    ]
+    system = cluster.system()
+    assert [limit.messages for limit in promise(system).limits] == [7]
+    assert system.new_policies(system.values(settings_of(system))) == []
+    changed = system.values(settings_of(system, **{"topic.policy.any.max-length": "9"}))
+    assert [policy.definition for policy in system.new_policies(changed)] == [{"max-length": "9"}]
 
 
 def test_the_queue_is_of_the_default_type_and_the_promise_follows_from_the_nodes(cluster):

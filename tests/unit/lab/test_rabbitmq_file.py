@@ -10,12 +10,14 @@ from lab.plans.planfile import build_plan
 from lab.systems.files.api import NeverComplete, NoSuchTopic, Status
 from lab.systems.files.programs import node_of, program_of
 from lab.systems.files.system_file import system_file_of
-from lab.systems.rabbitmq import download, empty_node
+from lab.systems.rabbitmq import download, empty_node, server
 from lab.systems.rabbitmq import system as rabbitmq
 
 SCHEMA = """
 {mapping, "net_ticktime", "kernel.net_ticktime", []}.
 {mapping, "cluster_partition_handling", "rabbit.cluster_partition_handling", []}.
+{mapping, "loopback_users", "rabbit.loopback_users", []}.
+{mapping, "collect_statistics", "rabbit.collect_statistics", []}.
 {mapping, "listeners.tcp.$name", "rabbit.tcp_listeners", []}.
 %% {mapping, "withdrawn", "rabbit.withdrawn", []}.
 """
@@ -196,4 +198,4 @@ def test_a_node_whose_raft_supervisor_has_ended_gave_up_until_its_next_start(tmp
     (broker.folder / "stderr").write_text(start + report("ra_systems_sup"))
     assert rabbitmq.System().status(broker, "t") == Status(None, gave_up=True)
     (broker.folder / "stderr").write_text(start + report("ra_systems_sup") + start + report("ra_log_sup"))
-    assert not rabbitmq.has_stopped_raft(broker)
+    assert not server.has_stopped_raft(broker)

@@ -8,6 +8,7 @@ from lab.systems.files.api import Limit, NeverComplete, Settings
 from lab.systems.kafka import system as kafka
 from lab.systems.nats import system as nats
 from lab.systems.rabbitmq import system as rabbitmq
+from lab.systems.rabbitmq.application_queues import reached_limit
 from lab.systems.valkey import system as valkey
 
 
@@ -67,4 +68,4 @@ def test_a_server_that_has_evicted_keys_has_no_complete_stream():
 )
 def test_a_queue_is_complete_unless_a_limit_was_reached(limits, reached):
     counts = {"maxlen": 0, "expired": 0, "uptime": 0}
-    assert rabbitmq.reached_limit(counts | limits, [b"0123456789"] * 3) == reached
+    assert reached_limit(counts | limits, [b"0123456789"] * 3) == reached

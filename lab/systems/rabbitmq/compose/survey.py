@@ -1,6 +1,7 @@
 """Asks the running nodes of RabbitMQ for their cluster and settings, and finds an account for the lab's clients."""
 
 import asyncio
+import json
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -16,27 +17,34 @@ from lab.systems.compose.services import RunningService, Service
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq.compose.definitions import accounts, cookies, port_mapper
 from lab.systems.rabbitmq.compose.system import url_of
-from lab.systems.rabbitmq.system import EVALUATE_S, PING
+from lab.systems.rabbitmq.policies import KEYS_SINCE, QUEUE_TYPE, SELECTORS, TARGETS, setting_key
+from lab.systems.rabbitmq.server import PING
+from lab.systems.rabbitmq.settings import DEFAULT_GROUP_SIZE, DEFAULT_QUEUE_VERSION, PARTITION_HANDLING
+from lab.systems.rabbitmq.system import EVALUATE_S
 
 LOGIN_S: Final = 10.0
-QUEUE_TYPE: Final = "topic.x-queue-type"
 _SERVER: Final = re.compile(r"rabbitmq-server|-s rabbit boot")
 FACTS: Final = """
 rabbit:is_running() orelse error(broker_is_not_running),
 Text = fun(Value) -> iolist_to_binary(io_lib:format("~0p", [Value])) end,
-Setting = fun(Key, Default) -> Text(application:get_env(rabbit, Key, Default)) end,
+Setting = fun(Key) -> Text(application:get_env(rabbit, Key, undefined)) end,
 IsQuorum = fun(Type) -> lists:member(Type, [<<"quorum">>, quorum, rabbit_quorum_queue]) end,
+Flat = fun(Policy) -> maps:merge(rabbit_data_coercion:to_map(proplists:get_value(definition, Policy)),
+                                 maps:with([name, pattern, priority, 'apply-to'], maps:from_list(Policy))) end,
 #{name => node(), running => rabbit_nodes:all_running(), version => list_to_binary(rabbit_misc:version()),
   hosts => maps:from_list([{Host, #{
     quorum => IsQuorum(catch rabbit_vhost:default_queue_type(Host)),
+    policies => #{policy => lists:map(Flat, rabbit_policy:list(Host)),
+                  operator_policy => lists:map(Flat, rabbit_policy:list_op(Host))},
     mirrored => [] =/= [Policy || Policy <- rabbit_policy:list(Host),
                         string:find(Text(proplists:get_value(definition, Policy)), "ha-mode") =/= nomatch]}}
     || Host <- rabbit_vhost:list_names()]),
   settings => #{
     net_ticktime => Text(net_kernel:get_net_ticktime()),
-    cluster_partition_handling => Setting(cluster_partition_handling, ignore),
-    consumer_timeout => Setting(consumer_timeout, undefined),
-    'quorum_queue.initial_cluster_size' => Setting(quorum_cluster_size, 3)}}"""
+    cluster_partition_handling => Setting(cluster_partition_handling),
+    consumer_timeout => Setting(consumer_timeout),
+    'classic_queue.default_version' => Setting(classic_queue_default_version),
+    'quorum_queue.initial_cluster_size' => Setting(quorum_cluster_size)}}"""
 
 
 def survey_of(recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
@@ -59,7 +67,8 @@ def survey_of(recognized: Mapping[str, Sequence[int]], running: Mapping[str, Run
         own = {"erlang_name": answer["name"], "erlang_port": str(port)}
         members[name] = Member("broker", min(recognized[name]), PING, shared | own)
     version = min((answer["version"] for answer in facts.values()), key=lambda text: [*map(int, _numbers(text))])
-    return Survey(f"RabbitMQ {version}", members, _settings(facts) | {QUEUE_TYPE: queue_type}, topic_remark=remark)
+    settings = _settings(facts) | _policy_settings(first_facts["hosts"][host]["policies"]) | {QUEUE_TYPE: queue_type}
+    return Survey(f"RabbitMQ {version}", members, settings, topic_remark=remark)
 
 
 def _numbers(text: str) -> list[str]:
@@ -134,13 +143,22 @@ def _settings(facts: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
     def numbers(key: str) -> list[int]:
         return [int(value) for answer in facts.values() if (value := answer["settings"][key]).isdecimal()]
 
-    handlings = {answer["settings"]["cluster_partition_handling"] for answer in facts.values()}
+    handlings = {answer["settings"][PARTITION_HANDLING] for answer in facts.values()} - {"undefined"}
     if any("pause_if_all_down" in handling for handling in handlings):
         raise UnsupportedError("The lab cannot test cluster_partition_handling=pause_if_all_down.")
-    size_key = "quorum_queue.initial_cluster_size"
-    settings = {
-        "net_ticktime": str(max(numbers("net_ticktime"), default=60)),
-        "cluster_partition_handling": "pause_minority" if "pause_minority" in handlings else min(handlings),
-        size_key: str(min(numbers(size_key), default=3)),
-    }
-    return settings | ({"consumer_timeout": str(max(timeouts))} if (timeouts := numbers("consumer_timeout")) else {})
+    weakest = {"net_ticktime": max, "consumer_timeout": max, DEFAULT_QUEUE_VERSION: max, DEFAULT_GROUP_SIZE: min}
+    settings = {key: str(choose(numbers(key))) for key, choose in weakest.items() if numbers(key)}
+    if handlings:
+        settings[PARTITION_HANDLING] = "pause_minority" if "pause_minority" in handlings else min(handlings)
+    return settings
+
+
+def _policy_settings(policies: Mapping[str, Sequence[Mapping[str, Any]]]) -> dict[str, str]:
+    """Return the policies for queues as settings, since they may match the lab's queue. ``policies`` are by kind."""
+    settings = {}
+    for kind, own in policies.items():
+        for policy in (policy for policy in own if policy["apply-to"] in TARGETS):
+            for key in sorted(policy.keys() & {*SELECTORS, *KEYS_SINCE[kind]}):
+                text = policy[key] if isinstance(policy[key], str) else json.dumps(policy[key])
+                settings[setting_key(kind, policy["name"], key)] = text
+    return settings

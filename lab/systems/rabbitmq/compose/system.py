@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 from urllib.parse import quote
 
+from lab.settings.resolved import Resolved
 from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
@@ -12,7 +13,7 @@ from lab.systems.files.api import Node, Promise, Settings
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq import system as shipped
 from lab.systems.rabbitmq.compose.definitions import accounts, cookies, stored_cookies
-from lab.systems.versions import version_numbers
+from lab.systems.rabbitmq.policies import QUEUE_TYPE, Policy
 
 
 def url_of(account: Login, address: str, port: int, virtual_host: str) -> str:
@@ -29,7 +30,7 @@ class System(shipped.System):
     def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
         self._members = survey.members
         self._services = services
-        self._release = version_numbers(survey.product)
+        self._surveyed = survey.settings
         self._names = {member.facts["erlang_name"]: name for name, member in survey.members.items()}
         facts = next(iter(survey.members.values())).facts
         self._account = accounts(services[name] for name in survey.members)[int(facts["account"])]
@@ -40,13 +41,21 @@ class System(shipped.System):
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         """Return the promise of the shipped file. Raises ValueError for a queue that a policy may mirror."""
-        if self._is_mirrored and settings["topic.x-queue-type"] == "classic":
+        if self._is_mirrored and self.values(settings).has(QUEUE_TYPE, "classic"):
             raise ValueError("a policy has ha-mode, and the lab cannot test mirrored classic queues")
         return replace(super().promise(settings, node_count), operated_faults={})  # the containers start as they are
 
-    def release(self, settings: Settings) -> tuple[int, ...]:
-        """Return the version of the oldest node."""
-        return self._release
+    def new_policies(self, values: Resolved) -> list[Policy]:
+        """Return the policies that the plan adds or changes."""
+        return [
+            policy
+            for policy in super().new_policies(values)
+            if any(self._surveyed.get(value.key) != value.text for value in policy.members.values())
+        ]
+
+    def read_settings(self, node: Node, topic: str) -> dict[str, str | None]:
+        """Return those of the queue. The nodes may differ in theirs, of which the survey has taken the weakest."""
+        return {key: value for key, value in super().read_settings(node, topic).items() if key.startswith("topic.")}
 
     def node_named(self, erlang_name: str) -> str:
         """Return the name of the service."""

@@ -1,0 +1,137 @@
+"""Takes the policies that match a queue's name from RabbitMQ's exported definitions into the plan's [topic]."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from lab.settings.assignments import slot_of
+from lab.settings.formats.json_files import JsonObject, objects_in
+from lab.settings.formats.text_files import TextFile
+from lab.systems.file_reading import OTHER_HOSTS, Entry, Part, Reading, Rules
+from lab.systems.rabbitmq import policies
+from lab.systems.rabbitmq.policies import KEYS_SINCE, OPERATOR_POLICY, POLICY, QUEUE_TYPE, setting_key
+
+NO_SECOND_QUEUE: Final = "the lab has no second queue, so a message that yours would move there counts as dropped"
+LEFT_OUT: Final = {NO_SECOND_QUEUE: r"dead-letter-(exchange|routing-key)", OTHER_HOSTS: r"federation-.*"}
+POLICIES_MAX: Final = 50
+INDISPENSABLE: Final = ("overflow", "queue-version", "ha-mode")
+"""Without these the queue would keep other messages, so the plan's checks refuse a version that lacks them."""
+
+Objects = Mapping[str, Sequence[tuple[JsonObject, TextFile]]]
+
+
+class Exported(NamedTuple):
+    """A policy or an operator policy in a file."""
+
+    kind: str
+    name: str
+    virtual_host: object
+    body: JsonObject
+    file: TextFile
+
+    @property
+    def definition(self) -> dict[str, Entry]:
+        """What it sets."""
+        definition = self.body.get("definition")
+        return definition.part(self.file).entries if isinstance(definition, JsonObject) else {}
+
+
+def apply_policies(reading: Reading, objects: Objects, queue: JsonObject) -> None:
+    """Put each policy whose pattern matches the queue into the plan, and say which ones apply. The patterns stay out,
+    since the lab's queue has another name."""
+    own = {(one.kind, one.name): one for one in _exported(objects) if one.virtual_host == queue.get("vhost", "/")}
+    matching = [one for one in own.values() if _matches(reading, one, queue["name"])]
+    if len(matching) > POLICIES_MAX:
+        words = f"{len(matching):,} policies match the queue, and the lab reads {POLICIES_MAX} at most"
+        reading.refuse(matching[0].file.name, words)
+        return
+    taken = set()
+    for policy in matching:
+        name = re.sub(r"[^\w-]", "-", policy.name[:60])
+        while (policy.kind, name) in taken:
+            name += "_"
+        taken.add((policy.kind, name))
+        _take(reading, policy._replace(name=name))
+    if mirroring := policies.mirroring(reading.settings):
+        _refuse_mirrors(reading, str(mirroring.origin))
+    reading.assumed.extend(_sentences(reading))
+
+
+def leave_out_policies(reading: Reading, objects: Objects) -> None:
+    """Note the policies of definitions without a queue. Applications declare theirs, so any policy may match them."""
+    values = reading.settings
+    can_be_mirrored = not policies.is_quorum(values) and values.version < policies.MIRRORING_REMOVED
+    for policy in _exported(objects):
+        for key, entry in policy.definition.items():
+            if key == "ha-mode" and can_be_mirrored:
+                _refuse_mirrors(reading, entry.where)
+            else:
+                reading.leave_out(key, entry.where, "it is in a policy, and no queue is defined that it could match")
+
+
+def _exported(objects: Objects) -> Iterator[Exported]:
+    found = [(POLICY, policy, policy, file) for policy, file in objects.get("policies", ())]
+    for parameter, file in objects.get("parameters", ()):
+        if parameter.get("component") == OPERATOR_POLICY:
+            found += [(OPERATOR_POLICY, parameter, body, file) for body in objects_in(parameter.get("value"))]
+    for number, (kind, head, body, file) in enumerate(found, 1):
+        yield Exported(kind, str(head.get("name") or number), head.get("vhost", "/"), body, file)
+
+
+def _matches(reading: Reading, policy: Exported, queue_name: str) -> bool:
+    if policy.body.get("apply-to", "all") not in policies.TARGETS:
+        return False
+    matches = policies.matches_name(str(policy.body.get("pattern", "")), queue_name)
+    if matches is None:
+        where = f"{policy.file.name}:{policy.body.lines['pattern']}"
+        reading.refuse(where, "the lab cannot read the pattern of this policy")
+    return bool(matches)
+
+
+def _take(reading: Reading, policy: Exported) -> None:
+    members = {"apply-to": Entry("apply-to", "all", policy.file, 0), **policy.body.part(policy.file).entries}
+    selectors = {key: members[key] for key in ("priority", "apply-to") if key in members}
+    version, prefix = reading.settings.version, setting_key(policy.kind, policy.name, "")
+    known = {key for key, since in KEYS_SINCE[policy.kind].items() if since <= version or key in INDISPENSABLE}
+    rules = Rules(
+        left_out=LEFT_OUT,
+        is_known={*known, *selectors}.__contains__,
+        unknown=f"the lab does not apply this key of a policy to RabbitMQ {reading.version}",
+    )
+    entries = _without_hosts(reading, policy.definition) | selectors
+    kept = {key: entry for key, entry in entries.items() if not reading.is_overruled(prefix + key)}
+    part = reading.applicable(Part(policy.file, kept), rules)
+    for key, entry in part.entries.items():
+        reading.take(*slot_of(prefix + key), entry)
+        reading.belongs(prefix + key, [part], key)
+
+
+def _without_hosts(reading: Reading, definition: dict[str, Entry]) -> dict[str, Entry]:
+    """Return a definition that mirrors to all nodes if this one names nodes. Both match the same queues."""
+    mode, nodes = definition.get("ha-mode"), definition.get("ha-params")
+    if mode is None or nodes is None or mode.value != "nodes":
+        return definition
+    reading.leave_out(nodes.key, nodes.where, OTHER_HOSTS)
+    others = {key: entry for key, entry in definition.items() if entry is not nodes}
+    return others | {"ha-mode": mode._replace(value="all")}
+
+
+def _sentences(reading: Reading) -> Iterator[str]:
+    values = reading.settings
+    for policy in policies.policies_in(values):
+        highest = policies.highest(values, policy.kind)
+        if not policy.targets(values):
+            yield f"The {policy} is for another type of queue."
+        elif keys := policy.unsupported_keys(values):
+            yield f"A {values[QUEUE_TYPE]} queue ignores the whole {policy}, since that has {keys[0]}."
+        elif policy in highest:
+            yield f"The {policy} {'may apply' if highest[1:] else 'applies'} to the queue."
+            if "ha-mode" in policy.members:
+                yield "RabbitMQ 4 does not mirror queues, whatever a policy says."
+        elif highest:
+            yield f"The {policy} does not apply, since the {highest[0]} has a higher priority."
+
+
+def _refuse_mirrors(reading: Reading, where: str) -> None:
+    words = f"the lab cannot build mirrored queues (ha-mode); --set {QUEUE_TYPE}=quorum assesses their successor"
+    reading.refuse(where, words)

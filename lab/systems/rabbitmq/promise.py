@@ -1,0 +1,112 @@
+"""What a publisher confirm promises with the settings in force, and which settings would promise more. Pure."""
+
+from collections.abc import Mapping
+
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import Limit, Promise
+from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_quorum
+from lab.systems.rabbitmq.queue_setup import typed
+from lab.systems.rabbitmq.settings import (
+    DEFAULT_GROUP_SIZE,
+    DELIVERY_LIMIT,
+    GROUP_SIZE,
+    OVERFLOW,
+    PARTITION_HANDLING,
+    QUEUE_VERSION,
+)
+
+ELECTION_S = 20.0
+RESET_NODE = "RabbitMQ demands forget_cluster_node before a node without data joins again"
+AS_OPERATOR = (
+    "An empty node needs an operator, whom the lab played: any other nodes must forget it before it starts, and then "
+    "it needs its replicas back, or a queue that was only there must be declared again."
+)
+
+
+def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Promise:
+    """Return the promise of a cluster of this size."""
+    replicas = min(node_count, int(values[GROUP_SIZE])) if is_quorum(values) else 1
+    needs = {"replica": replicas // 2 + 1}
+    if values.version >= (4, 2) or values.has(PARTITION_HANDLING, "pause_minority"):  # 4.2 has Khepri
+        needs["broker"] = node_count // 2 + 1
+    # A silent node is given up after up to 1.25 times net_ticktime; until then, changes of metadata wait for it.
+    stall_s = 1.25 * int(values["net_ticktime"]) + ELECTION_S
+    to_sync = _to_sync(values)
+    return Promise(
+        replicas=replicas,
+        copies=replicas // 2 + 1 if values.has("client.confirms", "true") else 1,
+        written=not _to_write(values),
+        synced=not to_sync,
+        to_sync=to_sync,
+        to_copy=_to_copy(values, node_count),
+        to_acknowledge_late=_lacking(values, {"client.auto_ack": "false"}),
+        needs=needs,
+        stall_s=stall_s,
+        successor="majority",
+        redelivery_s=max(_silence_s(values), stall_s if node_count > 1 else 0),
+        consuming_removes=True,
+        why_no_replica=_why_unreadable(values, has_consumers=has_consumers),
+        untried_faults={"destroy": RESET_NODE} if node_count > 1 else {},
+        operated_faults={"destroy": AS_OPERATOR},
+        limits=_limits(values),
+    )
+
+
+def ignores_overflow(values: Resolved) -> bool:
+    """Return whether the queue drops old messages although it is told to refuse new ones."""
+    return is_quorum(values) and values.has(OVERFLOW, "reject-publish-dlx")
+
+
+def _lacking(values: Resolved, wanted: Mapping[str, str]) -> dict[str, str]:
+    return {values.key_to_change(key): text for key, text in wanted.items() if not values.has(key, text)}
+
+
+def _to_write(values: Resolved) -> dict[str, str]:
+    wanted = {"client.confirms": "true"}
+    if not is_quorum(values):  # without `mandatory`, a node confirms a message that it cannot route
+        wanted |= {"client.mandatory": "true", "client.delivery_mode": "2"}
+    return _lacking(values, wanted)
+
+
+def _to_sync(values: Resolved) -> dict[str, str]:
+    """Only old classic queues sync before they confirm."""
+    classic_syncs = values.version < (3, 13) and values.has(QUEUE_VERSION, "1")
+    return _to_write(values) | ({} if classic_syncs else _lacking(values, {QUEUE_TYPE: "quorum"}))
+
+
+def _to_copy(values: Resolved, node_count: int) -> dict[str, str]:
+    wanted = {"client.confirms": "true", QUEUE_TYPE: "quorum"} if node_count > 1 else {}
+    if int(values.get(GROUP_SIZE) or values[DEFAULT_GROUP_SIZE]) < min(3, node_count):
+        wanted[GROUP_SIZE] = str(node_count)
+    return _lacking(values, wanted)
+
+
+def _silence_s(values: Resolved) -> float:
+    """A node gives up a silent consumer after up to three heartbeats, and without them at its consumer_timeout."""
+    return 3 * int(values["client.heartbeat"]) or int(values["consumer_timeout"]) / 1000 + 60
+
+
+def _why_unreadable(values: Resolved, *, has_consumers: bool) -> str:
+    """Return why the replicas cannot be read one by one; empty if they can."""
+    if not is_quorum(values):
+        return "a classic queue has only one replica"
+    if values.get(DELIVERY_LIMIT) and not values.has(DELIVERY_LIMIT, "-1"):
+        return "reading a replica would count towards x-delivery-limit"
+    return "consumers take the messages out of the queue" if has_consumers else ""
+
+
+def _limits(values: Resolved) -> list[Limit]:
+    """Return the limits by which the queue drops old messages. With another overflow, a full one refuses new ones."""
+    drops_head = values.has(OVERFLOW, "drop-head") or ignores_overflow(values)
+    limits = []
+    for key in ("topic.x-max-length", "topic.x-max-length-bytes", "topic.x-message-ttl", "client.expiration"):
+        setting, amount = f"{values.key_to_change(key)}={values.get(key)}", typed(values.get(key))
+        if type(amount) not in (int, float) or amount < 0:
+            continue
+        if key == "topic.x-max-length" and drops_head:
+            limits.append(Limit(setting, messages=int(amount)))
+        elif key == "topic.x-max-length-bytes" and drops_head:
+            limits.append(Limit(setting, size=int(amount)))
+        elif key in ("topic.x-message-ttl", "client.expiration"):  # aio-pika takes the second one in seconds
+            limits.append(Limit(setting, age_s=amount / 1000 if key.startswith("topic.") else amount))
+    return limits

@@ -1,0 +1,78 @@
+"""The files and the environment of a node's server, and what its schema and its log tell."""
+
+import os
+import re
+from collections.abc import Iterable, Mapping
+from difflib import get_close_matches
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+from lab.systems.files.api import Node
+
+COOKIE = "brokerlab"  # the nodes can be reached only inside the lab's namespaces
+ERLANG_FLAGS = f"-setcookie {COOKIE} -start_epmd false +S 1:1 +SDcpu 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
+KEEP_STATISTICS = "-rabbit core_metrics_gc_interval 2000000000"  # also those of closed channels (`application_queues`)
+PING = b"AMQP\x09\x09\x09\x09"  # a node answers the header of an unknown protocol version with its own
+
+
+def write_files(node: Node, settings: Mapping[str, str]) -> None:
+    """Write the node's rabbitmq.conf with these settings, and its empty list of plugins."""
+    configuration = {
+        "log.console": "true",
+        "log.console.use_colors": "off",
+        "log.file": "false",
+        "cluster_formation.peer_discovery_backend": "classic_config",
+    }
+    for number, address in enumerate(node.peers.values(), 1):
+        configuration[f"cluster_formation.classic_config.nodes.{number}"] = f"rabbit@{address}"
+    configuration |= settings
+    (node.folder / "rabbitmq.conf").write_text("".join(f"{key} = {value}\n" for key, value in configuration.items()))
+    (node.folder / "enabled_plugins").write_text("[].\n")
+
+
+def environment(node: Node, libraries: Path) -> dict[str, str]:
+    """Return the variables with which the server in `libraries` uses only the node's own folders."""
+    return {
+        "PATH": f"{libraries}/erlang/bin:{os.environ.get('PATH', os.defpath)}",
+        "HOME": str(node.folder),
+        "ERL_ROOTDIR": f"{libraries}/erlang",
+        "RABBITMQ_NODENAME": f"rabbit@{node.address}",
+        "RABBITMQ_USE_LONGNAME": "true",
+        "RABBITMQ_CONF_ENV_FILE": f"{node.folder}/rabbitmq-env.conf",  # not the files in /etc/rabbitmq
+        "RABBITMQ_ADVANCED_CONFIG_FILE": f"{node.folder}/advanced.config",
+        "RABBITMQ_CONFIG_FILES": f"{node.folder}/conf.d",
+        "RABBITMQ_CONFIG_FILE": f"{node.folder}/rabbitmq.conf",
+        "RABBITMQ_ENABLED_PLUGINS_FILE": f"{node.folder}/enabled_plugins",
+        "RABBITMQ_MNESIA_BASE": str(node.store),
+        "RABBITMQ_LOG_BASE": str(node.folder),
+        "RABBITMQ_SCHEDULER_BIND_TYPE": "u",
+        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": f"{ERLANG_FLAGS} {KEEP_STATISTICS}",
+    }
+
+
+def schema_keys(libraries: Path) -> list[str]:
+    """Return the keys that the server's schema of rabbitmq.conf has; none if there is no schema."""
+    schemas = libraries.glob("rabbitmq/plugins/rabbit-*/priv/schema/rabbit.schema")
+    return [key for path in schemas for key in re.findall(r'(?m)^\s*\{mapping,\s*"([^"]+)"', path.read_text("utf-8"))]
+
+
+def is_in_schema(key: str, known: Iterable[str]) -> bool:
+    """Return whether a key is among `schema_keys`, in which a word with a dollar sign stands for any."""
+    return any(fnmatchcase(key, re.sub(r"\$\w+", "*", name)) for name in known)
+
+
+def check_keys(keys: Iterable[str], libraries: Path) -> None:
+    """Raise ValueError for a key that the server's schema of rabbitmq.conf does not have."""
+    known = schema_keys(libraries)
+    for key in keys:
+        if known and not is_in_schema(key, known):
+            similar = "".join(f"; did you mean {name}?" for name in get_close_matches(key, known, 1))
+            raise ValueError(f"rabbitmq.conf has no setting {key!r}{similar}")
+
+
+def has_stopped_raft(node: Node) -> bool:
+    """Return whether the top supervisor of the node's Raft logs has given up since the last start, as it does after
+    failed writes. The node runs on, and serves no quorum queue until it is started again."""
+    log = node.folder / "stderr"
+    since_start = log.read_bytes().rpartition(b"Starting RabbitMQ")[2] if log.exists() else b""
+    return re.search(rb"\{local,ra_systems_sup\}.*\n.*\n.*reached_max_restart_intensity", since_start) is not None
