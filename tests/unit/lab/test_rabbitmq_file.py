@@ -199,3 +199,20 @@ def test_a_node_whose_raft_supervisor_has_ended_gave_up_until_its_next_start(tmp
     assert rabbitmq.System().status(broker, "t") == Status(None, gave_up=True)
     (broker.folder / "stderr").write_text(start + report("ra_systems_sup") + start + report("ra_log_sup"))
     assert not server.has_stopped_raft(broker)
+
+
+@pytest.mark.parametrize(
+    ("version", "next_version", "is_supported"),
+    [
+        ("3.11.17", "3.12.0", False),
+        ("3.11.18", "3.12.13", True),
+        ("3.11", "3.12", True),  # the tag of an image stands for its newest release
+        ("3.11.2", "3.11.28", True),
+        ("3.13.7", "4.2.5", True),
+        ("3.13.7", "4.3.0", False),
+        ("4.1.3", "4.3.0", False),
+        ("4.2.0", "4.3.0", True),
+    ],
+)
+def test_an_upgrade_may_not_skip_a_required_release(version, next_version, is_supported):
+    assert (not rabbitmq.System().why_unsupported(version, next_version)) == is_supported
