@@ -354,7 +354,7 @@ KINDS: Final = (
     ),
     Kind(
         "finalize",
-        "the last step of an upgrade, which ends the way back: Kafka raises metadata.version, and RabbitMQ enables all "
+        "the last step of an upgrade, which ends the way back: Kafka raises its features, and RabbitMQ enables all "
         "stable feature flags",
         "",
         "every broker reports the new levels",

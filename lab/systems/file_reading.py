@@ -137,10 +137,11 @@ class Reading:
         """Undo those of the lab's deviations that do not hold for a user's cluster. A reader calls this when it has
         applied the files of the servers."""
         settings = self.settings
-        assigned = {self.declared.name_of(one.key) for one in settings.assignments if not one.role}
+        assigned = {(one.role, self.declared.name_of(one.key)) for one in settings.assignments}
         for setting in self.declared:
             default = settings.default(setting.name)
-            if setting.lab and not setting.lab.with_files and default and setting.name not in assigned:
+            is_assigned = all(assigned & {("", setting.name), (role, setting.name)} for role in settings.context.roles)
+            if setting.lab and not setting.lab.with_files and default and not is_assigned:
                 self.put(*slot_of(setting.name), default.text)
 
     @property

@@ -5,7 +5,9 @@ import sys
 import pytest
 
 import brokerlab
-from tests.live.judged import lab
+from lab.assessment.reading import configuration_of
+from lab.plans.planfile import tables_text
+from tests.live.judged import ROOT, UNKNOWN, events, lab
 from tests.servers import server_or_skip
 
 pytestmark = [pytest.mark.live, pytest.mark.thorough, pytest.mark.timeout(600)]
@@ -35,6 +37,18 @@ from confluent_kafka import Producer
 producer = Producer({"bootstrap.servers": os.environ["BROKERS"], "acks": 1, "log_level": 0})
 producer.produce("orders", b"order-1", on_delivery=lambda error, _: error or print("placed order-1", flush=True))
 producer.flush(60)
+"""
+SEPARATE_CONTROLLERS = ROOT / "tests/inputs/settings/kafka-separate-controllers"
+WRONG_DECLARATIONS = """
+from dataclasses import replace
+from lab.settings.declared import Declarations
+from lab.systems.kafka import system
+WRONG = {"min.insync.replicas": {"role": "broker"}, "broker.session.timeout.ms": {"default": "1234"}}
+class System(system.System):
+    settings = {}
+    declared_settings = Declarations(
+        *(replace(one, **WRONG.get(one.name, {})) for one in system.System.declared_settings)
+    )
 """
 
 
@@ -94,3 +108,42 @@ def test_a_late_commit_breaks_the_transactions_of_librdkafka_and_not_those_of_ja
     assert "--client java" in " ".join(broken.out.split()), str(broken)
     advised = lab(tmp_path, "run", plan, "--client", "java")
     assert advised.code == 0, str(advised)
+
+
+def short_plan(folder, version, *faults, **cluster):
+    """Write a plan with two brokers for the files in which only the brokers have min.insync.replicas=2."""
+    server_or_skip("kafka", version)
+    tables = dict(configuration_of(SEPARATE_CONTROLLERS, version=version, settings=["topic.replicas=2"]).tables)
+    tables["cluster"] |= {"replicas": 2, **cluster}
+    tables |= {"time_limit": "10s", "load": {"rate": 30, "clients": 16, "operation_timeout": "3s"}}
+    steps = "".join(f'\n[[fault]]\nkind = "{kind}"\nat = "1s"\n' for kind in faults)
+    (folder / "plan.toml").write_text(tables_text(tables) + steps)
+    return str(folder / "plan.toml")
+
+
+@pytest.mark.parametrize(("version", "copies"), [("4.1.0", 1), ("3.9.1", 2)])
+def test_the_servers_confirm_whose_min_insync_replicas_counts(version, copies, tmp_path):
+    server_or_skip("kafka", version)
+    options = ("--version", version, "--only", "kill-leader", "--no-advice")
+    judged = lab(tmp_path, "assess", str(SEPARATE_CONTROLLERS), *options)
+    assert judged.code == 0, str(judged)
+    assert next(events(judged))["value"]["claims"]["copies"] == copies
+    assert ("(broker.properties:8) has no effect" in " ".join(judged.out.split())) == (copies == 1), str(judged)
+
+
+def test_the_servers_contradict_a_wrong_role_and_a_wrong_default(tmp_path):
+    (tmp_path / "wrong.py").write_text(WRONG_DECLARATIONS)
+    plan = short_plan(tmp_path, "4.1.0", system=str(tmp_path / "wrong.py"))
+    judged = lab(tmp_path, "run", plan, shall_be_unknown=True)
+    assert judged.code == UNKNOWN, str(judged)
+    shown = " ".join((judged.out + judged.err).split())
+    assert "broker-a-0 runs with min.insync.replicas=1, not 2" in shown
+    assert "controller-1 runs with broker.session.timeout.ms=9000, not 1234" in shown
+
+
+def test_the_final_step_raises_the_features_that_an_upgraded_cluster_lacks(tmp_path):
+    levels = {"eligible.leader.replicas.version": 1, "transaction.version": 2, "group.version": 1}
+    judged = lab(tmp_path, "run", short_plan(tmp_path, "4.1.0", "finalize"), *(f"--set={name}=0" for name in levels))
+    assert judged.code == 0, str(judged)
+    recorded = str(list(events(judged)))
+    assert all(f"{name} from nothing to {level}" in recorded for name, level in levels.items())

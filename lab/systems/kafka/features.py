@@ -5,7 +5,7 @@ import struct
 from confluent_kafka import KafkaError, KafkaException
 
 from lab.systems.files.api import Node
-from lab.systems.kafka.protocol import Answer, ask, compact, unsigned
+from lab.systems.kafka.protocol import API_VERSIONS, Answer, ask, compact, unsigned
 
 METADATA_VERSION = "metadata.version"
 SUPPORTED, FINALIZED = 0, 2  # the tags of these lists in the answer to ApiVersions
@@ -17,9 +17,12 @@ PREVIEWS = {"eligible.leader.replicas.version": 26, "share.version": 28, "stream
 
 def feature_levels(node: Node, tag: int) -> dict[str, int]:
     """Return the highest level of each feature that a node supports, or the level that it takes for finalized
-    (ApiVersions, version 3)."""
-    answer = ask(node, 18, 3, b"\0" + compact("brokerlab") + compact("1") + b"\0")
-    if error := answer.numbers("h")[0]:
+    (ApiVersions). Version 3, the newest before Kafka 3.9, omits the supported features that can be turned off."""
+    for version in (4, 3):
+        answer = ask(node, API_VERSIONS, version, b"\0" + compact("brokerlab") + compact("1") + b"\0")
+        if (error := answer.numbers("h")[0]) != KafkaError.UNSUPPORTED_VERSION:
+            break
+    if error:
         raise KafkaException(KafkaError(error))
     answer.read(7 * (unsigned(answer) - 1) + 4)  # the versions of requests, and the throttle time
     fields = {unsigned(answer): Answer(answer.read(unsigned(answer))) for _ in range(unsigned(answer))}

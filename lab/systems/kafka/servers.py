@@ -6,7 +6,7 @@ from typing import Final
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Node, Program
-from lab.systems.kafka.protocol import FIRST_IDS, PORTS, node_id, request
+from lab.systems.kafka.protocol import API_VERSIONS, FIRST_IDS, PORTS, node_id, request
 from lab.systems.kafka.setting_names import java
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, FEATURES
 
@@ -25,7 +25,7 @@ def server_program(node: Node) -> Program:
     for name, level in chosen_features(values).items():
         formatting += ["--feature", f"{name}={level}"]
     if_empty = ["sh", "-c", 'test -e "$0" || exec "$@"', f"{node.store}/kafka/meta.properties"]
-    server, api_versions = [*command, "kafka.Kafka", "server.properties"], request(18, 0, b"")
+    server, api_versions = [*command, "kafka.Kafka", "server.properties"], request(API_VERSIONS, 0, b"")
     return Program(server, PORTS[node.role], api_versions, before=[if_empty + formatting])
 
 

@@ -57,7 +57,7 @@ def listener(number=0, advertised=None, settings=None, topics=None, password=Non
         is_in = password is None
         while request := reader.read(min(int.from_bytes(reader.read(4)), 999)):
             key, body = int.from_bytes(request[:2]), request[10:]
-            if key == 18 and body:  # version 3, with the finalized features
+            if key == 18 and body:  # a later version, with the finalized features
                 level = b"\2" + compact("eligible.leader.replicas.version") + struct.pack(">hhx", eligible, eligible)
                 answer = b"\0\0\1" + bytes(4) + bytes([1, 2, len(level)]) + level
             elif key == 18:
