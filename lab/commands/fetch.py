@@ -50,7 +50,7 @@ class _SystemChoice(click.Choice):  # type: ignore[type-arg]  # not generic in e
     """The name of a system, or another name that people have for it."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        return super().convert(system_named(value), param, ctx)
+        return super().convert(value if value.lower() in DOWNLOADS else system_named(value), param, ctx)
 
 
 @click.command("fetch", help=HELP)

@@ -50,6 +50,13 @@ def test_a_server_is_downloaded_once_and_listed(go):
     assert "nats      2.12.1       2 MB  client, server" in fetch().stdout
 
 
+def test_redis_is_fetched_as_itself_although_it_is_also_a_name_for_valkey(go, monkeypatch):
+    monkeypatch.setattr(servers, "has_client_library", lambda system: True)
+    for system in ("redis", "valkey"):
+        (cache_root() / system / "7.2.11").mkdir(parents=True)
+    assert json.loads(fetch("redis", "7.2.11", "--json").stdout)["system"] == "redis"
+
+
 def test_the_lines_of_a_tool_are_progress(tmp_path):
     lines = []
     with reporting_to(lines.append):
