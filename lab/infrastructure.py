@@ -13,6 +13,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import KW_ONLY, dataclass, field
 from pathlib import Path
+from signal import Signals
 from typing import Any, Final, Protocol, runtime_checkable
 
 from lab.container_spec import Completed, Container, Endpoint
@@ -64,6 +65,8 @@ class NodeSpec:
     message_files: str = "**/*"  # a glob pattern for the files in the store that the fault corrupt may damage
     uid: int = 0  # of another user than the lab's, who then runs the node in `folder`; argv[0] must be a path
     container: Container | None = None  # runs in place of `argv`, and writes to `store` only
+    drain_signal: Signals | None = None  # asks it to pass on its work and then to exit
+    drain_s: float = 0.0  # how much longer than after SIGTERM that may take
 
 
 @dataclass(frozen=True, slots=True)
@@ -215,8 +218,10 @@ class NodeProcesses(world.Processes, world.GracefulTermination, Protocol):
         """Return the process ids of all nodes that run now, paused ones included."""
         ...
 
-    async def terminate(self, node: str, grace_s: float, fault_id: str | None = None) -> str:
-        """SIGTERM the node, and SIGKILL it after ``grace_s``; this counts as an expected exit."""
+    async def terminate(
+        self, node: str, grace_s: float, fault_id: str | None = None, *, by: Signals = Signals.SIGTERM
+    ) -> str:
+        """Ask the node to end with a signal, and SIGKILL it after ``grace_s``; this counts as an expected exit."""
         ...
 
 

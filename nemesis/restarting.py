@@ -99,6 +99,11 @@ class Restarts(Protocol):
         nothing if the node leads nothing, or if the system hands over by itself or not at all."""
         ...
 
+    async def drain(self, node: str, grace_s: float, fault_id: str) -> str:
+        """End the node with the signal that its vendor names for planned restarts, and return what was done; nothing
+        if there is no such signal. The node is killed ``grace_s`` after the time that it may take for that."""
+        ...
+
     def is_supervised(self, node: str) -> bool:
         """Return whether the node is started again whenever it exits."""
         ...

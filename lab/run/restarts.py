@@ -195,6 +195,14 @@ class NodeRestarts:
             await asyncio.sleep(cluster.system.declaration.poll_s)
         return asked
 
+    async def drain(self, node: str, grace_s: float, fault_id: str) -> str:
+        """See `Restarts`."""
+        supervisor = self._cluster.supervisor
+        spec = supervisor.spec(node)
+        if spec.drain_signal is None:
+            return ""
+        return await supervisor.terminate(node, spec.drain_s + grace_s, fault_id, by=spec.drain_signal)
+
     async def _is_replaced(self, node: str, others: Sequence[str]) -> bool:
         """Return whether other nodes lead. With several partitions they did so before, so this one must lead none."""
         is_led = any([await self._leads(other) for other in others])

@@ -8,6 +8,7 @@ import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
+from signal import Signals
 from typing import Any, Final
 
 from lab.cluster.processes.node_table import NodeTable
@@ -237,19 +238,21 @@ class SimulatedProcesses(NodeTable[_Process]):
         await asyncio.sleep(SIGNAL_S)
         return description
 
-    async def terminate(self, node: str, grace_s: float, fault_id: str | None = None) -> str:
+    async def terminate(
+        self, node: str, grace_s: float, fault_id: str | None = None, *, by: Signals = Signals.SIGTERM
+    ) -> str:
         """Ask the node to end, and kill it after ``grace_s``."""
         process = self._running(node)
         process.is_end_expected, process.fault = True, fault_id
-        process.loop.call_soon(lambda: process.log.event("stop-asked", signal="SIGTERM"))
+        process.loop.call_soon(lambda: process.log.event("stop-asked", signal=by.name))
         process.loop.call_soon(process.stop.set)
         try:
             async with asyncio.timeout(grace_s):
                 await process.exited.wait()
         except TimeoutError:
             self._end(node, process, None)
-            return f"SIGTERM {node} pid {process.pid}, SIGKILL after {grace_s:g} s"
-        return f"SIGTERM {node} pid {process.pid}"
+            return f"{by.name} {node} pid {process.pid}, SIGKILL after {grace_s:g} s"
+        return f"{by.name} {node} pid {process.pid}"
 
     async def destroy(self, node: str, fault_id: str) -> str:
         """Kill the node if it runs, and delete its store. Raises LeverError if there is none."""

@@ -236,17 +236,19 @@ class Supervisor(NodeTable[NodeProcess]):
             await self.parent_thread.run(after)
             return description
 
-    async def terminate(self, node: str, grace_s: float, fault_id: str | None = None) -> str:
-        """SIGTERM the node, and SIGKILL it after ``grace_s``; this counts as an expected exit."""
+    async def terminate(
+        self, node: str, grace_s: float, fault_id: str | None = None, *, by: signal.Signals = signal.SIGTERM
+    ) -> str:
+        """Ask the node to end with a signal, and SIGKILL it after ``grace_s``; this counts as an expected exit."""
         self.spec(node)
         async with self._changing[node]:
-            return await self._terminate(node, grace_s, fault_id)
+            return await self._terminate(node, grace_s, fault_id, by)
 
-    async def _terminate(self, node: str, grace_s: float, fault_id: str | None) -> str:
+    async def _terminate(self, node: str, grace_s: float, fault_id: str | None, by: signal.Signals) -> str:
         process = self._running_process(node)
-        process.ended_by, process.fault = signal.SIGTERM, fault_id
+        process.ended_by, process.fault = by, fault_id
         if (container := self.spec(node).container) is None:
-            process.send(signal.SIGTERM)
+            process.send(by)
         else:  # as an engine does, to the first process alone
             with contextlib.suppress(ProcessLookupError):
                 os.kill(process.pid, stop_signal_of(container))
@@ -257,8 +259,8 @@ class Supervisor(NodeTable[NodeProcess]):
             process.send(signal.SIGKILL)
             async with self.eased(node):
                 await self._until_exit(node, process)
-            return f"SIGTERM {node} pid {process.pid}, SIGKILL after {grace_s:g} s"
-        return f"SIGTERM {node} pid {process.pid}"
+            return f"{by.name} {node} pid {process.pid}, SIGKILL after {grace_s:g} s"
+        return f"{by.name} {node} pid {process.pid}"
 
     async def destroy(self, node: str, fault_id: str) -> str:
         """SIGKILL the node if it runs, and delete its store folder. Raises LeverError if the folder is already gone."""
@@ -471,7 +473,7 @@ def is_explained(by: signal.Signals | None, status: int) -> bool:
     """
     if by is signal.SIGKILL:
         return status == -signal.SIGKILL
-    return by is signal.SIGTERM and (status >= 0 or status in (-signal.SIGTERM, -signal.SIGKILL))
+    return by is not None and (status >= 0 or status in (-by, -signal.SIGKILL))
 
 
 def _delete(folder: Path) -> None:

@@ -8,6 +8,7 @@ The file defines a class ``System`` with the members of `MessageSystem`. Users i
 from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from signal import Signals
 from types import MappingProxyType
 from typing import Any, Final, Protocol
 
@@ -123,6 +124,9 @@ class Program:
     """Name or uid of the user who runs all of these and owns `Node.folder` and the store, for a server that refuses to
     be root. The lab must be root for that."""
     container: Container | None = None  # runs in place of `argv`, which is empty then; `ping` may be empty, too
+    drain_signal: Signals | None = None
+    """With this signal in place of SIGTERM, a patient roll asks the node to pass on its work and then to exit."""
+    drain_s: float = 0.0  # how much longer than after SIGTERM it may then take
 
 
 @dataclass(frozen=True, slots=True)

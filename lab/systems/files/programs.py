@@ -6,6 +6,7 @@ import shutil
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from signal import Signals
 from typing import Final
 
 from lab.cluster.processes.other_user import User, closed_folder, find_user
@@ -59,6 +60,10 @@ def program_of(file: SystemFile, node: Node) -> Program:
         raise PlanError(f"{place} says env={short(program.env)}; names and values must be strings without NUL")
     if program.user is not None and type(program.user) not in (str, int):
         raise PlanError(f"{place} says user={short(program.user)}; a user's name or number is expected")
+    if not isinstance(program.drain_signal, Signals | None):
+        raise PlanError(f"{place} says drain_signal={short(program.drain_signal)}; one like signal.SIGUSR2 is expected")
+    if type(program.drain_s) not in (int, float) or not program.drain_s >= 0:
+        raise PlanError(f"{place} says drain_s={short(program.drain_s)}; a number of seconds is expected")
     try:
         user = _user(program)
     except SetupError as error:
@@ -95,7 +100,7 @@ def node_spec(node: Node, program: Program, message_files: str) -> NodeSpec:
     return NodeSpec(
         node.name, node.name, argv, program.port, node.folder, program.ping,
         ping_s=PING_S, store=node.store, env=env, cwd=node.folder, message_files=message_files,
-        uid=0 if user is None else user.uid,
+        uid=0 if user is None else user.uid, drain_signal=program.drain_signal, drain_s=program.drain_s,
     )  # fmt: skip
 
 

@@ -1,5 +1,7 @@
 """Rolls of our own nodes in virtual time, and the plans that have them."""
 
+import signal
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -65,6 +67,15 @@ def test_a_roll_takes_the_leader_last_after_a_handover_and_waits_for_a_fault_dur
     assert [step["evidence"]["inject"]["handover"] for step in brokers] == ["none", "none", "done"]
     assert [(roll.is_complete, len(roll.restarted), roll.untold) for roll in rolls(history)] == [(True, 4, ())]
     assert not history.meta.claims.synced, "the run is judged by the weaker promise"
+
+
+@pytest.mark.parametrize(("kind", "sent"), [("roll:follower", "SIGUSR2"), ("roll:follower,wait=port", "SIGTERM")])
+def test_only_a_patient_roll_drains_a_node(tmp_path, monkeypatch, kind, sent):
+    spec = SimulatedProcesses.spec
+    monkeypatch.setattr(SimulatedProcesses, "spec", lambda *both: replace(spec(*both), drain_signal=signal.SIGUSR2))
+    verdict, _ = rolled(tmp_path, {"kind": kind, "at": "2s"})
+    assert verdict, verdict.why
+    assert [step["done"].split()[0] for step in verdict.faults] == [sent]
 
 
 @pytest.mark.thorough
