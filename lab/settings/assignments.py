@@ -1,6 +1,6 @@
 """The values that files, plans and options give to settings, and the tables of a plan that hold them."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any, Final
@@ -95,6 +95,11 @@ def property_text(value: object) -> str:
     since Java accepts any."""
     text = str(value)
     return text.lower() if text.lower() in ("true", "false") else text
+
+
+def per_node_text(texts: Sequence[str]) -> str:
+    """Return the value of a `Setting.per_node` with which the nodes of a role get these values, in their order."""
+    return ",".join(texts) if len(set(texts)) > 1 else texts[0]
 
 
 def slots_in(tables: Mapping[str, Any]) -> Iterator[Slot]:

@@ -110,6 +110,10 @@ class Resolved:
         value = self.in_force(key)
         return value is not None and self.declared[key].is_same(value.text, text)
 
+    def lacking(self, wanted: Mapping[str, str]) -> dict[str, str]:
+        """Return those of these values that are not in force, each under its `key_to_change`."""
+        return {self.key_to_change(key): text for key, text in wanted.items() if not self.has(key, text)}
+
     def is_given(self, key: str) -> bool:
         """Return whether the user has chosen a value for this very setting, for any role."""
         return any(assignment.is_given for assignment in self._by_name.get(self.declared.name_of(key), ()))

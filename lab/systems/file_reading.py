@@ -12,7 +12,17 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from checkers.report.passwords import is_secret
-from lab.settings.assignments import Assignment, Layer, Origin, Slot, assignments_in, key_of, role_and_key, slot_of
+from lab.settings.assignments import (
+    Assignment,
+    Layer,
+    Origin,
+    Slot,
+    assignments_in,
+    key_of,
+    per_node_text,
+    role_and_key,
+    slot_of,
+)
 from lab.settings.declared import Declarations
 from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
@@ -239,7 +249,7 @@ class Reading:
     def apply(self, table: str, parts: Sequence[Part], rules: Rules, role: str = "") -> None:
         """Put the `applicable` settings of nodes or clients that the lab builds alike into a table of the plan. A
         setting that matters and in which they differ is a mistake, unless --set overrules it. With a ``role``, only its
-        nodes get them."""
+        nodes get them. Of a `Setting.per_node`, each node gets the value of its part."""
         table, of_role = ("role", f"{role}.") if role else (table, "")
         prefix = key_of((table, of_role))
         for name in dict.fromkeys(name for part in parts for name in part.entries):
@@ -248,7 +258,9 @@ class Reading:
             default = self._default(name, rules)
             values = [part.value(name, "its default" if default is None else default) for part in parts]
             first = next(part.entries[name] for part in parts if name in part.entries)
-            if not all(self.declared[rules.prefix + name].is_same(value, first.value) for value in values):
+            if self.declared[rules.prefix + name].per_node:
+                first = first._replace(value=per_node_text(values))
+            elif not all(self.declared[rules.prefix + name].is_same(value, first.value) for value in values):
                 places = {value: part.where(name) for value, part in zip(values[::-1], parts[::-1], strict=True)}
                 told = ", ".join(f"{value or 'empty'} in {where}" for value, where in reversed(places.items()))
                 told += "".join(

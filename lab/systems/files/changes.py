@@ -9,6 +9,7 @@ from lab.plans.plan import Plan
 from lab.plans.topology import Topology
 from lab.settings import read_back
 from lab.settings.assignments import role_and_key
+from lab.settings.resolved import Resolved
 from lab.settings.sentences import difference_sentence
 from lab.systems.files.node_calls import NodeCalls
 from lab.systems.files.system_file import CallFailedError, SystemFile
@@ -60,7 +61,7 @@ class FileChanges:
                     differences.append(f"{node} reports the version {version}, not {self.version_of(node)}")
         if change.settings and self._reports_settings(node):
             plan, role = self._calls.plan_of(node), self._topology.role_of(node)
-            settings, name_of = self._file.resolved(plan), self._file.declared.name_of
+            settings, name_of = self._settings_of(node), self._file.declared.name_of
             values = await self._ask(node, "read_settings", plan.load.topic)
             values = values if isinstance(values, Mapping) else {}
             changed = {name_of(role_and_key(key, settings.context.roles)[1]): key for key in change.settings}
@@ -74,7 +75,7 @@ class FileChanges:
         """See `Abilities`. Raises SetupError for a given setting that the server does not know, since the run would
         test another configuration than the user believes."""
         plan = self._calls.plan_of(node)
-        settings = self._file.resolved(plan)
+        settings = self._settings_of(node)
         has_expectations = any(settings.declared) or any(one.is_given for one in settings.assignments)
         if not has_expectations or not self._reports_settings(node):
             return []
@@ -86,6 +87,10 @@ class FileChanges:
         if unknown := [one.key for one in found if one.reported is None and settings.is_given(one.key)]:
             raise SetupError(f"{node} has no setting {', '.join(map(repr, unknown))}")
         return [difference_sentence(settings, node, difference) for difference in found]
+
+    def _settings_of(self, node: str) -> Resolved:
+        number = list(self._calls.node(node).peers).index(node)
+        return self._file.resolved(self._calls.plan_of(node)).of_node(number)
 
     def _reports_settings(self, node: str) -> bool:
         reporting = (role.name for role in self._file.roles if role.reports_settings)

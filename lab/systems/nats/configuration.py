@@ -28,32 +28,22 @@ from lab.systems.file_reading import (
     without,
 )
 from lab.systems.nats.compose.configuration import Block, Parser
+from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
+from lab.systems.nats.units import size_in_bytes
 
 USUAL_NODES: Final = 3
-LAB_FILE_STORE: Final = 2 * 2**30  # in bytes: the max_file_store of the system file
 SERVER_MARK: Final = re.compile(
     r"""(?ims)^[ \t{]*"?(?:jetstream"?(?:\s*[:={]|[ \t]+(?:enable|true))|cluster"?\s*[:=]?\s*\{.{0,2000}?\broutes\b"""
     r"""|(?:server_name|http_port|max_payload)"?[ \t]*[:=]|(?:leafnodes|gateway)"?\s*[:=]?\s*\{)"""
 )
 STREAM_MARK: Final = re.compile(r'"(?:num_replicas|max_msgs|duplicate_window|ack_policy)"\s*:|"subjects"\s*:\s*\[')
-SYNONYMS: Final = {
-    "max_conn": "max_connections",
-    "max_subs": "max_subscriptions",
-    "jetstream.sync": "sync_interval",
-    "jetstream.sync_interval": "sync_interval",
-    "jetstream.max_mem": "max_memory_store",
-    "jetstream.max_mem_store": "max_memory_store",
-    "jetstream.max_memory_store": "max_memory_store",
-    "jetstream.max_file": "max_file_store",
-    "jetstream.max_file_store": "max_file_store",
-    "jetstream.enable": "jetstream",
-    "jetstream.enabled": "jetstream",
-}
+SWITCHES: Final = ("jetstream.enable", "jetstream.enabled")  # they mean the same as the key jetstream
 SIZES: Final = re.compile(r"(jetstream\.)?max_\w+")
 SERVER_KEYS: Final = re.compile(
     r"sync_interval|max_(memory_store|file_store|payload|pending|connections|control_line|subscriptions)"
+    r"|max_outstanding_catchup"
     r"|(cluster\.)?(ping_interval|ping_max|write_deadline)|lame_duck_(duration|grace_period)|no_fast_producer_stall"
-    r"|jetstream\.(max_outstanding_catchup|max_buffered_(msgs|size)|request_queue_limit|strict|meta_compact(_size)?"
+    r"|jetstream\.(max_buffered_(msgs|size)|request_queue_limit|strict|meta_compact(_size)?"
     r"|limits\.(max_ack_pending|max_ha_assets|max_request_batch|duplicate_window))"
     r"|cluster\.(pool_size|connect_retries|connect_backoff|compression(\.mode)?)"
 )
@@ -71,11 +61,10 @@ SERVER: Final = Rules(
         OTHER_HOSTS: r"gateway|leaf(nodes)?",
         "the lab's clients use one account without limits": r"(cluster\.)?accounts|mappings",
         "the lab's clients speak NATS' own protocol": r"websocket|ws|mqtt",
-        "the lab does not encrypt the store": r"jetstream\.(key|ek|encryption_key|prev_\w+|cipher|tpm)",
+        "the lab does not encrypt the store": r"jetstream\.(key|prev_\w+|cipher|tpm)",
         "the lab places the replicas itself, each on another host": r"server_tags|jetstream\.unique_tag",
     },
-    matters=r"sync_interval|max_(memory|file)_store|cluster\.(ping_\w+|write_deadline)",
-    defaults={"sync_interval": "2m"},
+    matters=r"max_(memory|file)_store|cluster\.(ping_\w+|write_deadline)",
     is_known=lambda name: SERVER_KEYS.fullmatch(name) is not None,
     unknown="the lab does not know this key of NATS",
 )
@@ -91,7 +80,7 @@ STREAM: Final = Rules(
         r"|subject_transform|mirror_direct",
         "the lab places the replicas itself, each on another host": r"placement",
     },
-    defaults={"num_replicas": "1"},
+    prefix="topic.",
     is_known=lambda name: STREAM_KEYS.fullmatch(name) is not None,
     unknown="the lab does not apply this key of a stream",
 )
@@ -108,8 +97,8 @@ KEYWORDS: Final = {
 }
 CONSUMER: Final = Rules(
     replaced={NAMES: r"name|durable_name|description|metadata|filter_subjects?"},
-    defaults={"ack_policy": "explicit", "deliver_policy": "all", "ack_wait": "30000000000", "max_deliver": "-1"},
-    is_known=lambda name: name in ("ack_policy", "deliver_policy", "ack_wait", "max_deliver", "max_ack_pending"),
+    prefix="client.",
+    is_known=lambda name: name in CONSUMER_FIELDS,
     unknown="the lab's consumer is a durable pull consumer without this key",
 )
 OPAQUE: Final = re.compile("|".join([*SERVER.replaced.values(), *SERVER.left_out.values()]))
@@ -181,7 +170,7 @@ def _parsed(reading: Reading, file: TextFile) -> tuple[Part, list[TextFile], lis
 
     def entries(block: Block, prefix: str) -> Iterator[tuple[str, Entry]]:
         for key, value in block.items():
-            (path, line), name = block.places[key], SYNONYMS.get(prefix + key, prefix + key)
+            (path, line), name = block.places[key], _name(prefix + key)
             is_setting = SERVER_KEYS.fullmatch(name) or OPAQUE.fullmatch(name) or name in ("jetstream", "cluster")
             if key in parser.variables and not is_setting:
                 continue
@@ -198,11 +187,16 @@ def _parsed(reading: Reading, file: TextFile) -> tuple[Part, list[TextFile], lis
     return part, [*by_path.values()], problems
 
 
+def _name(key: str) -> str:
+    return "jetstream" if key in SWITCHES else DECLARED.name_of(key)
+
+
 def _text(name: str, value: Any) -> str:
     """Return a value as text, a size in bytes, and a list with blanks between its items."""
     text = " ".join(map(str, value)) if isinstance(value, list) else str(value)
-    if SIZES.fullmatch(name) and (size := re.fullmatch(r"(\d{1,18})([kmgt])(i?b?)", text.lower())):
-        return str(int(size[1]) * (1024 if size[3] else 1000) ** ("kmgt".index(size[2]) + 1))
+    if SIZES.fullmatch(name):
+        with contextlib.suppress(ValueError):
+            return str(size_in_bytes(text))
     return text.lower() if text.lower() in ("true", "false", "always") else text
 
 
@@ -267,7 +261,7 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
             if (
                 (word := stream.value(key)).isalpha()
                 and word not in choices
-                and f"topic.{key}" not in reading.overruled
+                and not reading.is_overruled(f"topic.{key}")
             ):
                 reading.refuse(stream.where(key), f"{key}: NATS takes only {' or '.join(choices)}")
         unset = [key for key, entry in stream.entries.items() if entry.value in ("false", "0")]  # as in Go
@@ -276,8 +270,8 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
     for name in ("num_replicas", "storage", "persist_mode"):
         reading.belongs(f"topic.{name}", streams, name)
     nodes = reading.tables["cluster"]["replicas"]
-    if not reading.value("topic.num_replicas"):
-        reading.put("topic", "num_replicas", "1")
+    reading.keep_vendors_defaults()
+    if not reading.settings.is_given("topic.num_replicas"):
         subject = "The stream has" if streams else "No file describes a stream, so it has file storage and"
         more = f"; --set topic.num_replicas={min(nodes, 3)} gives it more" if nodes > 1 else ""
         reading.assumed.append(f"{subject} one replica, as is NATS' default{more}.")
@@ -285,11 +279,6 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
         if (replicas := int(reading.value("topic.num_replicas"))) > nodes:
             words = f"the stream has {replicas} replicas, and the files describe {many(nodes, 'server')}"
             reading.refuse(reading.where("topic.num_replicas"), words)
-    if not reading.value("max_file_store"):
-        reserved = reading.value("topic.max_bytes")
-        size = max(LAB_FILE_STORE, int(reserved) if re.fullmatch(r"\d{1,18}", reserved) else 0)
-        reading.put("broker", "max_file_store", str(size))
-        reading.assumed.append(f"max_file_store is {size:,} bytes; NATS' default depends on the disk.")
 
 
 def _apply_consumers(reading: Reading, consumers: Sequence[Part]) -> None:
@@ -302,7 +291,7 @@ def _apply_consumers(reading: Reading, consumers: Sequence[Part]) -> None:
         reading.belongs(f"client.{name}", parts[:1], name)
     for other in parts[1:]:
         reading.leave_out("another consumer", other.file.name, "the lab builds only the first consumer of the stream")
-    policy = reading.value("client.ack_policy", "explicit")
+    policy = reading.value("client.ack_policy")
     how = "acknowledge nothing" if policy == "none" else "acknowledge a message after they have handled it"
     reading.assumed.append(f"Producers wait for JetStream's acknowledgement and do not send again; consumers {how}.")
 

@@ -22,4 +22,4 @@ def _build(version: str, scratch: Path) -> None:
 
 
 ORIGIN: Final = "built from its Go module; needs Go, 1.24 for 2.12.1 and 1.27 for 2.15.4"
-SERVER: Final = Server("2.12.1", _build, "nats", "nats-py>=2.9,<3", ORIGIN)
+SERVER: Final = Server("2.12.1", _build, "nats", "nats-py>=2.15,<3", ORIGIN)

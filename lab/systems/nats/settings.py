@@ -11,6 +11,8 @@ from lab.systems.versions import version_numbers
 REPLICAS_MAX: Final = 5
 JETSTREAM_SETTINGS: Final = ("sync_interval", "max_file_store", "max_memory_store", "max_outstanding_catchup")
 """The settings of the block jetstream whose names lack "jetstream." in front."""
+CONSUMER_FIELDS: Final = ("ack_policy", "ack_wait", "max_deliver", "max_ack_pending", "deliver_policy")
+"""The settings of [client] that the servers keep as the configuration of the consumer."""
 
 _FILE_STORE: Final = "2GB"
 _SYNONYMS: Final = {

@@ -28,6 +28,7 @@ from lab.systems.file_reading import (
     without,
 )
 from lab.systems.servers import server_folder
+from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, usual_key
 
 USUAL_NODES: Final = 3
 INCLUDES_MAX: Final = 100
@@ -51,37 +52,13 @@ RULES: Final = Rules(
         RUNS_CODE: r"loadmodule|(notification|client-reconfig)-script",
         "it has no effect without Redis Cluster": r"cluster-.*",
     },
-    matters=r"append.*|save|no-appendfsync.*|aof-load-.*|min-replicas-.*|maxmemory(-policy)?|stop-writes-.*|quorum"
-    r"|replica-(priority|read-only|serve-stale-data)|repl-(timeout|diskless-load)|down-after-.*|failover-timeout",
-    defaults={
-        "appendonly": "no",
-        "appendfsync": "everysec",
-        "aof-load-truncated": "yes",
-        "no-appendfsync-on-rewrite": "no",
-        "save": "3600 1 300 100 60 10000",
-        "stop-writes-on-bgsave-error": "yes",
-        "maxmemory-policy": "noeviction",
-        "min-replicas-to-write": "0",
-        "min-replicas-max-lag": "10",
-        "replica-priority": "100",
-        "replica-read-only": "yes",
-        "replica-serve-stale-data": "yes",
-        "repl-diskless-load": "disabled",
-        "repl-diskless-sync-delay": "5",
-        "repl-timeout": "60",
-        "down-after-milliseconds": "30000",
-        "failover-timeout": "180000",
-    },
+    matters=r"append.*|aof-load-.*|maxmemory|stop-writes-.*|replica-(read-only|serve-stale-data)"
+    r"|repl-(timeout|diskless-load)",
 )
-OF_A_MASTER: Final = (
-    "quorum", "down-after-milliseconds", "failover-timeout", "parallel-syncs", "master-reboot-down-after-period",
-)  # fmt: skip
 OF_THE_SENTINEL: Final = re.compile(r".*announce-.*|resolve-hostnames|myid|current-epoch|deny-scripts-.*|sentinel-\w+")
 """The options behind the word "sentinel" that name no master."""
 KEYWORD: Final = re.compile(r"yes|no|always|everysec|noeviction|(allkeys|volatile)-\w+|disabled|swapdb", re.IGNORECASE)
 REPEATED: Final = ("save", "client-output-buffer-limit")  # further lines add to the first
-NOT_THE_LABS: Final = ("appendonly", "save", "repl-diskless-sync-delay")
-"""Settings of servers for which the system file prefers another value than the vendor's default."""
 
 
 class Line(NamedTuple):
@@ -154,11 +131,6 @@ def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: lis
                 yield from _lines(reading, other, seen, problems)
 
 
-def _name(key: str) -> str:
-    """Return the name of a setting in today's spelling."""
-    return key.lower().replace("slave", "replica").replace("primary-reboot", "master-reboot")
-
-
 def _value(words: Sequence[str]) -> str:
     return " ".join(word.lower() if KEYWORD.fullmatch(word) else word for word in words)
 
@@ -166,7 +138,7 @@ def _value(words: Sequence[str]) -> str:
 def _server(file: TextFile, lines: Sequence[Line]) -> Part:
     entries: dict[str, Entry] = {}
     for (key, *words), line_file, number in lines:
-        name, value = _name(key), _value(words)
+        name, value = usual_key(key), _value(words)
         if name in REPEATED and name in entries and value:
             value = f"{entries[name].value} {value}".strip()
         entries[name] = Entry(key, value, line_file, number)
@@ -177,7 +149,7 @@ def _server(file: TextFile, lines: Sequence[Line]) -> Part:
 
 def _option(line: Line) -> str:
     """Return the option of a line that begins with "sentinel" and has a value."""
-    return _name(line.words[1]) if len(line.words) > 2 and line.words[0].lower() == "sentinel" else ""
+    return usual_key(line.words[1]) if len(line.words) > 2 and line.words[0].lower() == "sentinel" else ""
 
 
 def _sentinel(file: TextFile, lines: Sequence[Line], master: str | None) -> Part:
@@ -216,7 +188,7 @@ def _set_nodes(
     count = told if is_told or len(servers) == 2 else USUAL_NODES
     why = "as the files show" if count == told else "since the files do not tell their number"
     reading.set_nodes(count, f"There are a master and {many(count - 1, 'replica')}, {why}.")
-    quorum = reading.overruled.get("quorum") or sentinels[0].value("quorum")
+    quorum = reading.value("quorum") if reading.is_overruled("quorum") else sentinels[0].value("quorum")
     majority_of = 2 * int(quorum) - 1 if re.fullmatch(r"\d{1,2}", quorum) else 0
     others = known("known-sentinel")
     watchers = max(len(sentinels), others + (len(sentinels) == 1))
@@ -229,22 +201,38 @@ def _set_nodes(
         reading.tables["cluster"]["roles"] = {"sentinel": watchers}
 
 
+def _by_node(servers: Sequence[Part]) -> list[Part]:
+    """Return the servers in the order of the lab's nodes, of which the first is the master. If only replicas have
+    files, the master is like the first of them, apart from the settings that each node has for itself."""
+    ordered = sorted(servers, key=lambda server: "replicaof" in server.entries)
+    if ordered and "replicaof" in ordered[0].entries:
+        ordered.insert(0, without(ordered[0], [setting.name for setting in DECLARED if setting.per_node]))
+    return ordered
+
+
 def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part]) -> None:
     unknown = f"Valkey {reading.version} has no such setting"
     rules = replace(RULES, is_known=_known_by(reading.version), unknown=unknown)
-    parts = [reading.applicable(without(server, ("cluster-enabled",)), rules) for server in servers]
+    parts = [reading.applicable(without(server, ("cluster-enabled",)), rules) for server in _by_node(servers)]
     reading.apply("broker", parts, rules)
     for name in ("appendonly", "appendfsync", "no-appendfsync-on-rewrite", "min-replicas-to-write"):
         reading.belongs(name, parts)
     rules = replace(RULES, is_known=OF_A_MASTER.__contains__, unknown="the lab's Sentinels do not take this setting")
     reading.apply("broker", [reading.applicable(sentinel, rules) for sentinel in sentinels], rules)
-    for name in (*NOT_THE_LABS, *(("down-after-milliseconds", "failover-timeout") if sentinels else ())):
-        reading.put("broker", name, RULES.defaults[name])
+    if not sentinels:  # a single server has no failover, and the vendor's timers would only prolong the events
+        for name in ("down-after-milliseconds", "failover-timeout"):
+            reading.put("broker", name, reading.value(name))
+    reading.keep_vendors_defaults()
+    if not reading.is_overruled("replica-priority") and "," in reading.value("replica-priority"):
+        reading.assumed.append(
+            "Each server has the replica-priority of its file, the master first. Sentinel promotes the replica with "
+            "the lowest priority above 0, even if another has more messages."
+        )
     if not servers:
         reading.assumed.append("No file of a server was found, so the servers have the defaults, with appendonly no.")
     if not any("valkey" in part.file.name.lower() for part in (*servers, *sentinels)):
         reading.assumed.append("The servers are Valkey, which continues Redis 7.2 and reads the same files.")
-    waits = reading.overruled.get("wait") or reading.value("client.wait", "0")
+    waits = reading.value("wait")
     how = "without WAIT (--set wait=1 adds it)" if waits == "0" else f"with WAIT {waits}"
     reading.assumed.append(
         f"The topic is a stream. Producers call XADD {how}; consumers call XACK after they have handled a message."
@@ -261,7 +249,7 @@ def _known_by(version: str) -> Callable[[str], bool]:
     @functools.cache
     def is_known(name: str) -> bool:
         is_name = re.fullmatch(r"[a-z][a-z\d_-]+", name) is not None and name not in OF_A_MASTER
-        return is_name and (not program or name in RULES.defaults or f"{name}\0".encode() in program)
+        return is_name and (not program or name in OF_THE_SERVER or f"{name}\0".encode() in program)
 
     return is_known
 

@@ -39,6 +39,11 @@ def normalized(value: str) -> str:
     return " ".join(_SYNONYMS.get(word, word) for word in re.sub("[\"']", "", value).split())
 
 
+def may_evict(policy: str) -> bool:
+    """Return whether this maxmemory-policy deletes keys without a time to live, and so whole streams."""
+    return policy.lower().startswith("allkeys-")
+
+
 def _majority_of_sentinels(settings: Resolved) -> str:
     """A majority of the Sentinels."""
     roles = settings.context.roles
@@ -98,3 +103,9 @@ DECLARED: Final = Declarations(
     version=version_numbers(SERVER.default_version),
     usual_key=usual_key,
 )
+OF_THE_SERVER: Final = tuple(
+    setting.name
+    for setting in DECLARED
+    if DECLARED.scope_of(setting.name) is Scope.SERVER and not is_of_sentinel(setting.name) and not setting.secret
+)
+"""The declared settings of valkey.conf, without the secrets."""

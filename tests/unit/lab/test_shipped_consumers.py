@@ -5,17 +5,21 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from nats.errors import TimeoutError as NatsTimeoutError
+from nats.js.errors import NoStreamResponseError
 
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
-from lab.systems.files.api import NotStored
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import NotStored, Settings
 from lab.systems.files.system_file import system_file_of
 from lab.systems.nats import system as nats
+from lab.systems.nats.connections import Connector
 from lab.systems.rabbitmq import system as rabbitmq
 from lab.systems.valkey import system as valkey
 
-NO_STREAM = nats.nats.js.errors.NoStreamResponseError
-TIMEOUT = nats.nats.errors.TimeoutError
+NO_STREAM = NoStreamResponseError
+TIMEOUT = NatsTimeoutError
 
 
 def promise(system, client, **tables):
@@ -30,6 +34,8 @@ def promise(system, client, **tables):
         ("valkey", {}, {}, 6),
         ("valkey", {"noack": True, "min-idle-time": 2000}, {"client.noack": "false"}, 3),
         ("nats", {}, {}, 31),
+        ("nats", {"max_deliver": 2}, {}, 31),
+        ("nats", {"max_deliver": 0}, {}, 31),
         ("nats", {"ack_policy": "none", "ack_wait": "2s"}, {"client.ack_policy": "explicit"}, 3),
         (
             "nats",
@@ -98,7 +104,9 @@ def test_nats_repeats_a_message_with_its_id_and_denies_it_only_if_no_attempt_rea
 def test_nats_takes_a_silent_fetch_for_empty_only_if_the_server_confirms_it():
     def receive(fetches, information):
         subscription = Mock(fetch=AsyncMock(side_effect=fetches), consumer_info=AsyncMock(side_effect=[information]))
-        return asyncio.run(nats.Consumer(Mock(), subscription, 10, acknowledges=True).receive(0.01))
+        consumer = nats.Consumer(Connector([Mock()], {}), AsyncMock(return_value=subscription), 10, acknowledges=True)
+        asyncio.run(consumer.use(Mock()))
+        return asyncio.run(consumer.receive(0.01))
 
     assert receive([TIMEOUT], Mock(num_pending=0)) == []
     assert [one.body for one in receive([TIMEOUT, [Mock(data=b"a")]], Mock(num_pending=1))] == [b"a"]
@@ -106,11 +114,30 @@ def test_nats_takes_a_silent_fetch_for_empty_only_if_the_server_confirms_it():
         receive([TIMEOUT], TIMEOUT)
 
 
+def test_a_nats_client_leaves_a_server_in_lame_duck_mode_for_one_that_answers(monkeypatch):
+    def connection(position):
+        stream = Mock(publish=AsyncMock(return_value=Mock(seq=position)))
+        return Mock(jetstream=lambda timeout: stream, close=AsyncMock())
+
+    first = connection(1)
+    connect = AsyncMock(side_effect=[first, ConnectionRefusedError, connection(3)])
+    monkeypatch.setattr("lab.systems.nats.connections.connect", connect)
+
+    async def positions():
+        client = await nats.System().client([Mock(settings=Settings()) for _ in range(3)])
+        before = await client.send("orders", b"a", 1)
+        await connect.await_args.kwargs["lame_duck_mode_cb"]()
+        return before, await client.send("orders", b"b", 1), await client.send("orders", b"c", 1)
+
+    assert asyncio.run(positions()) == (1, 3, 3)
+    first.close.assert_awaited_once()
+
+
 def test_valkey_claims_idle_messages_before_it_reads_new_ones():
     server = Mock()
     server.xautoclaim.side_effect = [[b"0-0", [(b"0-3", {b"body": b"old"})], []], [b"0-0", [], []]]
     server.xreadgroup.return_value = [[b"orders", [(b"0-9", {b"body": b"new"})]]]
-    consumer = valkey.Consumer(server, "orders", "billing", "first", valkey.CONSUMER_SETTINGS)
+    consumer = valkey.Consumer(server, "orders", "billing", "first", Resolved(valkey.System.declared_settings))
     old, new = *consumer.receive(0), *consumer.receive(0)
     assert (old.position, old.body, new.position, new.body) == (3, b"old", 9, b"new")
     server.xreadgroup.assert_called_once_with("billing", "first", {"orders": ">"}, 10, 1, False)

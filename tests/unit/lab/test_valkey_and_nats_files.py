@@ -7,15 +7,24 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from nats.js.errors import NotFoundError
 
 from lab.systems.files.api import NeverComplete, Node, NoSuchTopic, Settings
+from lab.systems.nats import read_back as nats_read_back
+from lab.systems.nats import servers as nats_servers
+from lab.systems.nats import status as nats_status
+from lab.systems.nats import store
 from lab.systems.nats import system as nats
+from lab.systems.nats.options import checked_values, stream_config
+from lab.systems.valkey import read_back as valkey_read_back
+from lab.systems.valkey import servers as valkey_servers
 from lab.systems.valkey import system as valkey
 
 
-def settings_of(module, given=None, *, version="", sentinels=0):
+def settings_of(module, given=None, *, version="", sentinels=0, nodes=3):
     settings = Settings({**module.System.settings, **(given or {})})
-    settings.given, settings.version, settings.roles = frozenset(given or ()), version, {"sentinel": sentinels}
+    settings.given, settings.version = frozenset(given or ()), version
+    settings.roles = {"broker": nodes, "sentinel": sentinels}
     return settings
 
 
@@ -35,7 +44,7 @@ def programs(tmp_path, monkeypatch):
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin" / "valkey-server").write_bytes(b"\0maxmemory\0lazyfree-lazy-expire\0")
     shutil.copy(shutil.which("true"), tmp_path / "nats-server")
-    for module in (valkey, nats):
+    for module in (valkey_servers, nats_servers):
         monkeypatch.setattr(module, "server_folder", lambda system, version: tmp_path)
 
 
@@ -48,6 +57,8 @@ def programs(tmp_path, monkeypatch):
         ({"appendfsync": "always", "no-appendfsync-on-rewrite": "yes"}, 0, 1, False, {"replica": 2}, 25),
         ({"min-replicas-to-write": "2"}, 0, 1, False, {"replica": 3}, 30),
         ({"min-slaves-to-write": "2"}, 0, 1, False, {"replica": 3}, 30),
+        ({"replica-priority": "100,0,50"}, 0, 1, False, {"replica": 2}, 25),
+        ({"replica-priority": "100,0"}, 0, 1, False, {"replica": 3}, 25),
         ({"client.wait": "2", "quorum": "3"}, 3, 3, False, {"replica": 3, "sentinel": 3}, 30),
         ({"sentinel.down-after-milliseconds": "30000"}, 0, 1, False, {"replica": 2}, 53),
     ],
@@ -88,7 +99,7 @@ def test_a_replaced_master_of_valkey_leads_in_its_old_epoch_until_it_is_a_replic
     ],
 )
 def test_the_promise_of_nats_follows_its_version_and_its_stream(version, given, nodes, copies, synced):
-    settings = settings_of(nats, {"sync_interval": "always", **given}, version=version)
+    settings = settings_of(nats, {"sync_interval": "always", **given}, version=version, nodes=nodes)
     promise = nats.System().promise(settings, nodes)
     assert (promise.copies, promise.synced) == (copies, synced)
     assert bool(promise.to_sync) == (version != "2.10.22" or nodes == 1), "no advice that the version ignores"
@@ -104,6 +115,8 @@ def test_the_promise_of_nats_follows_its_version_and_its_stream(version, given, 
         (valkey, "wait", "all", "a whole number"),
         (valkey, "min-replicas-to-write", "3", "3 nodes have 2 replicas"),
         (valkey, "quorum", "4", "only 3 Sentinels"),
+        (valkey, "replica-priority", "1,2,3,4", "more values than servers"),
+        (valkey, "replica-priority", "1,,3", "a whole number"),
         (valkey, "topic.maxlen", "5", "a stream has no settings"),
         (valkey, "client.socket_timout", "5", "no such argument"),
         (nats, "jetstream.store_dir", "elsewhere", "cannot run NATS"),
@@ -146,7 +159,7 @@ def test_the_settings_of_nats_go_into_their_blocks(programs, tmp_path):
     top, jetstream, cluster = (tmp_path / "nats.conf").read_text().split("{")
     assert {"max_payload: 2MB", 'write_deadline: "5m"'} <= set(top.splitlines())
     assert ('sync_interval: "always"' in jetstream, "pool_size: 2" in cluster) == (True, True)
-    assert nats.stream_settings(settings, 3)["max_age"] == 3600 * 10**9
+    assert stream_config(checked_values(settings))["max_age"] == 3600 * 10**9
 
 
 @pytest.mark.parametrize(
@@ -165,7 +178,7 @@ def test_the_settings_of_nats_go_into_their_blocks(programs, tmp_path):
     ],
 )
 def test_a_value_in_other_units_is_the_same_setting(module, given, reported, is_same):
-    assert module.means(given, reported) is is_same
+    assert {valkey: valkey_read_back, nats: nats_read_back}[module].means(given, reported) is is_same
 
 
 def valkey_client(entries, added=None, keyspace=(), kind=b"none"):
@@ -214,7 +227,7 @@ def nats_client(numbers, *ends):
 
     async def get_msg(topic, seq):
         if seq not in numbers:
-            raise nats.nats.js.errors.NotFoundError(err_code=10037)
+            raise NotFoundError(err_code=10037)
         return SimpleNamespace(seq=seq, data=b"%d" % seq, subject="orders.new", headers={"Nats-Msg-Id": f"id-{seq}"})
 
     stream = SimpleNamespace(stream_info=stream_info, get_msg=get_msg)
@@ -237,7 +250,7 @@ def test_nats_skips_a_gap_only_below_an_end_that_is_confirmed():
 def stored(number, body=b"", headers=b""):
     """Return one record of a stream's file."""
     rest = b"lab" + (len(headers).to_bytes(4, "little") + headers if headers else b"") + body + b"checksum"
-    return nats.RECORD_HEAD.pack(22 + len(rest) | (nats.HAS_HEADERS if headers else 0), number, 7, 3) + rest
+    return store.RECORD_HEAD.pack(22 + len(rest) | (store.HAS_HEADERS if headers else 0), number, 7, 3) + rest
 
 
 def test_a_replica_of_nats_is_what_its_files_hold_with_their_gaps(tmp_path, monkeypatch):
@@ -245,10 +258,12 @@ def test_a_replica_of_nats_is_what_its_files_hold_with_their_gaps(tmp_path, monk
     (folder := node.store / "jetstream/$G/streams/lab/msgs").mkdir(parents=True)
     (node.store / "jetstream/$SYS").mkdir()
     (folder / "9.blk").write_bytes(stored(1, b"expired") + stored(2, b"b", b"NATS/1.0") + stored(3, b"torn")[:-1])
-    later = [stored(5, b"deleted"), stored(6, b"f"), stored(5 | nats.TOMBSTONE), stored(7 | nats.ERASED, b"?")]
+    later = [stored(5, b"deleted"), stored(6, b"f"), stored(5 | store.TOMBSTONE), stored(7 | store.ERASED, b"?")]
     (folder / "10.blk").write_bytes(b"".join(later) + bytes(512) + stored(8, b"after a hole"))
     stream = {"name": "lab", "state": {"first_seq": 2, "last_seq": 8}}
-    monkeypatch.setattr(nats, "monitoring", lambda node, path: {"account_details": [{"stream_detail": [stream]}]})
+    monkeypatch.setattr(
+        nats_status, "monitoring", lambda node, path: {"account_details": [{"stream_detail": [stream]}]}
+    )
     assert nats.System().replica(node, "lab") == [(2, b"b"), (6, b"f")]
     with pytest.raises(LookupError):
         nats.System().replica(node, "other")
@@ -269,7 +284,7 @@ def test_a_nats_node_has_given_up_from_a_failed_write_until_its_next_start(tmp_p
     stream = {"name": "orders", "state": {"last_seq": 7}, "config": {"num_replicas": 3}}
     stream["cluster"] = {"leader": "broker-a-0", "replicas": replicas}
     report = {"account_details": [{"stream_detail": [stream]}], "meta_cluster": {"leader": "broker-a-0"}}
-    monkeypatch.setattr(nats, "monitoring", lambda node, path: report)
+    monkeypatch.setattr(nats_status, "monitoring", lambda node, path: report)
     node, log = node_of(tmp_path, settings_of(nats)), "Starting nats-server\nCritical write error: EIO\n"
     (tmp_path / "stderr").write_text(log)
     assert nats.System().status(node, "orders").gave_up
@@ -280,3 +295,20 @@ def test_a_nats_node_has_given_up_from_a_failed_write_until_its_next_start(tmp_p
     assert nats.System().status(node, "orders").leader is None, "it has not joined its Raft group yet"
     with pytest.raises(NoSuchTopic):
         nats.System().status(node, "bills")
+
+
+@pytest.mark.parametrize(
+    ("version", "next_version", "is_supported"),
+    [
+        ("2.12.1", "2.10.22", False),
+        ("2.15.3", "2.11.8", False),
+        ("2.12.1", "2.11.9", True),
+        ("2.12-alpine", "2.11-alpine", True),
+        ("2.12", "latest", True),
+        ("2.11.9", "2.10.22", True),
+        ("2.10.22", "2.9.21", False),
+        ("2.10.22", "2.12.1", True),
+    ],
+)
+def test_nats_supports_a_rollback_only_to_a_release_that_knows_the_newer_data(version, next_version, is_supported):
+    assert bool(nats.System().why_unsupported(version, next_version)) is not is_supported

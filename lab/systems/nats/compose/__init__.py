@@ -15,12 +15,13 @@ from lab.systems.compose.drivers.probing import PROBE_S, command_of, proxies, re
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.nats.compose.client_port import greeting, login_arguments, request
 from lab.systems.nats.compose.configuration import configuration, jetstream_block, logins, option, sync_interval
+from lab.systems.nats.settings import DECLARED, JETSTREAM_SETTINGS, REPLICAS_MAX
+from lab.systems.nats.units import duration_text
 
 PROGRAM: Final = r"nats-server|gnatsd"
 SYNC: Final = "sync_interval"
-REPLICAS_MAX: Final = 5
 NOT_ENABLED_FOR_ACCOUNT: Final = 10039
-STREAM_SETTINGS: Final = {"storage": "file", "persist_mode": "default"}
+STREAM_SETTINGS: Final = {name: DECLARED[f"topic.{name}"].default for name in ("storage", "persist_mode")}
 """Beside the number of replicas, the lab's stream takes these from a stream of the user. Here are their defaults."""
 
 
@@ -81,9 +82,9 @@ class NatsDriver(Driver):
         """See `Driver`. The server has neither an option nor a variable for most settings, so they need a file."""
         if key.startswith(("topic.", "client.")):
             return ""
-        name = key.removeprefix("jetstream.")
+        name = DECLARED.name_of(key).removeprefix("jetstream.")
         lacking = [one for one, member in survey.members.items() if member.facts.get(name) != value] or survey.members
-        is_jetstream, line = name == SYNC or name != key, f"{name}: {value}"
+        is_jetstream, line = name in JETSTREAM_SETTINGS or key.startswith("jetstream."), f"{name}: {value}"
         whole = f"jetstream {{ {line} }}" if is_jetstream else line
         files: dict[str, list[str]] = {}  # by what is to be done in them
         without_file = []
@@ -131,7 +132,7 @@ def _member(running: RunningService, port: int, info: Mapping[str, Any]) -> Memb
             reported = report.get("jetstream", {}).get("config", {})
             facts["http_port"] = str(other)
             if SYNC in reported:
-                facts[SYNC] = "always" if reported.get("sync_always") else _duration(reported[SYNC] / 1e9)
+                facts[SYNC] = "always" if reported.get("sync_always") else duration_text(reported[SYNC])
             break
     return Member("broker", port, b"PING\r\n", facts)
 
@@ -139,16 +140,13 @@ def _member(running: RunningService, port: int, info: Mapping[str, Any]) -> Memb
 def _why_unreadable(service: Service, argv: Sequence[str], table: Mapping[str, Any]) -> str:
     """Return why the lab cannot read a replica from the files of this server; "" if it can."""
     block = jetstream_block(table)
-    if block.keys() & {"key", "ek", "encryption_key", "tpm"} or "JS_KEY" in service.environment:
+    names = {DECLARED.name_of(f"jetstream.{key}") for key in block}
+    if names & {"jetstream.key", "jetstream.tpm"} or "JS_KEY" in service.environment:
         return "the lab cannot read a replica from encrypted files"
     store = PurePosixPath(option(argv, "sd", "store_dir") or block.get("store_dir") or "/tmp/nats")
     if any(volume.kind == "tmpfs" and store.is_relative_to(volume.target) for volume in service.volumes):
         return f"{service.name} keeps its streams in a tmpfs"
     return ""
-
-
-def _duration(seconds: float) -> str:
-    return f"{seconds / 60:g}m" if seconds % 60 == 0 else f"{seconds:g}s"
 
 
 def _varz(address: str, port: int) -> dict[str, Any]:

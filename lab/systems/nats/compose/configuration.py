@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from lab.systems.compose.drivers.definitions import Login, given_logins, mounted_texts
 from lab.systems.compose.services import Service
+from lab.systems.nats.settings import DECLARED
 
 SHARED_TOKENS: Final = r"""(?:#|//)[^\n]*|"(?:\\.|[^"\\])*"|'[^']*'|[{}\[\]]"""  # comments, strings and brackets
 KEY: Final = re.compile(SHARED_TOKENS + r"""|[^\s{}\[\],;:="']+""")
@@ -131,8 +132,8 @@ def jetstream_block(table: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def sync_interval(table: Mapping[str, Any]) -> str:
     """Return how often a server with this configuration syncs its files."""
-    block = jetstream_block(table)
-    return str(block.get("sync_interval") or block.get("sync") or "2m").lower()
+    given = {DECLARED.name_of(f"jetstream.{key}"): value for key, value in jetstream_block(table).items()}
+    return str(given.get("sync_interval") or DECLARED["sync_interval"].default).lower()
 
 
 def logins(service: Service) -> list[Login]:

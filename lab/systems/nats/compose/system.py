@@ -1,6 +1,5 @@
 """NATS JetStream in a user's containers: the shipped system, with their ports, server names and passwords."""
 
-import copy
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -12,6 +11,7 @@ from lab.systems.files.api import POSITION_LIMIT, Node, NoSuchTopic, Promise, Se
 from lab.systems.nats import system as shipped
 from lab.systems.nats.compose.client_port import greeting, login_arguments, request
 from lab.systems.nats.compose.configuration import logins
+from lab.systems.nats.status import has_write_error
 
 STREAM_NOT_FOUND: Final = 10059
 HEARD_NS: Final = 3 * 10**9
@@ -22,10 +22,10 @@ class NatsInContainers(shipped.System):
     """The system that `NatsDriver.system` returns."""
 
     message_files = "**/jetstream/*/streams/**/*.blk"
+    hands_over_at_exit = False  # a container gets the stop signal that its service names
 
     def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
         self.settings = dict(survey.settings)
-        self._version = survey.product.partition(" ")[2]
         self._server_names = {name: member.facts.get("server_name", name) for name, member in survey.members.items()}
         self._services = {server: name for name, server in self._server_names.items()}
         self._is_monitored = all("http_port" in member.facts for member in survey.members.values())
@@ -41,9 +41,7 @@ class NatsInContainers(shipped.System):
         }
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
-        """Return the shipped promise for the oldest version among the servers."""
-        settings = copy.copy(settings)
-        settings.version = self._version
+        """Return the shipped promise, and why the files of these servers cannot be read."""
         promise = super().promise(settings, node_count)
         return replace(promise, why_no_replica=promise.why_no_replica or self._why_unreadable)
 
@@ -60,7 +58,7 @@ class NatsInContainers(shipped.System):
     def _status_by_leader(self, node: Node, topic: str) -> Status:
         """Return what the stream's leader says when it is asked through this node, with the names of servers."""
         info = request(node.address, node.access["port"], node.access["login"], f"STREAM.INFO.{topic}", 1)
-        if shipped.has_write_error(node):
+        if has_write_error(node):
             return Status(None, gave_up=True)
         if info is not None and info.get("error", {}).get("err_code") == STREAM_NOT_FOUND:
             raise NoSuchTopic(topic)

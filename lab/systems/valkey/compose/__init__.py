@@ -4,14 +4,13 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from lab.settings.declared import Scope
 from lab.systems.compose.drivers.definitions import all_of, listed, sentence, shown_path
 from lab.systems.compose.drivers.interface import Driver, Survey
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.valkey.compose.passwords import logins
-
-CLIENT_SETTINGS: Final = ("wait", "noack", "count", "min-idle-time")
-SENTINEL_SETTINGS: Final = ("quorum", "down-after-milliseconds", "failover-timeout")
+from lab.systems.valkey.settings import DECLARED, is_of_sentinel
 
 
 class ValkeyDriver(Driver):
@@ -40,14 +39,14 @@ class ValkeyDriver(Driver):
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
         """See `Driver`. An option overrules the configuration file, so a line in the file helps only without one."""
-        if key in CLIENT_SETTINGS or key.startswith(("client.", "topic.")):
+        if DECLARED.scope_of(key) is not Scope.SERVER:
             return ""
-        if (name := key.removeprefix("sentinel.")) in SENTINEL_SETTINGS or name != key:
-            return f"Set {name} to {value} in the configuration of the Sentinels."
+        if is_of_sentinel(name := DECLARED.name_of(key)):
+            return f"Set {name.removeprefix('sentinel.')} to {value} in the configuration of the Sentinels."
         servers = {one: member.facts for one, member in survey.members.items() if member.role == "broker"}
         files: list[str] = []
         groups: dict[str, list[Service]] = {}
-        for one in [one for one, facts in servers.items() if facts.get(key) != value] or servers:
+        for one in [one for one, facts in servers.items() if facts.get(name) != value] or servers:
             service, path = services[one], servers[one].get("configuration")
             flags = "VALKEY_EXTRA_FLAGS" if "valkey" in survey.product.lower() else "REDIS_EXTRA_FLAGS"
             if re.search(rf"--{re.escape(key)}\b", " ".join(service.argv)):

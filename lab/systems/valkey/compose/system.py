@@ -7,6 +7,8 @@ from typing import Any, Final
 
 import redis
 
+from lab.settings.assignments import assignments_in
+from lab.settings.resolved import Resolved
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
 from lab.systems.files.api import REPLICA, Node, Promise, Settings, Status
@@ -14,10 +16,14 @@ from lab.systems.programs import ProgramGuide
 from lab.systems.valkey import programs
 from lab.systems.valkey import system as shipped
 from lab.systems.valkey.compose.passwords import login_arguments, logins
+from lab.systems.valkey.connections import connect, evicted_keys, is_failing_over, server_of, stream_info
+from lab.systems.valkey.promise import failover_s, stall_s
+from lab.systems.valkey.settings import DECLARED
 
 SENTINEL_S: Final = 0.4  # for one Sentinel's answer
 SENTINELS_S: Final = 1.3  # for those of all, within the time that status() has
 RECONNECT_S: Final = 10.0  # without Sentinels: until replicas follow their master again
+RESYNCHRONIZE_S: Final = 25.0  # without Sentinels: until they also confirm writes again
 ADD_NEXT: Final = "return redis.call('XADD', KEYS[1], '0-' .. (redis.call('XLEN', KEYS[1]) + 1), 'body', ARGV[1])"
 
 
@@ -28,7 +34,7 @@ class ValkeyInContainers(shipped.System):
 
     def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
         self.name, _, self._version = survey.product.partition(" ")
-        self.settings = {"wait": "0", **survey.settings}
+        self.settings = dict(survey.settings)
         self._services = services
         self.access_by_node: dict[str, dict[str, Any]] = {}
         self._sentinels: dict[str, tuple[int, dict[str, str], str]] = {}  # port, login, and its name for the master
@@ -43,20 +49,20 @@ class ValkeyInContainers(shipped.System):
         if not self._sentinels:
             self.step_down = None  # type: ignore[assignment]
         self._epochs: dict[str, int] = {}  # the last in which a Sentinel has named each server as the master
-        self.election_s = shipped.failover_s(self.settings) if self._sentinels else None  # type: ignore[assignment]
+        timers = Resolved(DECLARED, assignments_in({"broker": survey.settings}))
+        self.election_s = failover_s(timers) if self._sentinels else None  # type: ignore[assignment]
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         """Return the shipped promise. Without Sentinels any node may be the master, and none replaces it."""
-        if "maxlen" in shipped.tables(settings)[2]:
+        values = settings.resolved(DECLARED)
+        if values.get("maxlen"):
             raise ValueError("maxlen: with a compose file the lab numbers the messages by the length of their stream")
+        promise = super().promise(settings, node_count)
         if self._sentinels:
-            return super().promise(settings, node_count)
-        timers = {key: shipped.System.settings[key] for key in ("down-after-milliseconds", "failover-timeout")}
-        completed = Settings(timers | settings)
-        vars(completed).update(vars(settings))
-        promise = super().promise(completed, node_count)
-        waits = promise.copies > 1 or settings["min-replicas-to-write"] != "0"
-        return replace(promise, needs={REPLICA: node_count}, stall_s=promise.stall_s if waits else RECONNECT_S)
+            return promise
+        waits = promise.copies > 1 or not values.has("min-replicas-to-write", "0")
+        longest_s = stall_s(values, RESYNCHRONIZE_S) if waits else RECONNECT_S
+        return replace(promise, needs={REPLICA: node_count}, stall_s=longest_s, election_s=None)
 
     def create(self, node: Node, topic: str) -> None:
         """A stream begins with its first message; but no failover works before the Sentinels know all nodes."""
@@ -67,9 +73,9 @@ class ValkeyInContainers(shipped.System):
 
     def status(self, node: Node, topic: str) -> Status:
         """Return the master that a server follows, unless the Sentinels that it reaches name another."""
-        with shipped.server_of(node) as server:
-            replication, stream = server.info("replication"), shipped.stream_info(server, topic)
-            evictions = shipped.evicted_keys(server)
+        with server_of(node) as server:
+            replication, stream = server.info("replication"), stream_info(server, topic)
+            evictions = evicted_keys(server)
         leader: str | None = node.name
         if replication["role"] != "master":
             followed = self._server_at(node, replication["master_host"], replication["master_port"])
@@ -79,7 +85,7 @@ class ValkeyInContainers(shipped.System):
         if views := list(self._views(node)):
             newest = max(views, key=lambda view: int(view["config-epoch"]))
             named = self._server_at(node, newest["ip"], newest["port"])
-            if named is not None and not shipped.is_failing_over(newest):
+            if named is not None and not is_failing_over(newest):
                 self._epochs[named] = int(newest["config-epoch"])
             leader = leader if leader == named else None
         epoch = self._epochs.get(leader or "", 0)
@@ -110,7 +116,7 @@ class ValkeyInContainers(shipped.System):
         for master in filter(None, masters):
             access = self.access_by_node[master]
             try:
-                return kind(node.peers[master], shipped.tables(node.settings)[2], access["port"], **access["login"])
+                return kind(node.peers[master], node.settings.resolved(DECLARED), access["port"], **access["login"])
             except (redis.RedisError, RuntimeError) as error:
                 failure = error
         raise failure
@@ -119,13 +125,13 @@ class ValkeyInContainers(shipped.System):
         """Return a client of a Sentinel, if possible of another service than this node, and its name for the master."""
         sentinel = min(self._sentinels, key=lambda name: name == node.name)
         port, login, master_name = self._sentinels[sentinel]
-        return shipped.connect((node.roles.get("sentinel") or node.peers)[sentinel], port, **login), master_name
+        return connect((node.roles.get("sentinel") or node.peers)[sentinel], port, **login), master_name
 
     def _view(self, node: Node, sentinel: str) -> Any:
         port, login, master_name = self._sentinels[sentinel]
         address = (node.roles.get("sentinel") or node.peers)[sentinel]
         timeouts = {"socket_timeout": SENTINEL_S, "socket_connect_timeout": SENTINEL_S}
-        with shipped.connect(address, port, **timeouts, **login) as link:
+        with connect(address, port, **timeouts, **login) as link:
             return link.sentinel_master(master_name)
 
     def _views(self, node: Node) -> Iterator[Any]:

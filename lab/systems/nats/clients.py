@@ -1,0 +1,166 @@
+"""The lab's producers, readers and consumers of a stream."""
+
+import asyncio
+import contextlib
+import hashlib
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final
+
+import nats
+import nats.js.errors
+from nats.aio.client import Client as Connection
+
+from lab.systems.files.api import (
+    Delivery,
+    NeverComplete,
+    Node,
+    NotStored,
+    Stored,
+)
+from lab.systems.nats.connections import Connector, request
+from lab.systems.nats.options import client_options, connect_arguments
+from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
+
+BATCH: Final = 256
+
+
+class Client:
+    """See `lab.systems.files.api.Client`."""
+
+    def __init__(
+        self, connection: Connection, retries: int = 0, message_ids: bool = False, connector: Connector | None = None
+    ) -> None:
+        self.connection, self.retries, self.message_ids = connection, retries, message_ids
+        self.jetstream = connection.jetstream(timeout=5)
+        self._connector = connector
+
+    async def _leave_lame_duck(self) -> None:
+        if self._connector and (other := await self._connector.replacement(self.connection)):
+            self.connection, self.jetstream = other, other.jetstream(timeout=5)
+
+    async def send(self, topic: str, body: bytes, timeout_s: float) -> int:
+        await self._leave_lame_duck()
+        headers = {"Nats-Msg-Id": hashlib.sha256(body).hexdigest()} if self.message_ids else None
+        attempt_s, failure = timeout_s / (self.retries + 1), None
+        for retries_left in range(self.retries, -1, -1):
+            try:
+                return (await self.jetstream.publish(topic, body, timeout=attempt_s, headers=headers)).seq
+            except TimeoutError as error:
+                failure = error
+            except nats.js.errors.NoStreamResponseError:
+                await asyncio.sleep(attempt_s if retries_left else 0)
+        raise failure or NotStored("no server listens for the stream")  # an attempt that timed out may be stored
+
+    async def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, int]:
+        """The keys become headers. None is Nats-Msg-Id, since the stream would drop a second message with that key."""
+        await self._leave_lame_duck()
+        headers = {f"Key-{number}": key for number, key in enumerate(keys, 1)}
+        try:
+            return 0, (await self.jetstream.publish(topic, body, timeout=timeout_s, headers=headers or None)).seq
+        except nats.js.errors.NoStreamResponseError:
+            raise NotStored("no server listens for the stream") from None
+
+    async def ends(self, topic: str) -> tuple[int, int]:
+        await self._leave_lame_duck()
+        state = (await self.jetstream.stream_info(topic)).state
+        return max(1, state.first_seq), state.last_seq + 1
+
+    async def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
+        _, end = await self.ends(topic)
+        for first in range(position, end, limit):
+            if messages := await self.messages(topic, range(first, min(first + limit, end))):
+                return [(message.seq, message.data or b"") for message in messages]
+        return []
+
+    async def stored(self, topic: str) -> list[Stored]:
+        """Return the messages of all subjects of a stream. The keys are the subject and the values of the headers."""
+        _, end = await self.ends(topic)
+        stored = []
+        for first in range(1, end, BATCH):
+            for message in await self.messages(topic, range(first, min(first + BATCH, end))):
+                keys = [message.subject, *(message.headers or {}).values()]
+                stored.append(Stored(message.data or b"", keys, position=message.seq))
+            if len(stored) < min(first + BATCH, end) - 1:
+                raise NeverComplete("a consumer, a limit, a client or a repair has removed messages from the stream")
+        return stored
+
+    async def messages(self, topic: str, numbers: range) -> list[Any]:
+        """Return the messages with these numbers. A gap counts only if it is still there after a leader has confirmed
+        the end, since a new leader may not have applied its whole log yet."""
+        messages = await asyncio.gather(*(self.message(topic, number) for number in numbers))
+        if None in messages:
+            if (await self.ends(topic))[1] < numbers.stop:
+                raise LookupError(f"the end of {topic} has moved back")
+            messages = await asyncio.gather(*(self.message(topic, number) for number in numbers))
+        return [message for message in messages if message is not None]
+
+    async def message(self, topic: str, number: int) -> Any:
+        """Ask the stream's leader for one message; None if it answers that there is none."""
+        try:
+            return await self.jetstream.get_msg(topic, seq=number)
+        except nats.js.errors.NotFoundError as error:
+            if error.err_code != 10037:  # "no message found"; the stream itself may be missing, too
+                raise
+            return None
+
+    async def close(self) -> None:
+        await self.connection.close()
+
+
+class Consumer:
+    """See `lab.systems.files.api.Consumer`. ``subscribe`` binds a connection to the durable consumer."""
+
+    def __init__(
+        self, connector: Connector, subscribe: Callable[[Connection], Awaitable[Any]], batch: int, *, acknowledges: bool
+    ) -> None:
+        self._connector, self._subscribe = connector, subscribe
+        self.batch, self.acknowledges = batch, acknowledges
+
+    async def use(self, connection: Connection) -> None:
+        """Fetch through this connection from now on."""
+        self.connection = connection
+        self.subscription = await self._subscribe(connection)
+
+    async def receive(self, timeout_s: float) -> list[Delivery]:
+        """A fetch also times out if no server answers, so the consumer's leader must confirm that nothing waits."""
+        if other := await self._connector.replacement(self.connection):
+            await self.use(other)
+        while True:
+            with contextlib.suppress(TimeoutError):
+                if messages := await self.subscription.fetch(self.batch, timeout_s):
+                    return [Delivery(one.data, position=one.metadata.sequence.stream, receipt=one) for one in messages]
+            if not (await self.subscription.consumer_info()).num_pending:
+                return []
+
+    async def acknowledge(self, delivery: Delivery) -> None:
+        if self.acknowledges:
+            await delivery.receipt.ack_sync(timeout=2)
+
+    async def close(self) -> None:
+        await self.connection.close()
+
+
+async def open_client(nodes: Sequence[Node]) -> Client:
+    """Return a client that is connected to the first of these nodes."""
+    values = nodes[0].settings.resolved(DECLARED)
+    options = client_options(values)
+    connector = Connector(nodes, connect_arguments(values))
+    return Client(await connector.open(), options["retries"], options["message_ids"], connector)
+
+
+async def join_group(nodes: Sequence[Node], topic: str, group: str) -> Consumer:
+    """Join a group, which is one durable consumer. The request to create it changes nothing if it exists."""
+    values = nodes[0].settings.resolved(DECLARED)
+    options = client_options(values)
+    config = {name: options[name] for name in CONSUMER_FIELDS} | {"durable_name": group}
+    await request(
+        nodes[0], f"CONSUMER.DURABLE.CREATE.{topic}.{group}", {"stream_name": topic, "config": config}, timeout_s=3
+    )
+
+    async def subscribe(connection: Connection) -> Any:
+        return await connection.jetstream(timeout=2).pull_subscribe_bind(group, topic)
+
+    connector = Connector(nodes, connect_arguments(values))
+    consumer = Consumer(connector, subscribe, options["batch"], acknowledges=options["ack_policy"] != "none")
+    await consumer.use(await connector.open())
+    return consumer

@@ -1,0 +1,71 @@
+"""What an acknowledgement of JetStream promises with the settings in force."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from lab.settings.declared import Scope
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import (
+    Limit,
+    Promise,
+)
+from lab.systems.nats.options import client_options
+from lab.systems.nats.settings import REPLICAS_MAX
+from lab.systems.nats.store import overhead_bytes, why_unreadable
+from lab.systems.nats.units import SECOND, api_value
+
+ON_DISK: Final = {"topic.storage": "file", "topic.persist_mode": "default"}
+OF_A_WORK_QUEUE: Final = {"client.ack_policy": "explicit", "client.deliver_policy": "all"}
+
+
+def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
+    """Return the promise of a stream on so many servers. Raises ValueError for settings that cannot work together."""
+    replicas, most = api_value(values["topic.num_replicas"]), min(node_count, REPLICAS_MAX)
+    if replicas not in range(1, most + 1):
+        raise ValueError(f"topic.num_replicas={replicas}: a stream has 1 to {most} replicas here")
+    client = client_options(values)
+    if values.has("topic.retention", "workqueue") and values.lacking(OF_A_WORK_QUEUE):
+        raise ValueError("a work queue needs client.ack_policy=explicit and client.deliver_policy=all")
+    # Up to 2.10.22 the Raft log is not synced, whatever sync_interval says.
+    can_sync = values.version > (2, 10, 22) or (replicas == 1 and values.version >= (2, 10))
+    to_disk, sync_key = values.lacking(ON_DISK), values.key_to_change("sync_interval")
+    to_acknowledge_late = values.lacking({"client.ack_policy": "explicit"})
+    if client["max_deliver"] == 1:  # a consumer that dies uses up one delivery of each message that it holds
+        to_acknowledge_late["client.max_deliver"] = "-1"
+    return Promise(
+        replicas=replicas,
+        copies=replicas // 2 + 1,
+        synced=can_sync and values.has("sync_interval", "always") and not to_disk,
+        written=not to_disk,
+        to_sync={sync_key: "always", **to_disk} if can_sync else {},
+        vendor_advice={sync_key: "NATS' manual calls this the safest and the slowest setting."},
+        to_copy={"topic.num_replicas": "3"} if replicas < 3 <= node_count else {},
+        needs={"broker": node_count // 2 + 1} if replicas < node_count else {},  # for the metadata's Raft group
+        reads_committed=True,  # the leader answers, from what a majority has
+        redelivery_s=client["ack_wait"] / SECOND + 1,
+        to_acknowledge_late=to_acknowledge_late,
+        to_keep_progress=values.lacking({"client.deliver_policy": "all"}),
+        consuming_removes=not values.has("topic.retention", "limits"),
+        resends=client["retries"] > 0 and not client["message_ids"],
+        why_no_replica=why_unreadable(values),
+        limits=[*_limits(values, overhead_bytes(topic, has_message_id=client["message_ids"]))],
+    )
+
+
+def _limits(values: Resolved, overhead: int) -> Iterator[Limit]:
+    """Yield the limits by which the stream removes old messages. With discard=new, a full stream refuses new ones."""
+    discards_old = not values.has("topic.discard", "new")
+    removes_by_count = {
+        "max_msgs": discards_old,
+        "max_msgs_per_subject": not values.has("topic.discard_new_per_subject", "true"),
+    }
+    for name, text in values.table(Scope.TOPIC).items():
+        amount, setting = api_value(text), f"topic.{name}={text}"
+        if type(amount) is not int or amount <= 0:
+            continue
+        if name == "max_age":
+            yield Limit(setting, age_s=amount / SECOND)
+        elif name == "max_bytes" and discards_old:
+            yield Limit(setting, size=amount, overhead=overhead)
+        elif removes_by_count.get(name):
+            yield Limit(setting, messages=amount)

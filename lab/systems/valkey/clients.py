@@ -1,0 +1,124 @@
+"""The lab's producers, readers and consumers of a stream."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import redis
+
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import (
+    Delivery,
+    NeverComplete,
+    NotStored,
+    Stored,
+)
+from lab.systems.valkey.connections import PORT, connect, evicted_keys, stream_info
+from lab.systems.valkey.options import connect_arguments, number
+
+
+class Client:
+    """See `lab.systems.files.api.Client`. The constructor raises RuntimeError unless the server is a master."""
+
+    def __init__(self, master: str, values: Resolved, port: int = PORT, **login: str) -> None:
+        self.replicas = number(values, "wait")
+        self.trimming = {"maxlen": number(values, "maxlen"), "approximate": False} if values.get("maxlen") else {}
+        self.server = connect(master, port, **(login | connect_arguments(values)))
+        if self.server.role()[0] != b"master":
+            self.server.close()
+            raise RuntimeError(f"{master} is not a master")
+
+    def send(self, topic: str, body: bytes, timeout_s: float) -> int:
+        commands = self.server.pipeline(transaction=False)  # WAIT counts what was written on its own connection
+        self.add(commands, topic, body)
+        return position_of(self.confirmed_id(commands, timeout_s))
+
+    def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, None]:
+        """The keys become further fields, and the server chooses the id."""
+        fields = {"body": body} | {f"key-{index}": key for index, key in enumerate(keys, 1)}
+        self.confirmed_id(self.server.pipeline(transaction=False).xadd(topic, fields, **self.trimming), timeout_s)
+        return 0, None
+
+    def confirmed_id(self, commands: Any, timeout_s: float) -> Any:
+        """Execute an XADD, and return the entry's id when enough replicas have it."""
+        if self.replicas:
+            commands.wait(self.replicas, int(timeout_s * 1000))
+        name, *confirmed = commands.execute(raise_on_error=False)
+        if isinstance(name, redis.ReadOnlyError) or "NOREPLICAS" in str(name):
+            raise NotStored(str(name))
+        if isinstance(name, Exception):
+            raise name
+        if confirmed and not (isinstance(confirmed[0], int) and confirmed[0] >= self.replicas):
+            raise TimeoutError(f"WAIT {self.replicas} was answered with {confirmed[0]}")
+        return name
+
+    def add(self, commands: Any, topic: str, body: bytes) -> None:
+        commands.xadd(topic, {"body": body}, id="0-*", **self.trimming)  # such ids number the messages from 1 on
+
+    def ends(self, topic: str) -> tuple[int, int]:
+        last = self.server.xrevrange(topic, count=1)
+        return 1, position_of(last[0][0]) + 1 if last else 1
+
+    def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
+        return messages(self.server.xrange(topic, min=f"0-{position}", count=limit))
+
+    def stored(self, topic: str) -> Iterator[Stored]:
+        """Yield the entries of a stream with any ids and fields. The keys are the id and the values; the body is the
+        only field, the field "body", or else a line NAME=VALUE for each field."""
+        start, count = b"-", 0
+        if (kind := self.server.type(topic)) != b"stream" and (databases := self.server.info("keyspace")):
+            other = f"{topic} is a {kind.decode()}" if kind != b"none" else f"db0 has no stream {topic}"
+            names = [name.decode(errors="replace") for name in self.server.scan_iter(count=10_000, _type="stream")]
+            streams = f"; db0 has the streams {', '.join(sorted(names)[:5])}" if names else ""
+            raise NeverComplete(
+                f"the lab reads only streams, {other}, and there are other keys in {', '.join(databases)}{streams}"
+            )
+        while entries := self.server.xrange(topic, min=start, count=1000):
+            for name, fields in entries:
+                lines = b"\n".join(b"=".join(field) for field in fields.items())
+                body = next(iter(fields.values())) if len(fields) == 1 else fields.get(b"body", lines)
+                count += 1
+                yield Stored(body, [key.decode(errors="replace") for key in (name, *fields.values())], position=count)
+            start = b"(" + entries[-1][0]
+        stream = stream_info(self.server, topic)
+        if removed := stream["entries-added"] - stream["length"]:
+            raise NeverComplete(f"a client has trimmed or deleted {removed} entries of {topic}")
+        if evicted := evicted_keys(self.server):
+            raise NeverComplete(f"the server has evicted {evicted} key(s) by its maxmemory-policy, perhaps {topic}")
+
+    def close(self) -> None:
+        self.server.close()
+
+
+class Consumer:
+    """A member of a group. The server never delivers a message again by itself, so members claim the idle ones."""
+
+    def __init__(self, server: Any, topic: str, group: str, name: str, values: Resolved) -> None:
+        self.server, self.topic, self.group, self.name = server, topic, group, name
+        self.count, self.idle_ms = number(values, "count"), number(values, "min-idle-time")
+        self.noack = values.has("noack", "true")
+
+    def receive(self, timeout_s: float) -> list[Delivery]:
+        entries = self.server.xautoclaim(self.topic, self.group, self.name, self.idle_ms, count=self.count)[1]
+        if not entries:
+            block_ms = max(1, min(int(timeout_s * 1000), 500))  # 0 would mean for ever, and the socket has a timeout
+            streams = self.server.xreadgroup(self.group, self.name, {self.topic: ">"}, self.count, block_ms, self.noack)
+            entries = streams[0][1] if streams else []
+        return [Delivery(body, position=position) for position, body in messages(entries)]
+
+    def acknowledge(self, delivery: Delivery) -> None:
+        if not self.noack:
+            self.server.xack(self.topic, self.group, f"0-{delivery.position}")
+
+    def close(self) -> None:
+        """Only disconnect: XGROUP DELCONSUMER would drop the messages that this member has not acknowledged."""
+        self.server.close()
+
+
+def messages(entries: Any) -> list[tuple[int, bytes]]:
+    """Return the position and the body of each entry that the lab has added."""
+    return [(position_of(name), fields[b"body"]) for name, fields in entries]
+
+
+def position_of(name: bytes) -> int:
+    """Return the position in the id of an entry, such as 17 in 0-17."""
+    return int(name.partition(b"-")[2])

@@ -1,0 +1,60 @@
+"""Connects to one server or Sentinel, and asks it about its state."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+from lab.systems.files.api import (
+    Node,
+)
+from lab.systems.valkey.settings import may_evict
+
+PORT, SENTINEL_PORT, PING = 6379, 26379, b"PING\r\n"
+
+
+def connect(address: str, port: int, **arguments: Any) -> Any:
+    """Return a client without the library's own retries, which could send a message twice."""
+    arguments = {"socket_timeout": 2, "socket_connect_timeout": 1} | arguments
+    return redis.Redis(address, port, retry=Retry(NoBackoff(), 0), protocol=2, **arguments)
+
+
+def server_of(node: Node, **arguments: Any) -> Any:
+    """Return a client of a node's server, with the port and the login of a compose file if it has one."""
+    return connect(node.address, node.access.get("port", PORT), **node.access.get("login", {}), **arguments)
+
+
+def sentinels_of(node: Node) -> list[str]:
+    """Return the addresses of all Sentinels of a node's cluster."""
+    return list((node.roles["sentinel"] or node.roles["broker"]).values())
+
+
+def master_at(address: str, timeout_s: float = 2) -> Any:
+    """Return what the Sentinel at an address knows of the master."""
+    timeouts = {"socket_timeout": timeout_s, "socket_connect_timeout": min(timeout_s, 1)}
+    with connect(address, SENTINEL_PORT, **timeouts) as sentinel:
+        return sentinel.sentinel_master("lab")
+
+
+def is_failing_over(master: Mapping[str, Any]) -> bool:
+    """Return whether a Sentinel carries out a failover. It then reports the new epoch with the old master's address."""
+    return "failover_in_progress" in master.get("flags", "")
+
+
+def stream_info(server: Any, topic: str) -> Any:
+    """Return what XINFO STREAM says. A stream that does not exist is empty."""
+    try:
+        info = server.xinfo_stream(topic) if server.exists(topic) else {"length": 0}
+    except redis.ResponseError as error:
+        if "WRONGTYPE" not in str(error):  # that one means that a program keeps something else under this name
+            raise
+        info = {"length": 0}
+    return {"entries-added": info["length"]} | info  # before Redis 7.0 there is no such count
+
+
+def evicted_keys(server: Any) -> int:
+    """Return how many keys a server has evicted since its start, if streams may be among them."""
+    is_at_risk = may_evict(server.info("memory").get("maxmemory_policy", ""))
+    return int(server.info("stats")["evicted_keys"]) if is_at_risk else 0

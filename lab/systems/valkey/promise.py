@@ -1,0 +1,95 @@
+"""What an acknowledgement of Valkey promises with the settings in force."""
+
+from typing import Final
+
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import (
+    REPLICA,
+    Limit,
+    Promise,
+)
+from lab.systems.valkey.options import number
+from lab.systems.valkey.settings import SENTINEL, may_evict
+
+VOTES_S: Final = 23.0  # for a failover, after the Sentinels have given up the master
+SYNCED: Final = {"appendonly": "yes", "appendfsync": "always", "no-appendfsync-on-rewrite": "no"}
+VENDOR_ADVICE: Final = {
+    "appendfsync": "Valkey's sample file recommends everysec, and calls always very slow.",
+    **dict.fromkeys(
+        ("wait", "client.wait"),
+        "No file has this setting: producers call WAIT after each XADD. Valkey's manual warns that a failover may lose "
+        "a message even then.",
+    ),
+}
+
+
+def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Promise:
+    """Return the promise of so many servers with Sentinels. Raises ValueError for settings that cannot work."""
+    if values["noack"] not in ("true", "false") or not number(values, "count"):
+        raise ValueError("write true or false for noack, and at least 1 for count")
+    replicas, to_sync = number(values, "wait"), values.lacking(SYNCED)
+    return Promise(
+        copies=1 + replicas,
+        synced=not to_sync and not replicas,  # WAIT does not wait for a replica's disk
+        # With everysec, Valkey postpones writes for up to 2 s while a sync is under way.
+        written=values.has("appendonly", "yes") and not values.has("appendfsync", "everysec"),
+        to_sync=to_sync or {"appendfsync": "always"},
+        to_copy={values.key_to_change("wait"): str(node_count - 1)},
+        needs=_needs(values, node_count),
+        stall_s=stall_s(values, failover_s(values)),
+        election_s=max(least_election_s, election_s(values)),
+        successor="any",
+        vendor_advice=VENDOR_ADVICE,
+        redelivery_s=number(values, "min-idle-time") / 1000 + 1,
+        to_acknowledge_late=values.lacking({"noack": "false"}),
+        limits=[Limit(f"maxlen={values['maxlen']}", number(values, "maxlen"))] if values.get("maxlen") else [],
+        to_stop_eviction={"maxmemory-policy": "noeviction"} if may_evict(values["maxmemory-policy"]) else {},
+    )
+
+
+def election_s(values: Resolved) -> float:
+    """Return how long it may take until the Sentinels have replaced a master."""
+    return number(values, "down-after-milliseconds") / 1000 + VOTES_S
+
+
+def failover_s(values: Resolved) -> float:
+    """Return how long a failover may take. A Sentinel repeats a vote after twice the failover-timeout, and two votes
+    may have no winner."""
+    return (number(values, "down-after-milliseconds") + 4 * number(values, "failover-timeout")) / 1000 + 3
+
+
+def stall_s(values: Resolved, without_master_s: float) -> float:
+    """Return the longest downtime that the timers explain, if there may be no master for so long."""
+    if not number(values, "wait") and not _connected_replicas(values):
+        return without_master_s
+    retransmission_s = number(values, "repl-timeout") / 2  # after a cut, TCP may wait so long before it sends again
+    return max(without_master_s, retransmission_s) + number(values, "repl-diskless-sync-delay")
+
+
+def _connected_replicas(values: Resolved) -> int:
+    """Return how many replicas a master needs to accept a write."""
+    return number(values, "min-replicas-to-write") if number(values, "min-replicas-max-lag") else 0
+
+
+def _never_promoted(values: Resolved, node_count: int) -> int:
+    """Return how many servers have the priority 0."""
+    if (priorities := values["replica-priority"]).count(",") >= node_count:
+        raise ValueError(f"replica-priority={priorities}: there are more values than servers")
+    return sum(number(values.of_node(node), "replica-priority") == 0 for node in range(node_count))
+
+
+def _needs(values: Resolved, node_count: int) -> dict[str, int]:
+    """Return how many servers and Sentinels must work, whichever they are."""
+    awaited, connected = number(values, "wait"), _connected_replicas(values)
+    if awaited >= node_count:
+        raise ValueError(f"wait={awaited}: {node_count} nodes have {node_count - 1} replicas to wait for")
+    if connected >= node_count:
+        raise ValueError(f"min-replicas-to-write={connected}: {node_count} nodes have {node_count - 1} replicas")
+    own_hosts = values.context.roles.get(SENTINEL, 0)
+    sentinels = own_hosts or node_count
+    voters = max(sentinels // 2 + 1, number(values, "quorum") if values.get("quorum") else 0)
+    if voters > sentinels:
+        raise ValueError(f"quorum={voters}: there are only {sentinels} Sentinels")
+    # No single replica is enough, since the Sentinels promote none that was disconnected for long.
+    servers = min(max(node_count // 2, awaited, connected, _never_promoted(values, node_count)) + 1, node_count)
+    return {REPLICA: servers, SENTINEL: voters} if own_hosts else {REPLICA: max(servers, voters)}

@@ -1,0 +1,32 @@
+"""Asks the server and the Sentinel of one node with which settings they run."""
+
+from lab.systems.files.api import (
+    Node,
+)
+from lab.systems.valkey.connections import master_at, server_of
+from lab.systems.valkey.options import server_options, values_of
+from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SENTINEL, normalized
+
+
+def reported_settings(node: Node) -> dict[str, str]:
+    """Return the declared and the given settings, as CONFIG GET and SENTINEL MASTER report them."""
+    values, reported = values_of(node), dict[str, str]()
+    if node.role != SENTINEL:
+        with server_of(node) as server:
+            reported |= server.config_get(*{*OF_THE_SERVER, *server_options(values)})
+        reported.pop("notify-keyspace-events", None)  # its letters are reported in another order
+    if node.role == SENTINEL or not node.roles[SENTINEL]:
+        reported |= {name: str(value) for name, value in master_at(node.address).items() if name in OF_A_MASTER}
+    for name, text in reported.items():
+        # The lab knows the units of declared settings only, and compares all others as strings.
+        given = None if name in DECLARED else values.value(name, node.role)
+        if given is not None and means(given.text, text):
+            reported[name] = given.text
+    return reported
+
+
+def means(given: str, reported: str) -> bool:
+    """Return whether CONFIG GET reports what was given. It counts in bytes, and adds the other classes of clients to
+    the limits of one."""
+    given, reported = normalized(given), normalized(reported)
+    return given == reported or (" " in given and f" {given} " in f" {reported} ")

@@ -1,0 +1,110 @@
+"""Writes the configuration of a Valkey server or a Sentinel, and says how it is started and upgraded."""
+
+import json
+import re
+import shutil
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Final
+
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import (
+    Node,
+    Program,
+)
+from lab.systems.servers import server_folder
+from lab.systems.valkey.connections import PING, PORT, SENTINEL_PORT
+from lab.systems.valkey.options import OF_THE_LABS_CLIENTS, sentinel_options, server_options, similar, values_of
+from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, SENTINEL
+from lab.systems.versions import version_numbers
+
+REDIS: Final = "redis-"  # in front of a version, for Redis in place of Valkey
+
+
+def node_program(node: Node) -> Program:
+    """Write a node's files, and return how it runs. Raises ValueError for a setting that its version lacks."""
+    binary, values = _binary(node.version), values_of(node)
+    _refuse_unknown(server_options(values), binary)
+    if node.role == SENTINEL:  # its configuration file is also its data, so it belongs into the store
+        first_state = written(node.folder / "sentinel.conf", _sentinel_lines(node, values))
+        state = node.store / "sentinel.conf"
+        copy: list[str | Path] = ["sh", "-c", '[ -s "$1" ] || cp "$0" "$1"', first_state, state]
+        return Program([binary, state, "--sentinel"], SENTINEL_PORT, PING, before=[copy])
+    argv = [binary, written(node.folder / "valkey.conf", _server_lines(node, values))]
+    # Without an append-only file the store may stay empty, and then nothing would show that it was destroyed.
+    mark: list[str | Path] = ["sh", "-c", 'touch "$0" || true', node.store / "started"]
+    before = [] if values.has("appendonly", "yes") else [mark]
+    if node.roles[SENTINEL]:
+        return Program(argv, PORT, PING, before=before)
+    state = written(node.folder / "sentinel.conf", _sentinel_lines(node, values))
+    return Program(argv, PORT, PING, before=before, beside=[[binary, state, "--sentinel"]])
+
+
+def why_unsupported(version: str, next_version: str) -> str:
+    """Return a sentence if the vendor does not support going from one version to the other."""
+    if is_redis(next_version) and not is_redis(version):
+        return "Valkey supports no way back to Redis."
+    is_newer = is_redis(version) and version_numbers(version) >= (7, 4)
+    return "Valkey reads the data of Redis only up to 7.2." if is_newer and not is_redis(next_version) else ""
+
+
+def is_redis(version: str) -> bool:
+    """Return whether a plan's version names Redis."""
+    return version.startswith(REDIS)
+
+
+def written(path: Path, lines: Sequence[str]) -> Path:
+    """Write a configuration file. Valkey rewrites it at each failover, and it must stay so; therefore an existing one
+    only gets the settings that have changed since the last call, as from an operator's editor."""
+    given = path.with_name(f"{path.name}.given")
+    before = given.read_text().splitlines() if given.exists() else []
+    changed = {setting_of(line) for line in set(before) ^ set(lines)}
+    if changed:
+        kept = [line for line in path.read_text().splitlines() if setting_of(line) not in changed] if before else []
+        path.write_text("".join(f"{line}\n" for line in (*kept, *(one for one in lines if setting_of(one) in changed))))
+        given.write_text("".join(f"{line}\n" for line in lines))
+    return path
+
+
+def setting_of(line: str) -> tuple[str, ...]:
+    """Return the words with which a line of a configuration file names its setting."""
+    words = line.split()
+    return tuple(words[: 2 if words[:1] == ["sentinel"] else 1])
+
+
+def _binary(version: str) -> Path:
+    installed = None if version else shutil.which("valkey-server") or shutil.which("redis-server")
+    name = "redis" if is_redis(version) else "valkey"
+    return Path(installed or server_folder(name, version.removeprefix(REDIS)) / "bin" / f"{name}-server")
+
+
+def _refuse_unknown(names: Iterable[str], binary: Path) -> None:
+    """Raise ValueError for a setting whose name the server's program does not contain."""
+    for name in names:
+        if name not in DECLARED and f"{name}\0".encode() not in binary.read_bytes():
+            words = re.findall(r"(?<=\0)[a-z][a-z-]{3,}(?=\0)", binary.read_bytes().decode("latin-1"))
+            usual = [*(setting.name for setting in DECLARED), *OF_A_MASTER, *OF_THE_LABS_CLIENTS, "maxmemory"]
+            hint = similar(name, usual, 0.75) or similar(name, words, 0.8)
+            raise ValueError(f"Valkey has no setting {name!r}{hint}")
+
+
+def _first_master(node: Node) -> str:
+    return next(iter(node.roles["broker"].values()))
+
+
+def _server_lines(node: Node, values: Resolved) -> list[str]:
+    lines = [f"bind {node.address}", f"dir {json.dumps(str(node.store), ensure_ascii=False)}"]
+    lines += [f"{name} {text or json.dumps('')}" for name, text in server_options(values).items()]
+    if node.address != _first_master(node):
+        lines.append(f"replicaof {_first_master(node)} {PORT}")
+    return lines
+
+
+def _sentinel_lines(node: Node, values: Resolved) -> list[str]:
+    options = sentinel_options(values, node.role)
+    lines = [f"bind {node.address}", f"protected-mode {values['protected-mode']}"]
+    lines.append(f"sentinel monitor lab {_first_master(node)} {PORT} {options.pop('quorum')}")
+    for name, text in options.items():
+        lacks_master = name in OF_A_MASTER and not text.startswith("lab ")
+        lines.append(f"sentinel {name} lab {text}" if lacks_master else f"sentinel {name} {text}")
+    return lines
