@@ -97,6 +97,9 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """How many replicas have a message at least, when it is acknowledged."""
     all_in_sync: bool = False
     """An acknowledgement waits for every replica that is in sync. These may become as few as `copies`."""
+    min_in_sync: int = 0
+    """New sends are refused with fewer replicas in sync. It is given only where that is no number of `copies`, since a
+    leader confirms the sends that already wait once its followers have dropped out."""
     written: bool = False
     """The copies survive a kill of their processes."""
     synced: bool = False
@@ -138,6 +141,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """For a copy on the next leader."""
     to_copy_after_promotion: Remedy | None = None
     """The same for a leader that an operator has promoted, which may have other settings than the first one."""
+    to_copy_despite_lag: Remedy = msgspec.field(default_factory=Remedy)
+    """With it, such a leader as `min_in_sync` describes waits for followers that have dropped out, too."""
     to_sync: Remedy | None = None
     """For the disk."""
     to_write: Remedy | None = None
@@ -166,6 +171,11 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """Sentences that say why the tested cluster is not the one that the user described. With any, no run is valid."""
 
     @property
+    def needed_replicas(self) -> int:
+        """How many replicas must work for a new send to be acknowledged."""
+        return max(self.copies, self.min_in_sync)
+
+    @property
     def fails_over(self) -> bool:
         """Whether another replica takes over by itself from a leader that fails."""
         return self.replicas > 1 and self.successor in ELECTED
@@ -179,7 +189,10 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
 
     def to_json(self) -> dict[str, Any]:
         """Return the claims as a history stores them."""
-        return {**msgspec.to_builtins(self), **{name: getattr(self, name).to_table() for name in _FLAT_REMEDIES}}
+        stored = msgspec.to_builtins(self)
+        if not self.min_in_sync:
+            del stored["min_in_sync"], stored["to_copy_despite_lag"]
+        return {**stored, **{name: getattr(self, name).to_table() for name in _FLAT_REMEDIES}}
 
 
 def with_typed_remedies(stored: dict[str, Any]) -> dict[str, Any]:

@@ -88,7 +88,7 @@ class Variant:
     @property
     def needs_all_replicas(self) -> bool:
         """Whether an acknowledgement waits for each of several replicas."""
-        return 1 < self.claims.replicas <= self.claims.copies
+        return 1 < self.claims.replicas <= self.claims.needed_replicas
 
     def plan_of(self, event: Event) -> Plan:
         """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""

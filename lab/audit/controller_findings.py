@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from lab.audit.finding import Finding, Severity
 from lab.plans.topology import majority
+from lab.systems.rocketmq.deployment.brokers import is_on
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, SettingPlace, host_of
 from lab.systems.rocketmq.send_ok import in_sync_copies
 
@@ -29,10 +30,7 @@ def appointed(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _promise(name: str, master: Broker, count: int) -> Iterator[Finding]:
-    copies, all_in_sync = (
-        in_sync_copies(master.settings),
-        master.settings.get("allAckInSyncStateSet", "").lower() == "true",
-    )
+    copies, all_in_sync = in_sync_copies(master.values), is_on(master.values, "allAckInSyncStateSet")
     if not all_in_sync and copies < count:
         yield Finding(
             "appointed-without-copy",
@@ -50,7 +48,8 @@ def _promise(name: str, master: Broker, count: int) -> Iterator[Finding]:
             f"{name} answers SEND_OK from its master alone while no other broker is in sync",
             master.place("minInSyncReplicas"),
             "if the master's disk is lost then, so are these messages",
-            "minInSyncReplicas=2: then it refuses messages until another broker is in sync",
+            "minInSyncReplicas=2 refuses new messages then, but still confirms those that wait; only "
+            f"allAckInSyncStateSet=false with inSyncReplicas={count} confirms none while a broker is away",
             subject=name,
         )
 

@@ -222,7 +222,7 @@ def _shared_name_servers(domain: str, place: str, servers: Sequence[NameServer])
 def _slaves_that_refuse_reads(cluster: Cluster) -> Iterator[Finding]:
     for name, members in cluster.groups.items():
         slaves = [broker for broker in members if broker.role == SLAVE and broker.settings_known]
-        silent = [broker for broker in slaves if broker.settings.get("slaveReadEnable", "false").lower() != "true"]
+        silent = [broker for broker in slaves if broker.values["slaveReadEnable"] != "true"]
         if members[0].master and slaves and len(silent) == len(slaves) and not slaves[0].is_4:
             yield Finding(
                 "slave-refuses-reads",
@@ -236,8 +236,7 @@ def _slaves_that_refuse_reads(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _doubts(cluster: Cluster) -> Iterator[Finding]:
-    for doubt in cluster.silent:
-        where, _, problem = doubt.partition(": ")
+    for where, problem in cluster.silent:
         yield Finding(
             "not-told",
             Severity.DOUBT,
@@ -250,8 +249,7 @@ def _doubts(cluster: Cluster) -> Iterator[Finding]:
         if remark.advice:
             cost = "the audit is incomplete: brokers and settings may be missing in it"
             yield Finding("not-read", Severity.DOUBT, remark.what, remark.where, cost, remark.advice)
-    for doubt in cluster.doubts:
-        where, _, problem = doubt.partition(": ")
+    for where, problem in cluster.doubts:
         yield Finding(
             "doubtful-line",
             Severity.DOUBT,

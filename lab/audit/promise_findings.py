@@ -17,9 +17,9 @@ def copies_before_send_ok(master: Broker) -> int:
     """Return how many brokers have a message when this master answers SEND_OK, itself included, whether or not the
     group has so many. By default 5.x waits for no slave, and 4.x waits for one whatever else is set."""
     if master.appointed:
-        return in_sync_copies(master.settings)
-    stock = {} if master.is_4 else {"inSyncReplicas": "1", **master.settings}
-    return copies_of({**stock, "brokerRole": master.role})
+        return in_sync_copies(master.values)
+    values = {} if master.is_4 else master.values
+    return copies_of(values | {"brokerRole": master.role})
 
 
 def weak_promises(cluster: Cluster) -> Iterator[Finding]:
@@ -42,19 +42,19 @@ def weak_promises(cluster: Cluster) -> Iterator[Finding]:
             )
         if has_slave and master.role == "SYNC_MASTER" and copies_before_send_ok(master) < 2:
             yield _without_slave(name, master)
-        if master.settings.get("flushDiskType", "ASYNC_FLUSH") == "ASYNC_FLUSH":
+        if master.values["flushDiskType"] == "ASYNC_FLUSH":
             yield from _without_flush(name, master, is_alone=not (has_slave or (master.appointed and len(members) > 1)))
 
 
 def _without_slave(name: str, master: Broker) -> Finding:
     """Report a SYNC_MASTER of 5.x that does not wait for slaves, or not always."""
-    copies = master.settings.get("inSyncReplicas")
-    if int(copies or "1") < 2:
+    copies = master.values["inSyncReplicas"]
+    if int(copies) < 2:
         return Finding(
             "in-sync-replicas",
             Severity.LOSS,
             f"{name} waits for no slave{on_5(master)}, though it is SYNC_MASTER: inSyncReplicas is "
-            + (copies or "not set, which means 1"),
+            + (copies if "inSyncReplicas" in master.settings else f"not set, which means {copies}"),
             master.place("inSyncReplicas"),
             "SEND_OK means one copy, as with ASYNC_MASTER",
             "inSyncReplicas=2" + ("" if master.release else "; 4.9 waits for a slave anyway (--version 4.9.7)"),

@@ -24,6 +24,7 @@ from lab.recording.rundir import RunDir
 from lab.show import Show
 from lab.stored.outcome import RECOVERY, Outcome
 from lab.systems.rocketmq.send_ok import in_sync_copies
+from lab.systems.rocketmq.setting_values import with_defaults
 
 FAULT: Final = "gone"
 """The id of the domain's failure in its plan."""
@@ -187,7 +188,7 @@ def remedy_for(domain: FailureDomain, *, lost: bool, stays: bool) -> str:
         return "flushDiskType=SYNC_FLUSH"
     if lost and without_replica:
         return "a slave on another host, brokerRole=SYNC_MASTER"
-    if lost and lab_cluster.mode == CONTROLLER and in_sync_copies(broker) < 2:
+    if lost and lab_cluster.mode == CONTROLLER and in_sync_copies(with_defaults(broker)) < 2:
         return "allAckInSyncStateSet=true, minInSyncReplicas=2"
     if lost and master.get("inSyncReplicas") == "1":
         return "inSyncReplicas=2"

@@ -21,7 +21,8 @@ from lab.monitoring.polling import (
 from lab.monitoring.read_only_client import ReadOnlyClient
 from lab.systems.rocketmq.deployment.broker_file import RELEVANT_KEYS
 from lab.systems.rocketmq.deployment.brokers import broker_fields
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback, name_servers
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, Remark, loopback, name_servers
+from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
 from nodes.client.results import CommandFailed
 from nodes.client.routes import MASTER_ID
 
@@ -57,19 +58,21 @@ async def _ask(addresses: Sequence[str]) -> Cluster:
     finally:
         await client.close()
     silent = [
-        f"{server.address}: the name server does not answer ({server.failure})" for server in servers if server.failure
+        Remark(server.address, f"the name server does not answer ({server.failure})")
+        for server in servers
+        if server.failure
     ]
     brokers = []
     for identity in identities:
         if not _names_a_host(identity, addresses):
             announced = identity.address.rpartition(":")[0]
-            silent.append(f"{identity.address}: only its own host could ask it, so its settings are unknown")
+            silent.append(Remark(identity.address, "only its own host could ask it, so its settings are unknown"))
             brokers.append(_broker(identity, {"brokerIP1": announced}, {}, settings_known=False))
     for broker, answer in zip(polled, configurations, strict=True):
         identity, settings = broker.identity, answer or {}
         if not settings:
             silent.append(
-                f"{identity.address}: {broker.failure or broker.refusal or 'it refuses to report its settings'}"
+                Remark(identity.address, broker.failure or broker.refusal or "it refuses to report its settings")
             )
         extras = {
             "connected": connected.get(identity.address),
@@ -102,7 +105,8 @@ def _settings_in_force(settings: Mapping[str, str], figures: Mapping[str, str]) 
     if figures.get(MEMBERS):
         in_force["dLegerPeers"] = figures[MEMBERS]
     if OWN_KEY in settings and in_force.get("brokerRole") == "SYNC_MASTER":
-        in_force.setdefault("inSyncReplicas", "2")  # by default these wait for a slave, whatever release they resemble
+        # By default these wait for a slave, whatever release they resemble.
+        in_force.setdefault("inSyncReplicas", str(MASTER_AND_ONE_SLAVE))
     return in_force
 
 

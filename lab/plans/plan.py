@@ -63,7 +63,6 @@ CONSUMES = ("pull", "push", POP)
 CLIENTS = ("python", "java", GRPC)
 MESSAGE_TYPES = ("NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED")
 JAVA_CLIENT = "5.3.3"  # unless the plan sets a version
-REGISTER_MS = 10_000  # registerNameServerPeriod, unless the plan says otherwise
 OWN_MONITOR = "lab"
 MIN_MONITOR_EVERY = Duration.seconds(0.1)
 FARTHEST = Duration.seconds(2)

@@ -294,7 +294,7 @@ class Run:
             raise
         self._record_meta()
         odd_settings = cluster.system.abilities.odd_settings
-        for node in chain(self.topology.brokers, *self.topology.others.values()):
+        for node in chain(self.topology.brokers, self.topology.namesrvs, *self.topology.others.values()):
             for difference in () if odd_settings is None else await odd_settings(node):
                 self.record.odd_setting(node, difference)
                 show.line(difference)

@@ -43,7 +43,7 @@ class Target:
         until it has another leader."""
         claims = self.claims
         seconds = claims.election_s + (OPERATOR_S if self.needs_operator else 0.0)
-        if claims.copies < claims.replicas:
+        if claims.needed_replicas < claims.replicas:
             routes_s = self.route_poll_s if claims.abilities.has_name_servers else 0.0
             seconds = max(seconds, claims.recovery_s) + routes_s
         return seconds + RESUMING_S

@@ -154,22 +154,25 @@ class AdviceSearch:
                 break
             remedies |= further
             variant = self._variant(remedies)
+        if variant is not None and not self._promises(remedies):
+            despite_lag = remedies | variant.claims.to_copy_despite_lag.settings
+            if self._promises(despite_lag):  # it stops sends while a replica is down, so it is the last resort
+                return despite_lag
         return remedies
+
+    def _promises(self, changes: Changes) -> bool:
+        variant = self._variant(changes)
+        return variant is not None and self.event.is_promised(variant.claims)
 
     def _fewest_promising(self) -> dict[str, str]:
         """Return remedies with which the claims promise the event, and without any one of which they do not. Those that
         the loss blames are kept rather than others. Empty if the promise holds already, or with no remedy."""
-
-        def promises(changes: Changes) -> bool:
-            variant = self._variant(changes)
-            return variant is not None and self.event.is_promised(variant.claims)
-
         kept = dict(self._remedies)
-        if self.event.is_promised(self._users.claims) or not promises(kept):
+        if self.event.is_promised(self._users.claims) or not self._promises(kept):
             return {}
         for key in reversed(self._remedies):
             fewer = {other: value for other, value in kept.items() if other != key}
-            kept = fewer if promises(fewer) else kept
+            kept = fewer if self._promises(fewer) else kept
         return kept
 
 

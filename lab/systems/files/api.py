@@ -216,6 +216,9 @@ class Promise:
     operated_faults: Mapping[str, str] = field(default_factory=dict)
     """Kinds of faults after which the file's `Program` does the work of an operator, each with a sentence that says
     what it does. `lab assess` tries them even if they are among `untried_faults`."""
+    to_copy_despite_lag: Mapping[str, str] = field(default_factory=dict)
+    """For a leader that demands `copies` replicas in sync only when a send arrives, and confirms it alone if they drop
+    out meanwhile: the settings with which it waits for them. The lab then relies on one copy, and checks for all."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,7 @@ def description(
             f"{file.place(file.system.promise)}: promise() needs more than the {fewest} replicas of status()"
         )
     groups = {group.name: _group(claims, promise, topology, list(replicas[group.name])) for group in topology.groups}
-    held = f"{promise.copies} of {many(fewest, 'node')}"
+    held = f"{claims.copies} of {many(fewest, 'node')}"
     if claims.all_in_sync and claims.copies < fewest:
         held = f"every replica in sync, at least {held}"
     meaning = f"synced to disk by {held}" if promise.synced else f"held by {held}, and not yet synced to disk"
@@ -59,10 +59,10 @@ def description(
 
 
 def _group(claims: Claims, promise: Promise, topology: Topology, nodes: list[str]) -> dict[str, Any]:
-    quorum = max(majority(len(nodes)), claims.copies)
+    quorum = max(majority(len(nodes)), claims.needed_replicas)
     return {
         "nodes": nodes,
-        "copies": claims.copies,
+        "copies": claims.needed_replicas,
         "flush": "SYNC_FLUSH" if claims.synced else "ASYNC_FLUSH",
         "role": "",
         "voters": nodes,

@@ -192,8 +192,7 @@ class SettingCalls(Protocol):
     """A system whose running nodes report their settings."""
 
     async def unlike(self, node: str) -> list[str]:
-        """Return the settings of the running broker that differ from its file, each as a text; all its settings are
-        stored."""
+        """Return a sentence for each setting that a running node does not confirm; all its settings are stored."""
         ...
 
 

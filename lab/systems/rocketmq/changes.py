@@ -6,17 +6,19 @@ from lab.plans.plan import Plan
 from lab.plans.topology import Topology
 from lab.systems.changes import later_plans
 from lab.systems.registry import product_of
+from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.own_nodes import PythonSystem
+from lab.systems.rocketmq.setting_values import resolved
 from nemesis.restarting import Change, Reported
 
 
 def weakest_plan(plan: Plan) -> Plan:
     """Return the plan with those of the releases and settings of its rolls with which SEND_OK promises least."""
 
-    def strength(stage: Plan) -> tuple[int, bool, bool]:
+    def strength(stage: Plan) -> tuple[int, bool, bool, int]:
         claims = claims_of(stage)
-        return claims.copies, claims.leader_synced, claims.written
+        return claims.needed_replicas, claims.leader_synced, claims.written, claims.copies
 
     later = later_plans(plan, product_of(plan).changed)
     weakest = min([plan, *later], key=strength) if later else plan
@@ -44,14 +46,13 @@ class NodeChanges:
             return Reported(untold=("version",) if change.version else ())
         version, differences = await self._nodes.reported_version(node) if change.version else ("", [])
         untold = ["version"] if change.version and not version else []
-        if wanted := {key: value for key, value in change.settings.items() if self._nodes.takes(node, key)}:
-            values = await self._nodes.reported_settings(node)
-            untold += [key for key in wanted if key not in values]
-            differences += [
-                f"{node} runs with {key}={values[key]}"
-                for key, value in wanted.items()
-                if key in values and values[key].casefold() != value.casefold()
-            ]
+        if wanted := [key for key in change.settings if self._nodes.takes(node, key)]:
+            settings = resolved(self._nodes.plan_of(node))
+            name_of = settings.declared.name_of
+            values = {name_of(key): value for key, value in (await self._nodes.reported_settings(node)).items()}
+            untold += [key for key in wanted if name_of(key) not in values]
+            told = values.keys() & map(name_of, wanted)
+            differences += read_back.differences(settings, node, self._nodes.role_of(node), values, told)
         return Reported(version, tuple(differences), tuple(untold))
 
     def why_unsupported(self, version: str, next_version: str) -> str:

@@ -9,33 +9,34 @@ from typing import Final
 from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.topology import majority
-from lab.systems.rocketmq.description import failover_s, recovery_s
+from lab.systems.rocketmq.description import failover_s, lag_s, recovery_s
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
-from lab.systems.rocketmq.send_ok import send_ok_guarantee, settings_of
+from lab.systems.rocketmq.send_ok import may_shrink, send_ok_guarantee
+from lab.systems.rocketmq.setting_values import resolved, settings_of, values_of
 
-SHRINKING_KEYS: Final = ("enableAutoInSyncReplicas", "enableSlaveActingMaster")
 VENDOR_ADVICE: Final = {
     "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and relies on replication for safety."
 }
-IN_SYNC_CHECK_S: Final = 5.0  # how often a master looks for slaves that lag (checkSyncStateSetPeriod)
 
 
 def claims_of(plan: Plan) -> Claims:
     """Return the claims of our own nodes or of Apache's release."""
-    settings, mode, waits = settings_of(plan, master=True), plan.cluster.mode, plan.load.wait_store_msg_ok
+    settings, mode, waits = values_of(plan), plan.cluster.mode, plan.load.wait_store_msg_ok
     replicas = max(plan.cluster.nodes)
     copies, flush = send_ok_guarantee(plan, settings)
     copies = min(majority(replicas) if mode == DLEDGER and waits else copies, *plan.cluster.nodes)
     leader_synced = flush == "SYNC_FLUSH"
     all_in_sync = mode == CONTROLLER and in_sync_guarantee(plan, settings).every
+    despite_lag = in_sync_guarantee(plan, settings).to_copy_despite_lag() if mode == CONTROLLER else {}
     is_transient = settings.get("transientStorePoolEnable") == "true"
     to_write = Remedy({"transientStorePoolEnable": "false"}, " because transientStorePoolEnable=true")
     to_copy = _to_copy(plan, settings, copies)
-    hours = settings.get("fileReservedTime", "")
+    hours = settings_of(plan, master=True).get("fileReservedTime", "")  # the default of days excuses no loss
     return Claims(
         abilities=_abilities(plan),
         replicas=replicas,
-        copies=copies,
+        copies=1 if despite_lag else copies,
+        min_in_sync=copies if despite_lag else 0,
         all_in_sync=all_in_sync,
         written=leader_synced or (waits and not is_transient),
         synced=leader_synced and (mode == DLEDGER or (copies == 1 and not (all_in_sync and replicas > 1))),
@@ -43,20 +44,16 @@ def claims_of(plan: Plan) -> Claims:
         successor=_successor(plan, settings),
         election_s=failover_s(plan, settings),
         recovery_s=recovery_s(plan, settings),
-        lag_s=_lag_s(settings) if mode == CONTROLLER else 0.0,
+        lag_s=lag_s(settings) if mode == CONTROLLER else 0.0,
         vendor_advice=dict(VENDOR_ADVICE),
         retention_setting="fileReservedTime",
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
         to_copy=to_copy,
         to_copy_after_promotion=_after_promotion(plan, to_copy),
+        to_copy_despite_lag=Remedy(despite_lag),
         to_sync=_to_sync(plan),
         to_write=to_write if is_transient else None,
     )
-
-
-def _lag_s(settings: Mapping[str, str]) -> float:
-    allowed_ms = settings.get("haMaxTimeSlaveNotCatchup", "")
-    return (int(allowed_ms) if allowed_ms.isdecimal() else 15_000) / 1000 + IN_SYNC_CHECK_S
 
 
 def _abilities(plan: Plan) -> Abilities:
@@ -104,7 +101,7 @@ def _after_promotion(plan: Plan, to_copy: Remedy | None) -> Remedy | None:
 
 def _to_copy(plan: Plan, settings: Mapping[str, str], copies: int) -> Remedy | None:
     """Return what allows SEND_OK before the next master has the message; None if nothing does."""
-    mode, role = plan.cluster.mode, settings.get("brokerRole", "ASYNC_MASTER")
+    mode, role = plan.cluster.mode, settings["brokerRole"]
     if copies >= max(plan.cluster.nodes):
         return None
     if not plan.load.wait_store_msg_ok:
@@ -113,7 +110,7 @@ def _to_copy(plan: Plan, settings: Mapping[str, str], copies: int) -> Remedy | N
         return _to_copy_with_controllers(plan, settings) if mode == CONTROLLER else None
     if role != "SYNC_MASTER":
         return Remedy(_every_copy(plan, settings, {"brokerRole": "SYNC_MASTER"}), f" because brokerRole={role}", 1)
-    if all(settings.get(key) == "true" for key in SHRINKING_KEYS):
+    if may_shrink(settings):
         because = " because enableAutoInSyncReplicas=true counts only the slaves that are there"
         return Remedy(_every_copy(plan, settings, {"enableAutoInSyncReplicas": "false"}), because)
     return Remedy(_every_copy(plan, settings, {}), f" because inSyncReplicas={send_ok_guarantee(plan, settings)[0]}")
@@ -134,7 +131,7 @@ def _every_copy(plan: Plan, settings: Mapping[str, str], change: dict[str, str])
     for no slave. Our own nodes wait for one slave by default.
     """
     replicas, is_release = max(plan.cluster.nodes), plan.cluster.system == ROCKETMQ
-    if is_release and plan.versions.get("rocketmq", plan.cluster.version).startswith("4."):
+    if is_release and resolved(plan).default("inSyncReplicas") is None:
         return change if replicas == 2 else {}
     waits_for_one = not is_release and "inSyncReplicas" not in settings
     return change if replicas == 2 and change and waits_for_one else {**change, "inSyncReplicas": str(replicas)}

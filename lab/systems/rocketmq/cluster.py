@@ -26,7 +26,8 @@ from lab.systems.rocketmq.group_calls import RocketMQGroups
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.rocketmq.promotion import SlavePromotion
 from lab.systems.rocketmq.proxies import APACHE_STARTS, prepare_proxy
-from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee, settings_of
+from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
+from lab.systems.rocketmq.setting_values import resolved, values_of
 from lab.systems.rocketmq.startup import set_up
 from lab.systems.rocketmq.topics import Topics
 from lab.systems.rocketmq.views import view_of
@@ -169,19 +170,18 @@ class RocketMQ:
         return self.nodes.elections(node, start_ns, starts)
 
     def _guide(self) -> ProgramGuide:
-        period = "registerNameServerPeriod"
-        is_changed = self._plan.cluster.system == ROCKETMQ and period not in settings_of(self._plan, master=True)
+        deviations = resolved(self._plan).deviations() if self._plan.cluster.system == ROCKETMQ else {}
         return ProgramGuide(
             {"ROCKETMQ_NAME_SERVER": ";".join(self.nodes.name_servers)},
             late_acknowledgement="report success to the library only after the handling",
-            changed_settings={period: "10000"} if is_changed else {},
+            changed_settings={name: value.text for name, value in deviations.items()},
         )
 
     def _endpoints(self) -> str:
         return ";".join(f"{self._hosts.address(node)}:{PROXY_PORT}" for node in self._topology.proxies)
 
     def _guarantee(self, group: Group, node: str, copies_at_most: Mapping[str, int]) -> Guarantee:
-        plan, settings = self._promising, settings_of(self._promising, master=True)
+        plan, settings = self._promising, values_of(self._promising)
         if plan.cluster.mode == DLEDGER:
             copies = min(majority(len(group.nodes)), copies_at_most.get(group.name, len(group.nodes)))
             return Guarantee(copies, flush_of(settings, plan.cluster) == "SYNC_FLUSH")

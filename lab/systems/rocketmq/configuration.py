@@ -91,10 +91,10 @@ def _note_unread(reading: Reading, cluster: Cluster) -> None:
     for remark in cluster.unread:
         if remark.advice:
             reading.refuse(remark.where, f"{remark.what}; name a folder with the file that each broker starts with")
-    reading.mistakes += cluster.silent
+    reading.mistakes += map(str, cluster.silent)
     reading.used |= {broker.container.partition(":")[0] for broker in cluster.broker}
-    about_containers = tuple(f"{broker.container}: " for broker in cluster.broker if broker.container)
-    reading.assumed += [f"{doubt}." for doubt in cluster.doubts if doubt.startswith(about_containers)]
+    containers = {broker.container for broker in cluster.broker}
+    reading.assumed += [f"{doubt}." for doubt in cluster.doubts if doubt.where in containers]
 
 
 def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:

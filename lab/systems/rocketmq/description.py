@@ -3,12 +3,14 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
-from lab.plans.plan import CONTROLLER, DLEDGER, REGISTER_MS, ROCKETMQ, Plan
-from lab.plans.topology import Group, Topology, majority, property_text
+from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, Plan
+from lab.plans.topology import Group, Topology, majority
 from lab.systems.rocketmq.calls import SystemUnderTest
 from lab.systems.rocketmq.grpc_meta import with_grpc_load
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
-from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee, settings_of
+from lab.systems.rocketmq.own_settings import ELECTION_KEYS
+from lab.systems.rocketmq.send_ok import flush_of, may_shrink, send_ok_guarantee
+from lab.systems.rocketmq.setting_values import name_server_settings, resolved, seconds_of, values_of
 from nodes.config.dledger import timers_for
 
 GRACE_S: Final = (
@@ -16,12 +18,6 @@ GRACE_S: Final = (
 )
 WINDOW_S: Final = 2.0
 OUR_SILENCE_S: Final = timers_for(None, 0, None, None).election_max_s
-ELECTION_KEYS: Final = (
-    "heartBeatTimeIntervalMs",
-    "maxHeartBeatLeak",
-    "minElectTimeIntervalMs",
-    "maxElectTimeIntervalMs",
-)
 JAVA_CONNECT_S: Final = 3.0  # how long the client's connections take to fail (RocketMQ connectTimeoutMillis)
 JAVA_PUSH_S: Final = 30.0 + 3.0 + 5.0
 """The sum of three times of the Java push consumer: how long it waits for the answer to a pull, how long it pauses
@@ -50,6 +46,15 @@ RELEASE_PROGRESS: Final = {
 
 
 RELEASE_FAILOVER_S: Final = 30.0
+"""An election in Apache's DLedger, whose timers cannot be set. The controllers elect their own leader with it, too."""
+CONTROLLER_TIMERS: Final = (
+    "controllerHeartBeatTimeoutMills",
+    "scanNotActiveBrokerInterval",
+    "syncBrokerMetadataPeriod",
+)
+"""A silent master's heartbeat expires, the controller notices that, and the successor asks who is master, unless it was
+told (classes DefaultBrokerHeartbeatManager and ReplicasManager)."""
+LAG_TIMERS: Final = ("haMaxTimeSlaveNotCatchup", "checkSyncStateSetPeriod")
 RELEASE_RECONNECT_S: Final = 5.0  # how long a slave of a release waits after it could not connect (class HAClient)
 RELEASE_SLACK_S: Final = 10.0
 """A broker of a release answers before it has registered for the first time, while its JVM is still warming up."""
@@ -57,7 +62,7 @@ RELEASE_SLACK_S: Final = 10.0
 
 def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[str, Any]:
     """Return the fields of the meta event that follow from RocketMQ and its settings."""
-    settings, load = settings_of(plan, master=True), plan.load
+    settings, load = values_of(plan), plan.load
     fields = {
         "mode": plan.cluster.mode,
         "client": render_client(plan),
@@ -68,7 +73,7 @@ def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[
         "required": [],
         "not_applicable": dict(nodes.not_applicable),
         "promise": promise(plan, settings),
-        "settings": {key: settings[key] for key in GUARANTEE_KEYS if key in settings},
+        "settings": _guarantee_settings(plan, settings),
         "weakened": weakened(plan, settings),
         "progress": progress(plan, settings),
         "routing": routing(plan, settings),
@@ -78,9 +83,24 @@ def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[
     return with_grpc_load(fields, plan) if load.pops else fields
 
 
+def _guarantee_settings(plan: Plan, settings: Mapping[str, str]) -> dict[str, str]:
+    """Return those of the plan, and a release's defaults for its mode, which differ between releases."""
+    of_plan = resolved(plan)
+    keys = (key for key in GUARANTEE_KEYS if of_plan.is_given(key) or (_is_release(plan) and of_plan.applies(key)))
+    return {key: settings[key] for key in keys if key in settings}
+
+
 def failover_s(plan: Plan, settings: Mapping[str, str]) -> float:
     """Return how long it may take until a new leader accepts messages."""
+    if plan.cluster.mode == CONTROLLER:
+        timers_s = sum(seconds_of(settings, key) for key in CONTROLLER_TIMERS)
+        return max(RELEASE_FAILOVER_S, timers_s + RELEASE_SLACK_S)
     return RELEASE_FAILOVER_S if _is_release(plan) else GRACE_S + _election_timeout(settings)
+
+
+def lag_s(settings: Mapping[str, str]) -> float:
+    """Return how long it may take, with controllers, until a master drops a silent slave from the in-sync set."""
+    return sum(seconds_of(settings, key) for key in LAG_TIMERS)
 
 
 def recovery_s(plan: Plan, settings: Mapping[str, str]) -> float:
@@ -111,10 +131,10 @@ def group_value(plan: Plan, group: Group) -> dict[str, Any]:
 
     Nodes that may be added later are listed as learners, because their answers must be told apart, too.
     """
-    settings = settings_of(plan, master=True)
+    settings = values_of(plan)
     members = list(group.nodes)
     if plan.cluster.mode != DLEDGER:
-        role = settings.get("brokerRole", "ASYNC_MASTER")
+        role = settings["brokerRole"]
         copies, flush = send_ok_guarantee(plan, settings)
         value = {"nodes": members, "copies": copies, "flush": flush, "role": role}
         if plan.cluster.mode == CONTROLLER:
@@ -161,8 +181,8 @@ def weakened(plan: Plan, settings: Mapping[str, str]) -> list[str]:
         weaknesses.append(
             "transientStorePoolEnable: messages acknowledged in the last 200 ms are lost with the process (kill -9)"
         )
-    if all(settings.get(key) == "true" for key in ("enableAutoInSyncReplicas", "enableSlaveActingMaster")):
-        minimum = settings.get("minInSyncReplicas", "1")
+    if may_shrink(settings):
+        minimum = settings.get("minInSyncReplicas")
         weaknesses.append(f"enableAutoInSyncReplicas: while slaves are disconnected, {minimum} copies are enough")
     if settings.get("slaveReadEnable") == "true":
         weaknesses.append("slaveReadEnable: consumers may be sent to a slave, which may lag behind")
@@ -187,7 +207,7 @@ def progress(plan: Plan, settings: Mapping[str, str]) -> dict[str, Any]:
     if election_timeout > OUR_SILENCE_S:
         # A follower may wait that long before it asks for votes, and one or two votes may end without a leader.
         expected["grace_s"] += 2 * (election_timeout - OUR_SILENCE_S)
-        changed_keys = [key for key in ELECTION_KEYS if key in settings]
+        changed_keys = [key for key in ELECTION_KEYS if resolved(plan).is_given(key)]
         reasons.append(
             f"{', '.join(changed_keys)}: followers start an election after {election_timeout:g} s without a heartbeat"
         )
@@ -201,15 +221,13 @@ def _election_timeout(settings: Mapping[str, str]) -> float:
     """Return after how many seconds without a heartbeat the followers of brokerlab's own nodes start an election."""
     heartbeat_ms, missed_beats, min_election_ms, max_election_ms = (_integer(settings, key) for key in ELECTION_KEYS)
     try:
-        return timers_for(
-            heartbeat_ms, 3 if missed_beats is None else missed_beats, min_election_ms, max_election_ms
-        ).election_max_s
+        return timers_for(heartbeat_ms, missed_beats or 0, min_election_ms, max_election_ms).election_max_s
     except ValueError:
         return OUR_SILENCE_S  # contradicting settings: the nodes refuse to start with them and say why
 
 
 def _integer(settings: Mapping[str, str], key: str) -> int | None:
-    value = settings.get(key, "")
+    value = settings.get(key, "").removeprefix("+")
     return int(value) if value.isdecimal() else None
 
 
@@ -220,16 +238,11 @@ def _is_release(plan: Plan) -> bool:
 
 def routing(plan: Plan, settings: Mapping[str, str]) -> dict[str, float]:
     """Return the timers of name servers and of the brokers' registration in seconds (check C18)."""
-    namesrv_settings = {key: property_text(value) for key, value in plan.namesrv.items()}
-    timers = {"register_s": _seconds(settings, "registerNameServerPeriod", REGISTER_MS)}
+    timers = {"register_s": seconds_of(settings, "registerNameServerPeriod")}
     if _is_release(plan):
         timers["slack_s"] = RELEASE_SLACK_S
+    given = name_server_settings(plan)
     for key, setting in (("expiry_s", "brokerChannelExpiredTime"), ("scan_s", "scanNotActiveBrokerInterval")):
-        if setting in namesrv_settings:
-            timers[key] = _seconds(namesrv_settings, setting, 0)
+        if (milliseconds := _integer(given, setting)) is not None:
+            timers[key] = milliseconds / 1000
     return timers
-
-
-def _seconds(settings: Mapping[str, str], key: str, default_ms: int) -> float:
-    value_ms = _integer(settings, key)
-    return (default_ms if value_ms is None else value_ms) / 1000

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from lab.plans.plan import Plan
 from lab.plans.topology import property_text
-from lab.systems.rocketmq.send_ok import send_ok_guarantee
+from lab.systems.rocketmq.send_ok import replica_count, send_ok_guarantee
 
 ROLE: Final = "CONTROLLER"
 TRUE: Final = "true"
@@ -24,15 +24,26 @@ class InSyncGuarantee:
     replicas: int
     every: bool  # allAckInSyncStateSet: all replicas in sync must have a message
     needed: int  # inSyncReplicas: how many copies are enough without it
-    least: int  # minInSyncReplicas: how small the set may get before sends are refused
+    least: int  # minInSyncReplicas: how small the set may get before new sends are refused
     unclean: bool  # enableElectUncleanMaster: a replica out of sync may become master
-    copies: int  # that certainly exist before SEND_OK
     synced: bool  # the master has synced the message to its disk
 
     @property
     def partial(self) -> bool:
         """Whether an in-sync replica, which may be appointed as master, can lack acknowledged messages."""
         return not self.every and self.needed < self.replicas
+
+    @property
+    def may_acknowledge_alone(self) -> bool:
+        """Whether a master whose slaves drop out of the in-sync set confirms the sends that wait for them. It checks
+        minInSyncReplicas only before the write, so that setting is no number of copies."""
+        return self.every and self.replicas > 1
+
+    def to_copy_despite_lag(self) -> dict[str, str]:
+        """Return the settings with which such a master waits for its slaves; none for another master. It has to wait
+        for all of them, since any may be appointed."""
+        settings = {"inSyncReplicas": str(self.replicas), "allAckInSyncStateSet": "false"}
+        return settings if self.may_acknowledge_alone else {}
 
     def group_value(self) -> dict[str, Any]:
         """Return the fields that describe this mode in the history's entry of the group."""
@@ -42,6 +53,8 @@ class InSyncGuarantee:
         """Return the guarantee as text, with the settings that it follows from."""
         if self.every:
             replicas = f"every replica in sync, at least {self.least} of {self.replicas}"
+            if self.least > 1:
+                replicas += " when a send arrives, but perhaps only the master when it is answered"
             settings = f"allAckInSyncStateSet=true, minInSyncReplicas={self.least}, inSyncReplicas has no effect"
         else:
             replicas = f"{self.needed} of {self.replicas} replicas"
@@ -72,14 +85,13 @@ class InSyncGuarantee:
 
 
 def in_sync_guarantee(plan: Plan, settings: Mapping[str, str]) -> InSyncGuarantee:
-    """Return what the plan's settings of a master (as `settings_of` returns them) guarantee."""
-    copies, flush = send_ok_guarantee(plan, settings)
+    """Return what the plan's settings of a master (as `values_of` returns them) guarantee."""
+    _, flush = send_ok_guarantee(plan, settings)
     return InSyncGuarantee(
         replicas=plan.cluster.replicas,
-        every=settings.get("allAckInSyncStateSet", "false").lower() == TRUE and plan.load.wait_store_msg_ok,
-        needed=int(settings.get("inSyncReplicas", "1")) if plan.load.wait_store_msg_ok else 1,
-        least=int(settings.get("minInSyncReplicas", "1")),
-        unclean=property_text(plan.namesrv.get("enableElectUncleanMaster", False)).lower() == TRUE,
-        copies=copies,
+        every=settings.get("allAckInSyncStateSet") == TRUE and plan.load.wait_store_msg_ok,
+        needed=replica_count(settings, "inSyncReplicas") if plan.load.wait_store_msg_ok else 1,
+        least=replica_count(settings, "minInSyncReplicas"),
+        unclean=settings.get("enableElectUncleanMaster") == TRUE,
         synced=flush == "SYNC_FLUSH",
     )

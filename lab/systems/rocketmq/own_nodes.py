@@ -13,14 +13,22 @@ from typing import Any, Final, TypeVar
 from lab.infrastructure import Hosts, NodeSpec, RunsAdminInProcess
 from lab.interpreter import python_command
 from lab.plans.plan import Plan
-from lab.plans.topology import BROKER_PORT, HA_PORT, MEMBER_PORT, NAMESRV_PORT, Group, Topology, property_text
+from lab.plans.topology import BROKER_PORT, HA_PORT, MEMBER_PORT, NAMESRV, NAMESRV_PORT, Group, Topology
 from lab.recording.rundir import RunDir
+from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.calls import Assigned, Listing, LogPattern, LogPiece, NodeStatus, queue_of
 from lab.systems.rocketmq.dledger import LEADER, elects, listings, member_id, member_settings, raft_view
 from lab.systems.rocketmq.elections import elections
 from lab.systems.rocketmq.log_entries import LogEntry, plain_entries
 from lab.systems.rocketmq.own_releases import CODE_FILE, code_folder, node_command
-from lab.systems.rocketmq.send_ok import flush_of, settings_of
+from lab.systems.rocketmq.setting_values import (
+    MASTER,
+    SLAVE,
+    name_server_settings,
+    resolved,
+    settings_of,
+    values_of,
+)
 from lab.version import VERSION
 from nemesis.world import LeverError, ProofTimeouts
 from nodes.client.node_admin import NodeAdmin, read_settings
@@ -41,6 +49,7 @@ READ_TIMEOUT_S: Final = 10.0
 ROLE_TIMEOUT_S: Final = 15.0
 MEMBER_TIMEOUT_S: Final = 20.0
 ROUTE_TIMEOUT_S: Final = 0.5
+REPLICAS_POLL_S: Final = 0.2
 MQADMIN_TIMEOUT_S: Final = 40.0
 LOG_PIECE: Final = 4 * 1024 * 1024
 INDEX_PIECE: Final = 100_000
@@ -73,8 +82,8 @@ class PythonSystem:
         self._assigned: dict[str, Assigned] = {}
         self._changed_plans: dict[str, Plan] = {}
         self._clients: dict[tuple[str, str], RemotingClient] = {}
+        role = values_of(plan)["brokerRole"]
         for group in topology.groups:
-            role = property_text(plan.master.get("brokerRole", plan.broker.get("brokerRole", "ASYNC_MASTER")))
             self._assigned[group.master] = Assigned(role, 0)
             for broker_id, node in enumerate((*group.slaves, *group.spares), 1):
                 self._assigned[node] = Assigned("SLAVE", broker_id)
@@ -108,7 +117,7 @@ class PythonSystem:
 
     def use(self, node: str, plan: Plan) -> None:
         """Give the node the version and the settings of this plan; this takes effect with `prepare`."""
-        roles = [settings_of(one, master=True).get("brokerRole", "ASYNC_MASTER") for one in (self.plan_of(node), plan)]
+        roles = [values_of(one)["brokerRole"] for one in (self.plan_of(node), plan)]
         if roles[0] != roles[1] and node in self._assigned and self._assigned[node].master:
             self._assigned[node] = Assigned(roles[1], 0)
         self._changed_plans[node] = plan
@@ -119,12 +128,17 @@ class PythonSystem:
 
     def takes(self, node: str, key: str) -> bool:
         """Return whether the node's plan gives it a setting."""
-        plan = self.plan_of(node)
+        plan, role = self.plan_of(node), self.role_of(node)
+        if role == NAMESRV:
+            return key in name_server_settings(plan)
+        name = resolved(plan).declared.name_of(key)
+        return name in settings_of(plan, master=role == MASTER) and (key != "brokerRole" or role == MASTER)
+
+    def role_of(self, node: str) -> str:
+        """Return the table of a plan that has the node's own settings."""
         if node in self._topology.namesrvs:
-            return key in plan.namesrv
-        return key in settings_of(plan, master=self._assigned[node].master) and (
-            key != "brokerRole" or self._assigned[node].master
-        )
+            return NAMESRV
+        return MASTER if self._assigned[node].master else SLAVE
 
     def prepare(self, node: str) -> NodeSpec:
         """Write the node's property file with its present role; the store is not changed."""
@@ -132,8 +146,7 @@ class PythonSystem:
         folder.mkdir(parents=True, exist_ok=True)
         kind = "namesrv" if node in self._topology.namesrvs else "broker"
         conf = folder / f"{kind}.conf"
-        settings = self._namesrv(node) if kind == "namesrv" else self._broker(node)
-        conf.write_text(write_properties(settings), encoding="utf-8")
+        conf.write_text(write_properties(self._settings(node)), encoding="utf-8")
         log = str(folder / "log.jsonl")
         argv = node_command(
             self.plan_of(node).cluster.version, folder, kind, "-c", str(conf), "--log", log, "--name", node
@@ -151,6 +164,10 @@ class PythonSystem:
             cwd=folder,
         )
 
+    def _settings(self, node: str) -> dict[str, str]:
+        """Return the properties in the node's file."""
+        return self._namesrv(node) if node in self._topology.namesrvs else self._broker(node)
+
     def _broker(self, node: str) -> dict[str, str]:
         group = self._topology.group_of(node)
         if group is None:
@@ -167,17 +184,14 @@ class PythonSystem:
         }
         if elects(self._plan):
             settings |= member_settings(group, node, self._hosts.address)
-            settings["flushDiskType"] = flush_of(settings, self._plan.cluster)
         else:
             settings |= {"brokerId": str(part.broker_id), "brokerRole": part.role, "haListenPort": str(HA_PORT)}
-        settings.setdefault("autoCreateTopicEnable", "false")
-        settings.setdefault("registerNameServerPeriod", "10000")
         if self._plan.flaws:
             settings["flaws"] = ",".join(self._plan.flaws)
         return settings
 
     def _namesrv(self, node: str) -> dict[str, str]:
-        settings = {key: property_text(value) for key, value in self.plan_of(node).namesrv.items()}
+        settings = name_server_settings(self.plan_of(node))
         settings |= {
             "listenPort": str(NAMESRV_PORT),
             "bindAddress": "0.0.0.0",  # of its own host; RocketMQ's documents ask localhost:9876 there
@@ -406,8 +420,47 @@ class PythonSystem:
         return elections(path, node, group, start_ns, starts) if group is not None and path.exists() else iter(())
 
     async def unlike(self, node: str) -> list[str]:
-        """Return nothing: brokerlab's nodes refuse to start with a setting that they would not follow."""
+        """Return a sentence for each setting that a broker or name server does not confirm. With the first broker of a
+        group, its replicas are counted, too. Simulated nodes are not asked, since each request changes what a seed
+        draws, and they run the loader from which the defaults come."""
+        if self._plan.simulated:
+            return []
+        try:
+            reported = await self.reported_settings(node)
+        except LeverError as error:
+            return [str(error)]
+        path = self._folder.node(node) / "effective.properties"
+        path.write_text(write_properties(dict(sorted(reported.items()))), encoding="utf-8")
+        settings = read_back.with_file(resolved(self.plan_of(node)), self._settings(node))
+        found = read_back.differences(settings, node, self.role_of(node), reported, self._compared_keys(node))
+        group = self._topology.group_of(node)
+        return found + await self._odd_replicas(group) if group is not None and node == group.master else found
+
+    def _compared_keys(self, node: str) -> set[str]:
+        """Return the declared settings. Our nodes refuse to start with any other that they would not follow."""
+        return set(read_back.declared_keys(resolved(self.plan_of(node)), self.role_of(node)))
+
+    async def _odd_replicas(self, group: Group) -> list[str]:
+        """Ask until the group's master reports as many replicas as the plan has, since a busy one may answer late."""
+        clock = asyncio.get_running_loop().time
+        deadline = clock() + self.patience.start_s
+        while (count := await self._count_replicas(group)) != len(group.nodes):
+            if clock() >= deadline:
+                if count is None:
+                    return [f"no master of {group.name} reports its replicas"]
+                return [f"{group.name} runs with replicas={count}, not {len(group.nodes)}"]
+            await asyncio.sleep(REPLICAS_POLL_S)
         return []
+
+    async def _count_replicas(self, group: Group) -> int | None:
+        for node in group.nodes:
+            status = await self.status(node)
+            if status is None or not status.master:
+                continue
+            if status.raft is not None:
+                return len(status.raft.voters)
+            return 1 + sum(bool(slave.get("connected")) for slave in status.slaves)
+        return None
 
     async def close(self) -> None:
         """Close all connections of the side channel."""

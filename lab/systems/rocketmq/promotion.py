@@ -8,7 +8,7 @@ from lab.plans.plan import AS_IT_WAS, EMPTY, SAME, SWITCH, Plan
 from lab.plans.topology import Topology
 from lab.systems.contract import RunningCluster
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
-from lab.systems.rocketmq.send_ok import settings_of
+from lab.systems.rocketmq.setting_values import values_of
 from nemesis.world import LeverError, NodeState
 
 TERMINATE_S: Final = 5.0
@@ -31,7 +31,7 @@ class SlavePromotion:
         if group is None:
             raise LeverError(f"{node} is not a broker")
         before = system.assigned(node)
-        master_role = settings_of(plan, master=True).get("brokerRole", "ASYNC_MASTER")
+        master_role = values_of(plan)["brokerRole"]
         new_role = Assigned(master_role if plan.cluster.promote_as == SAME else plan.cluster.promote_as, 0)
         switched, emptied = "", []
         if plan.cluster.promote_by == SWITCH:

@@ -1,27 +1,24 @@
-"""The broker settings of a plan for RocketMQ, and what SEND_OK guarantees with them. Pure."""
+"""What SEND_OK guarantees, given the values in force on a master (see `setting_values`). Pure.
+
+A setting that is missing among these values is one that the server does not have.
+"""
 
 from collections.abc import Mapping
+from typing import Final
 
-from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, Cluster, Plan, Setting
-from lab.plans.topology import property_text
+from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, Cluster, Plan
+
+MASTER_AND_ONE_SLAVE: Final = 2
 
 
-def settings_of(plan: Plan, *, master: bool) -> dict[str, str]:
-    """Return the broker settings that the plan has for nodes that start as master or as slave, as text for a property
-    file.
+def may_shrink(settings: Mapping[str, str]) -> bool:
+    """Return whether a SYNC_MASTER waits for fewer copies while slaves are away."""
+    return all(settings.get(key) == "true" for key in ("enableAutoInSyncReplicas", "enableSlaveActingMaster"))
 
-    Some defaults of a RocketMQ release are included, since they decide what SEND_OK guarantees: inSyncReplicas of
-    RocketMQ 5, which otherwise waits for no slave, and in controller mode minInSyncReplicas and allAckInSyncStateSet.
-    """
-    cluster = plan.cluster
-    stock: dict[str, Setting] = {}
-    appointed = cluster.system == ROCKETMQ and cluster.mode != DLEDGER
-    if appointed and not plan.versions.get("rocketmq", cluster.version).startswith("4."):
-        stock = {"inSyncReplicas": 1}
-        if cluster.mode == CONTROLLER:
-            stock |= {"minInSyncReplicas": 1, "allAckInSyncStateSet": False}
-    layers: tuple[Mapping[str, Setting], ...] = (stock, plan.broker, plan.master if master else plan.slave)
-    return {key: property_text(value) for layer in layers for key, value in layer.items()}
+
+def replica_count(settings: Mapping[str, str], key: str) -> int:
+    """Return inSyncReplicas or minInSyncReplicas; the master always counts. Raises ValueError if it is no number."""
+    return max(1, int(settings.get(key, 0)))
 
 
 def copies_of(settings: Mapping[str, str]) -> int:
@@ -31,23 +28,22 @@ def copies_of(settings: Mapping[str, str]) -> int:
     included. With enableAutoInSyncReplicas and enableSlaveActingMaster the number may shrink to minInSyncReplicas
     (class CommitLog of 5.x, asyncPutMessage and calcNeedAckNums).
     """
-    if settings.get("brokerRole", "ASYNC_MASTER") != "SYNC_MASTER":
+    if settings["brokerRole"] != "SYNC_MASTER":
         return 1
-    copies = int(settings.get("inSyncReplicas", "2"))
-    if all(settings.get(key, "").lower() == "true" for key in ("enableAutoInSyncReplicas", "enableSlaveActingMaster")):
-        copies = min(copies, int(settings.get("minInSyncReplicas", "1")))
-    return max(1, copies)
+    copies = replica_count(settings, "inSyncReplicas") if "inSyncReplicas" in settings else MASTER_AND_ONE_SLAVE
+    return min(copies, replica_count(settings, "minInSyncReplicas")) if may_shrink(settings) else copies
 
 
 def in_sync_copies(settings: Mapping[str, str]) -> int:
-    """Return how many copies (master included) the settings guarantee before SEND_OK in a group with controllers.
+    """Return how many copies (master included) the settings ask for in a group with controllers. The checks hold each
+    SEND_OK to this number.
 
-    With allAckInSyncStateSet, all replicas in sync must have the message, and sends are refused while there are fewer
-    of them than minInSyncReplicas. Without it, inSyncReplicas of them are enough (class CommitLog.asyncPutMessage of
-    5.x).
+    Without allAckInSyncStateSet that is inSyncReplicas. With it, all replicas in sync must have the message, and new
+    sends are refused while there are fewer of them than minInSyncReplicas (class CommitLog.asyncPutMessage of 5.x).
+    That guarantees no second copy: see `InSyncGuarantee.may_acknowledge_alone`.
     """
-    all_in_sync = settings.get("allAckInSyncStateSet", "false").lower() == "true"
-    return max(1, int(settings.get("minInSyncReplicas" if all_in_sync else "inSyncReplicas", "1")))
+    all_in_sync = settings.get("allAckInSyncStateSet") == "true"
+    return replica_count(settings, "minInSyncReplicas" if all_in_sync else "inSyncReplicas")
 
 
 def send_ok_guarantee(plan: Plan, settings: Mapping[str, str]) -> tuple[int, str]:
@@ -60,12 +56,9 @@ def send_ok_guarantee(plan: Plan, settings: Mapping[str, str]) -> tuple[int, str
 
 
 def flush_of(settings: Mapping[str, str], cluster: Cluster) -> str:
-    """Return SYNC_FLUSH or ASYNC_FLUSH for these settings. A DLedger group of brokerlab's own nodes syncs unless the
-    settings say otherwise.
+    """Return SYNC_FLUSH or ASYNC_FLUSH for these settings.
 
     A release's DLedger answers before it syncs, whatever flushDiskType says: its flush thread runs independently every
     10 ms (DLedger class DLedgerMmapFileStore).
     """
-    if cluster.mode == DLEDGER:
-        return "ASYNC_FLUSH" if cluster.system == ROCKETMQ else settings.get("flushDiskType", "SYNC_FLUSH")
-    return settings.get("flushDiskType", "ASYNC_FLUSH")
+    return "ASYNC_FLUSH" if (cluster.mode, cluster.system) == (DLEDGER, ROCKETMQ) else settings["flushDiskType"]

@@ -20,7 +20,8 @@ from lab.generator.fault_combinations import (
 )
 from lab.plans.plan import DLEDGER, MASTER_SLAVE, POP, SAME, SWITCH, TIMERS, TRANSACTIONS, Judge, Nemesis, Plan
 from lab.recording.randomness import random_stream
-from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee, settings_of
+from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
+from lab.systems.rocketmq.setting_values import settings_of, values_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect, Need
 
@@ -210,7 +211,7 @@ def _is_pair(plan: Plan) -> bool:
 
 def _slave_has_all(plan: Plan) -> bool:
     """Return whether SEND_OK means that the slave has the message, too."""
-    return send_ok_guarantee(plan, settings_of(plan, master=True))[0] > 1
+    return send_ok_guarantee(plan, values_of(plan))[0] > 1
 
 
 def _safe_promotion(plan: Plan, cluster: Mapping[str, Any]) -> str:
@@ -239,7 +240,7 @@ def _combined_faults(plan: Plan, promotion: str, rng: random.Random, *, kills_co
 
 
 def _syncs(plan: Plan) -> bool:
-    return flush_of(settings_of(plan, master=True), plan.cluster) == "SYNC_FLUSH"
+    return flush_of(values_of(plan), plan.cluster) == "SYNC_FLUSH"
 
 
 def _survivable_faults(plan: Plan, promotion: str, *, kills_consumers: bool) -> list[str]:

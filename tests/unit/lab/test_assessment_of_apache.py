@@ -4,8 +4,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.assessment.events.catalogue import EVENTS
+from lab.assessment.trials.advice import AdviceSearch
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.assessment.variant import COMMON_LOAD
+from lab.stored.outcome import Outcome
 from lab.systems.configuration import Configuration
 from lab.systems.product import Review
 from lab.systems.rocketmq.apache import product
@@ -69,3 +72,29 @@ def test_advice_that_waits_for_the_only_slave_needs_all_replicas(candidate, copi
     runs = candidate(mode="master-slave")
     runs.advised = runs.users.changed({"brokerRole": "SYNC_MASTER", "inSyncReplicas": str(copies)})
     assert runs.result(SimpleNamespace(of=lambda cell: [])).advice_needs_all_replicas is (copies == 2)
+
+
+ALL_IN_SYNC = {"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"}
+
+
+def event_named(name):
+    return next(event for event in EVENTS if event.name == name)
+
+
+def first_advice(name, users):
+    return AdviceSearch(event_named(name), users, Outcome()).next_variant().plan.broker
+
+
+def test_with_controllers_only_waiting_for_every_replica_promises_to_outlast_a_lag(candidate):
+    users, lag = candidate(mode="controller", broker=ALL_IN_SYNC).users, event_named("lag-then-lose-leader")
+    assert not lag.is_promised(users.claims)
+    assert event_named("destroy-leader").is_promised(users.claims)
+    every_replica = {"allAckInSyncStateSet": "false", "inSyncReplicas": str(users.claims.replicas)}
+    assert first_advice(lag.name, users).items() >= every_replica.items()
+    assert lag.is_promised(users.changed(every_replica).claims)
+
+
+def test_other_events_keep_the_advice_that_survives_a_failed_broker(candidate):
+    advice = first_advice("isolate-leader", candidate(mode="controller").users)
+    assert advice["allAckInSyncStateSet"] == "true"
+    assert "inSyncReplicas" not in advice

@@ -23,7 +23,7 @@ from lab.generator.faults import fault_schedule
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plan_checks.options import RunOptions
 from lab.stored.outcome import NOT_RUN
-from lab.systems.rocketmq.send_ok import settings_of
+from lab.systems.rocketmq.setting_values import settings_of
 
 COMPARISON = read_cells()
 CELLS = {cell.name: cell for cell in COMPARISON.cells}

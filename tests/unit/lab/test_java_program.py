@@ -16,7 +16,7 @@ from lab.systems.rocketmq.apache.java_compilation import compiled
 from lab.systems.rocketmq.apache.release import Release
 from lab.systems.rocketmq.clients.java.program import SOURCE, JavaWorker, java_worker, render_warning
 from lab.systems.rocketmq.description import progress, render_client
-from lab.systems.rocketmq.send_ok import settings_of
+from lab.systems.rocketmq.setting_values import values_of
 
 
 def plan(mode: str = "dledger", **load: object) -> Plan:
@@ -147,12 +147,12 @@ def test_a_run_too_short_for_the_route_poll_says_so() -> None:
 def test_a_client_that_polls_seldom_explains_a_longer_grace() -> None:
     """It may have asked just before the leader changed, and then waits for a connection to fail."""
     slow, tuned = plan(), plan(route_poll="1s", client_version="4.9.8")
-    assert progress(slow, settings_of(slow, master=True))["grace_s"] == 36.0
-    expected = progress(tuned, settings_of(tuned, master=True))
+    assert progress(slow, values_of(slow))["grace_s"] == 36.0
+    expected = progress(tuned, values_of(tuned))
     assert expected["grace_s"] == 7.0
     assert expected["because"] == "the Java client asks for routes every 1s"
     assert progress(plan("master-slave"), {}) == {}
     pushing = plan(route_poll="1s", consume="push")
-    expected = progress(pushing, settings_of(pushing, master=True))
+    expected = progress(pushing, values_of(pushing))
     assert expected["grace_s"] == 7.0 + 38.0
     assert "waits 30 s for the answer to a pull" in expected["because"]

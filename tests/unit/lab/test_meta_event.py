@@ -11,7 +11,7 @@ from lab.plans.planfile import build_plan
 from lab.plans.topology import Group
 from lab.run.meta_event import bounds
 from lab.systems.rocketmq.description import group_value, progress, promise, routing
-from lab.systems.rocketmq.send_ok import settings_of
+from lab.systems.rocketmq.setting_values import values_of
 
 
 def plan(broker: dict[str, object] | None = None, **cluster: object) -> Plan:
@@ -31,8 +31,8 @@ def test_a_group_that_elects_promises_a_majority(replicas: int, quorum: int) -> 
 def test_the_weaker_promise_is_named() -> None:
     """ASYNC_FLUSH keeps nothing through a loss of power, and every report says so."""
     strong, weak = plan(), plan({"flushDiskType": "ASYNC_FLUSH"})
-    assert promise(strong, settings_of(strong, master=True)) == "SEND_OK: synced to the disks of 2 of 3 replicas"
-    assert "weaker" in promise(weak, settings_of(weak, master=True))
+    assert promise(strong, values_of(strong)) == "SEND_OK: synced to the disks of 2 of 3 replicas"
+    assert "weaker" in promise(weak, values_of(weak))
     assert promise(build_plan({}, "t"), {}) == ""
     assert group_value(weak, Group("g", ("a", "b", "c"), ()))["flush"] == "ASYNC_FLUSH"
 
@@ -40,8 +40,8 @@ def test_the_weaker_promise_is_named() -> None:
 def test_slow_heartbeats_explain_a_longer_grace() -> None:
     """Ours are within the grace; RocketMQ's own timers are not, and the history says why."""
     default_plan, slow_plan = plan(), plan({"heartBeatTimeIntervalMs": 2000})
-    assert progress(default_plan, settings_of(default_plan, master=True)) == {"grace_s": 3.0, "window_s": 2.0}
-    slow = progress(slow_plan, settings_of(slow_plan, master=True))
+    assert progress(default_plan, values_of(default_plan)) == {"grace_s": 3.0, "window_s": 2.0}
+    slow = progress(slow_plan, values_of(slow_plan))
     assert slow["grace_s"] == 15.0
     assert "heartBeatTimeIntervalMs" in slow["because"]
 
@@ -49,11 +49,11 @@ def test_slow_heartbeats_explain_a_longer_grace() -> None:
 def test_late_elections_explain_a_longer_grace() -> None:
     """With our heartbeats too: a follower that may wait for ten seconds is not stalled after three."""
     late = plan({"minElectTimeIntervalMs": 500, "maxElectTimeIntervalMs": 10_000})
-    expected = progress(late, settings_of(late, master=True))
+    expected = progress(late, values_of(late))
     assert expected["grace_s"] == 21.0
     assert "maxElectTimeIntervalMs: followers start an election after 10 s" in expected["because"]
     early = plan({"maxElectTimeIntervalMs": 800})
-    assert progress(early, settings_of(early, master=True))["grace_s"] == 3.0
+    assert progress(early, values_of(early))["grace_s"] == 3.0
 
 
 def test_timers_of_routes_follow_from_the_settings() -> None:
@@ -61,7 +61,7 @@ def test_timers_of_routes_follow_from_the_settings() -> None:
     built = build_plan(
         {"namesrv": {"brokerChannelExpiredTime": 9000}, "broker": {"registerNameServerPeriod": 4000}}, "t"
     )
-    assert routing(built, settings_of(built, master=True)) == {"register_s": 4.0, "expiry_s": 9.0}
+    assert routing(built, values_of(built)) == {"register_s": 4.0, "expiry_s": 9.0}
 
 
 def test_every_bound_of_a_plan_is_read_by_the_checks() -> None:

@@ -18,7 +18,8 @@ from lab.plans.topology import site_latencies, topology_of
 from lab.run.meta_event import expected_faults
 from lab.systems.registry import product_of
 from lab.systems.rocketmq.plan_checks.properties import check_settings
-from lab.systems.rocketmq.send_ok import copies_of, settings_of
+from lab.systems.rocketmq.send_ok import copies_of
+from lab.systems.rocketmq.setting_values import settings_of, values_of
 
 PLANS = Path(__file__).resolve().parents[3] / "plans"
 FILES = sorted(path for path in PLANS.glob("*.toml") if path.stem not in ("partition-matrix", "scenarios", "flaws"))
@@ -218,8 +219,9 @@ def test_options_overrule_the_plan() -> None:
     assert (built.seed, built.cluster.groups, built.time_limit) == (2, 3, Duration.seconds(12))
     assert built.load.route_poll == Duration.seconds(1)
     assert built.nemesis.faults == ("kill:master",)
-    assert settings_of(built, master=True) == {"brokerRole": "ASYNC_MASTER", "slaveTimeout": "7"}
-    assert settings_of(built, master=False) == {"slaveTimeout": "7"}
+    of_lab = settings_of(build_plan({}, "plan"), master=True)
+    assert settings_of(built, master=True) == of_lab | {"brokerRole": "ASYNC_MASTER", "slaveTimeout": "7"}
+    assert settings_of(built, master=False) == of_lab | {"slaveTimeout": "7"}
     assert built.namesrv == {"brokerChannelExpiredTime": "9"}
     assert tables["seed"] == 1
     assert tables["master"] == {"brokerRole": "SYNC_MASTER"}
@@ -245,7 +247,7 @@ def test_settings_without_a_key_are_refused(text: str) -> None:
 )
 def test_copies_are_what_the_settings_guarantee(settings: dict[str, str], copies: int) -> None:
     """SYNC_MASTER waits for one slave as in 4.9; inSyncReplicas counts the master."""
-    assert copies_of(settings) == copies
+    assert copies_of(values_of(build_plan({"master": settings}, "plan"))) == copies
 
 
 def test_packets_between_sites_take_half_of_what_ping_tells() -> None:

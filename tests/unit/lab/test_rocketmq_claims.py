@@ -1,4 +1,4 @@
-"""A recording of RocketMQ is explained in the same way with its claims and, as earlier releases wrote it, without."""
+"""What RocketMQ claims; a recording is explained in the same way with that and, as in earlier releases, without."""
 
 from types import SimpleNamespace
 
@@ -10,6 +10,7 @@ from checkers.history.meta import parse_meta
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.systems.rocketmq.claims import claims_of
+from lab.systems.rocketmq.compose.guarantee import election_s, promise_of, weakest_settings
 from lab.systems.rocketmq.description import description
 
 NODES = SimpleNamespace(not_applicable={}, patience=SimpleNamespace(start_s=60.0))
@@ -44,3 +45,38 @@ def test_the_claims_agree_with_the_translation_of_older_recordings(cluster):
         for is_promoted in (False, True):
             told = [responsible_settings(m, m.groups["broker-a"], is_promoted=is_promoted) for m in (newer, older)]
             assert told[0] == told[1], tables
+
+
+ALL_IN_SYNC = {"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"}
+
+
+def with_controllers(broker, **tables):
+    cluster = {"system": "rocketmq", "version": "5.3.3", "mode": "controller", "replicas": 3}
+    return build_plan({"cluster": cluster, "broker": broker, **tables}, "test")
+
+
+def test_a_lone_master_lowers_the_promise_but_not_what_the_checks_demand():
+    plan = with_controllers(ALL_IN_SYNC)
+    meta = parse_meta(description(plan, topology_of(plan), NODES) | {"claims": claims_of(plan).to_json()})
+    assert (meta.claims.copies, meta.claims.needed_replicas, meta.groups["broker-a"].copies) == (1, 2, 2)
+    of_compose = promise_of("controller", ALL_IN_SYNC, 3, {})
+    assert of_compose.to_copy_despite_lag == meta.claims.to_copy_despite_lag.settings
+    remedied = promise_of("controller", ALL_IN_SYNC | of_compose.to_copy_despite_lag, 3, {})
+    assert (remedied.copies, remedied.successor, remedied.to_copy, remedied.to_copy_despite_lag) == (
+        3,
+        "in-sync",
+        {},
+        {},
+    )
+
+
+@pytest.mark.parametrize(("timeout_ms", "seconds"), [("10000", 30), ("120000", 140), ("2000", 30), ("soon", 30)])
+def test_a_failover_with_controllers_follows_their_timers(timeout_ms, seconds):
+    broker = {"controllerHeartBeatTimeoutMills": timeout_ms}
+    claims = claims_of(with_controllers(broker))
+    assert claims.election_s == claims.recovery_s == seconds
+    assert election_s("controller", weakest_settings("controller", [{}, broker])) == seconds + 10
+
+
+def test_the_default_retention_is_no_limit_that_excuses_a_loss():
+    assert claims_of(with_controllers({})).limits == []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
 
@@ -27,7 +28,7 @@ from lab.systems.rocketmq.calls import NodeStatus
 from lab.systems.rocketmq.description import group_value, promise, weakened
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
 from lab.systems.rocketmq.plan_checks.releases import check_controlled
-from lab.systems.rocketmq.send_ok import settings_of
+from lab.systems.rocketmq.setting_values import values_of, with_defaults
 from lab.systems.rocketmq.views import view_of
 from lab.systems.words import Words
 from nemesis.world import LeverError
@@ -90,8 +91,9 @@ class Replica(controller_mode.RocketMQWithControllers):
                 return self.appoints
             case 1005:
                 return request(0, {"peers": self.peers, "controllerLeaderId": "n1"})
-            case 1010:
-                config = self._settings(node) | {"enableElectUncleanMaster": self.unclean}
+            case 26 | 319 | 1010:
+                config = with_defaults(self._settings(node)) | {"brokerRole": "SYNC_MASTER", "brokerId": "0"}
+                config |= {"enableElectUncleanMaster": self.unclean} if command.code == 1010 else {}
                 return request(0, None, "".join(f"{key}={value}\n" for key, value in config.items()).encode())
             case other:
                 raise AssertionError(other)
@@ -264,27 +266,35 @@ def test_a_deposed_controller_is_not_believed() -> None:
     assert (latest.epoch, latest.version) == (3, 4)
 
 
-def test_what_runs_is_read_back_from_brokers_and_controllers(replica: Replica, monkeypatch: pytest.MonkeyPatch) -> None:
+def unlike(replica: Replica, node: str) -> list[str]:
+    replica._folder.node(node).mkdir(parents=True, exist_ok=True)
+    return asyncio.run(replica.unlike(node))
+
+
+def test_what_runs_is_read_back_from_brokers_and_controllers(replica: Replica) -> None:
     """Another quorum, or another rule for elections, is told in words and makes the verdict unknown."""
-
-    async def effective(node: str) -> dict[str, str]:
-        return replica._settings(node) | {"brokerRole": "SYNC_MASTER", "brokerId": "0"}
-
-    monkeypatch.setattr(replica, "_effective", effective)
-    (replica._folder.node(NODES[0])).mkdir(parents=True)
-    assert asyncio.run(replica.unlike(NODES[0])) == []
+    assert unlike(replica, NODES[1]) == unlike(replica, "namesrv-1") == []
     replica.peers = "n0:10.0.1.1:9878;"
-    differences = asyncio.run(replica.unlike(NODES[0]))
-    assert len(differences) == 3
-    assert "knows the quorum" in differences[0]
+    (difference,) = unlike(replica, "namesrv-1")
+    assert "knows the quorum" in difference
 
 
 def test_an_unclean_rule_that_is_not_the_plans_is_told(tmp_path: Path, replica: Replica) -> None:
     other = Replica(tmp_path, plan_of(namesrv={"enableElectUncleanMaster": True}))
-    differences = asyncio.run(other._unlike_controller("namesrv-1"))
-    assert differences == [
-        "the controller in namesrv-1: enableElectUncleanMaster is 'false', its file says 'true'",
+    assert unlike(other, "namesrv-1") == ["namesrv-1 runs with enableElectUncleanMaster=false, not true"]
+    replica.unclean = "true"
+    assert unlike(replica, "namesrv-1") == [
+        "namesrv-1 runs with enableElectUncleanMaster=true, not false (the default)"
     ]
+
+
+def test_the_master_confirms_the_number_of_replicas(replica: Replica) -> None:
+    replica.patience = replace(replica.patience, start_s=0.0)
+    assert unlike(replica, NODES[0]) == ["no master of broker-a reports its replicas"]
+    replica.told = {node: [epochs((1, 0), broker_id=IDS[node] if node != NODES[0] else 0)] for node in NODES}
+    assert unlike(replica, NODES[0]) == []
+    replica.in_sync.remove(NODES[2])
+    assert unlike(replica, NODES[0]) == ["broker-a runs with replicas=2, not 3"]
 
 
 def test_the_files_of_name_servers_and_brokers(replica: Replica) -> None:
@@ -295,12 +305,12 @@ def test_the_files_of_name_servers_and_brokers(replica: Replica) -> None:
     assert named["enableControllerInNamesrv"] == broker["enableControllerMode"] == "true"
     assert broker["controllerAddr"] == "10.0.1.1:9878;10.0.1.2:9878;10.0.1.3:9878"
     assert (broker["brokerRole"], broker["brokerId"]) == ("SLAVE", "-1"), "or it is a master before anybody says so"
-    assert broker["inSyncReplicas"] == broker["minInSyncReplicas"] == "1"
+    assert "inSyncReplicas" not in broker, "or the broker could not contradict the declared default"
 
 
 def words(**tables: Any) -> tuple[str, list[str], dict[str, Any]]:
     plan = plan_of(**tables)
-    settings = settings_of(plan, master=True)
+    settings = values_of(plan)
     return promise(plan, settings), weakened(plan, settings), group_value(plan, topology_of(plan).groups[0])
 
 
@@ -335,7 +345,7 @@ def test_unclean_elections_flushing_and_unwaited_messages_are_named() -> None:
     assert (value["copies"], value["partial"]) == (1, True)
     assert any("WAIT=false" in weakness for weakness in weaker)
     plan = plan_of(broker=strong, load={"wait_store_msg_ok": False})
-    assert not in_sync_guarantee(plan, settings_of(plan, master=True)).every
+    assert not in_sync_guarantee(plan, values_of(plan)).every
 
 
 REFUSED: list[tuple[dict[str, Any], str]] = [

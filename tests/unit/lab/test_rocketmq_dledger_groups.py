@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
@@ -23,7 +24,8 @@ from lab.systems.rocketmq.apache.release import Release
 from lab.systems.rocketmq.apache.system import PATIENCE
 from lab.systems.rocketmq.calls import NodeStatus
 from lab.systems.rocketmq.description import description, group_value, progress, promise
-from lab.systems.rocketmq.send_ok import flush_of, settings_of
+from lab.systems.rocketmq.send_ok import flush_of
+from lab.systems.rocketmq.setting_values import settings_of, values_of, with_defaults
 from lab.systems.rocketmq.views import raft_status
 from nodes.remoting.command import Command, request
 from tests.unit.lab.slow_reading import WAIT_S, SlowReading
@@ -205,7 +207,10 @@ def test_a_member_whose_term_does_not_hold_still_tells_nothing(make_member: Any)
 def test_a_broker_with_other_peers_is_unlike_its_plan(make_member: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """The mode that runs is read back, and a difference is told in words."""
     member, _ = make_member([])
-    monkeypatch.setattr(member, "_settings", lambda node: {"brokerRole": "SYNC_MASTER"})
+    settings = settings_of(plan_of(), master=True)
+    monkeypatch.setattr(member, "_settings", lambda node: settings)
+    monkeypatch.setattr(member, "reported_settings", AsyncMock(return_value=with_defaults(settings)))
+    monkeypatch.setattr(member, "_count_replicas", AsyncMock(return_value=3))
     assert asyncio.run(member.unlike(NODE)) == []
     del member.peers["n2"]
     differences = asyncio.run(member.unlike(NODE))
@@ -216,7 +221,7 @@ def test_a_broker_with_other_peers_is_unlike_its_plan(make_member: Any, monkeypa
 def test_what_a_release_promises_is_told(tmp_path: Path) -> None:
     """Whatever flushDiskType says: two copies, none synced; offsets are not in the log, and it takes its time."""
     plan = plan_of(broker={"flushDiskType": "SYNC_FLUSH"})
-    settings = settings_of(plan, master=True)
+    settings = values_of(plan)
     assert flush_of(settings, plan.cluster) == "ASYNC_FLUSH"
     assert group_value(plan, topology_of(plan).groups[0])["flush"] == "ASYNC_FLUSH"
     assert "2 of 3 replicas, and synced by none" in promise(plan, settings)

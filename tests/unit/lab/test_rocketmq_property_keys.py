@@ -21,10 +21,11 @@ from lab.plans.planfile import build_plan
 from lab.plans.toml_reader import source_of
 from lab.recording.journal import Journal
 from lab.run.lab_journal import LabJournal
-from lab.systems.rocketmq.apache.property_keys import constants, differences, keys_of, translated
+from lab.systems.rocketmq.apache.property_keys import constants, keys_of, translated
 from lab.systems.rocketmq.apache.release import Release
 from lab.systems.rocketmq.description import weakened
-from lab.systems.rocketmq.send_ok import copies_of, send_ok_guarantee, settings_of
+from lab.systems.rocketmq.send_ok import copies_of, send_ok_guarantee
+from lab.systems.rocketmq.setting_values import values_of
 from tests.unit.checkers.story import Story
 
 
@@ -77,7 +78,7 @@ def test_a_plan_for_an_unpacked_release_is_checked_by_what_the_release_is(
     java.parent.mkdir()
     java.touch(0o755)
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
-    release_with(tmp_path / "lib", "4.9.7", "setBrokerRole", "setHaSlaveFallbehindMax")
+    release_with(tmp_path / "lib", "4.9.7", "setBrokerRole", "setRegisterNameServerPeriod", "setAutoCreateTopicEnable")
     with zipfile.ZipFile(tmp_path / "lib" / "rocketmq-broker-4.9.7.jar", "w") as jar:
         jar.writestr("org/apache/rocketmq/common/namesrv/NamesrvConfig.class", class_file("setKvConfigPath"))
     text = f'''
@@ -112,28 +113,18 @@ def test_spellings_follow_the_line(tmp_path: Path) -> None:
         assert translated(new, "broker", {key: "7"}) == {"haMaxGapNotInSync": "7"}
 
 
-def test_what_runs_is_compared_with_what_was_written() -> None:
-    """A value that differs and a key that is not there are both found; case and spaces are not differences."""
-    effective = {"a": "TRUE", "b": " 7", "c": "x"}
-    assert differences({"a": "true", "b": "7"}, effective) == []
-    assert differences({"c": "y", "d": "1"}, effective) == [
-        "c is 'x', its file says 'y'",
-        "d is not among its settings",
-    ]
-
-
 @pytest.mark.parametrize(("version", "copies"), [("4.9.7", 2), ("5.3.3", 1)])
 def test_the_promise_of_a_stock_sync_master_depends_on_the_line(version: str, copies: int) -> None:
     """4.9 waits for a slave, 5.x for nobody unless inSyncReplicas says so."""
     plan = Plan(cluster=Cluster(system="rocketmq", version=version), master={"brokerRole": "SYNC_MASTER"})
-    assert copies_of(settings_of(plan, master=True)) == copies
+    assert copies_of(values_of(plan)) == copies
 
 
 def test_in_sync_replicas_of_a_plan_overrules_the_stock_one() -> None:
     """What 5.x does when it is asked to wait."""
     cluster = Cluster(system="rocketmq", version="5.3.3")
     plan = Plan(cluster=cluster, broker={"inSyncReplicas": 2}, master={"brokerRole": "SYNC_MASTER"})
-    assert copies_of(settings_of(plan, master=True)) == 2
+    assert copies_of(values_of(plan)) == 2
 
 
 def test_what_fits_no_broker_is_refused() -> None:
@@ -197,7 +188,7 @@ def test_settings_that_weaken_a_promise_are_named_in_the_verdict(
     cluster = {"system": "rocketmq", "version": "5.3.3"}
     all_tables = {**tables, "cluster": cluster, "broker": broker, "master": {"brokerRole": "SYNC_MASTER"}}
     plan = build_plan(all_tables, "plan")
-    settings = settings_of(plan, master=True)
+    settings = values_of(plan)
     assert send_ok_guarantee(plan, settings) == (copies, flush)
     weaknesses = weakened(plan, settings)
     text = promise_text(Story(weakened=weaknesses).history())

@@ -20,6 +20,7 @@ from lab.recording.rundir import RunDir
 from lab.show import Live, Plain, colours, show_for
 from lab.systems.rocketmq.description import weakened
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
+from lab.systems.rocketmq.setting_values import values_of
 from tests.unit.checkers.files import write_lines
 from tests.unit.checkers.story import Story
 from tests.unit.checkers.test_monitoring_notices import watched
@@ -69,6 +70,7 @@ def test_a_promise_is_told_to_its_end() -> None:
     """Of the settings of a release that promise least, beside the faults."""
     settings = {"allAckInSyncStateSet": "false"}
     plan = build_plan({"cluster": {"mode": "controller", "system": "rocketmq"}, "master": settings}, "t")
+    settings = values_of(plan)
     promise = f"{in_sync_guarantee(plan, settings).render()}. Weakened by {'; by '.join(weakened(plan, settings))}"
     rows = [fault(number) for number in range(4)]
     kept = replace(verdict(Validity.VALID, *rows), promise=promise)

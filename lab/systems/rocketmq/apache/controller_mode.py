@@ -8,20 +8,23 @@ are plain commit logs.
 import asyncio
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import permutations
 from pathlib import Path
 from typing import Any, Final
 
 from lab.infrastructure import Hosts
 from lab.plans.plan import CONTROLLER, Plan
-from lab.plans.topology import CONTROLLER_PORT, Topology, property_text
+from lab.plans.topology import CONTROLLER_PORT, Topology
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.apache import controller_port
-from lab.systems.rocketmq.apache.property_keys import APPOINTED, differences, translated
+from lab.systems.rocketmq.apache.property_keys import APPOINTED, translated
 from lab.systems.rocketmq.apache.system import RocketMQSystem, delayed_of
 from lab.systems.rocketmq.calls import NodeStatus
-from lab.systems.rocketmq.own_nodes import CLUSTER
-from lab.systems.rocketmq.send_ok import send_ok_guarantee, settings_of
+from lab.systems.rocketmq.description import RELEASE_SLACK_S, failover_s
+from lab.systems.rocketmq.own_nodes import CLUSTER, READ_TIMEOUT_S
+from lab.systems.rocketmq.send_ok import send_ok_guarantee
+from lab.systems.rocketmq.setting_values import name_server_settings, values_of
 from nemesis.world import LeverError
 from nodes.client.node_admin import read_settings
 from nodes.remoting.codes import ResponseCode
@@ -48,13 +51,14 @@ class RocketMQWithControllers(RocketMQSystem):
 
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> None:
         super().__init__(plan, topology, folder, hosts)
+        self.patience = replace(self.patience, elect_s=failover_s(plan, values_of(plan)) + RELEASE_SLACK_S)
         self._leader: str | None = None  # the name server whose controller was the leader when last asked
 
     # --- configuration
 
     def _settings(self, node: str) -> dict[str, str]:
         if self._kind(node) == "namesrv":
-            settings = {key: property_text(value) for key, value in self.plan_of(node).namesrv.items()}
+            settings = name_server_settings(self.plan_of(node))
             return translated(self.release_on(node), "controller", settings) | {
                 "listenPort": self.address(node).rpartition(":")[2],
                 "enableControllerInNamesrv": "true",
@@ -72,8 +76,8 @@ class RocketMQWithControllers(RocketMQSystem):
             "controllerAddr": ";".join(self._quorum().values()),
         }
 
-    def _lasting(self, node: str) -> dict[str, str]:
-        return {key: value for key, value in self._settings(node).items() if key not in APPOINTED}
+    def _compared_keys(self, node: str) -> set[str]:
+        return super()._compared_keys(node) - set(APPOINTED)
 
     def _id(self, namesrv: str) -> str:
         return f"n{self._topology.namesrvs.index(namesrv)}"
@@ -89,29 +93,28 @@ class RocketMQWithControllers(RocketMQSystem):
 
     # --- requests
 
-    async def unlike(self, node: str) -> list[str]:
-        """Compare the broker's effective settings; with the first broker, also those of the controllers and the quorum
-        they know."""
-        differences = await super().unlike(node)
-        if node == self._topology.brokers[0]:
-            for namesrv in self._topology.namesrvs:
-                differences += await self._unlike_controller(namesrv)
-        return differences
+    async def reported_settings(self, node: str) -> Mapping[str, str]:
+        """Of a name server, also return the settings of its controller. Both repeat the keys of their common file that
+        they do not have, so the controller's answer counts for all but its port."""
+        settings = await super().reported_settings(node)
+        if self._kind(node) != "namesrv":
+            return settings
+        config = await self._ask_controller(node, controller_port.ask_config(), READ_TIMEOUT_S)
+        if config is None or config.code != ResponseCode.SUCCESS:
+            raise LeverError(f"the controller in {node} does not report its settings")
+        return {**settings, **{key: value for key, value in read_settings(config).items() if key != "listenPort"}}
 
-    async def _unlike_controller(self, namesrv: str) -> list[str]:
-        quorum = controller_port.read_quorum(await self._ask_controller(namesrv, controller_port.ask_quorum()))
-        config = await self._ask_controller(namesrv, controller_port.ask_config())
-        if quorum is None or config is None or config.code != ResponseCode.SUCCESS:
-            return [f"the controller in {namesrv} does not answer, so this is not mode {CONTROLLER}"]
-        problems = []
-        if dict(quorum.addresses) != self._quorum():
-            problems.append(
-                f"the controller in {namesrv} knows the quorum {dict(quorum.addresses)}, not {self._quorum()}"
-            )
-        wanted = {key: value for key, value in self._settings(namesrv).items() if key != "listenPort"}
-        return problems + [
-            f"the controller in {namesrv}: {difference}" for difference in differences(wanted, read_settings(config))
-        ]
+    async def unlike(self, node: str) -> list[str]:
+        """Of a name server, also compare the quorum that its controller knows."""
+        differences = await super().unlike(node)
+        if self._kind(node) != "namesrv":
+            return differences
+        quorum = controller_port.read_quorum(await self._ask_controller(node, controller_port.ask_quorum()))
+        if quorum is None:
+            differences.append(f"the controller in {node} does not answer, so this is not mode {CONTROLLER}")
+        elif (known := dict(quorum.addresses)) != self._quorum():
+            differences.append(f"the controller in {node} knows the quorum {known}, not {self._quorum()}")
+        return differences
 
     async def _status(self, node: str) -> NodeStatus | None:
         """Return the status from two answers with the same table of epochs; the broker's id is that of the second
@@ -149,7 +152,7 @@ class RocketMQWithControllers(RocketMQSystem):
             "slaves": list(slaves),
             # A slave does not report how much of its log is confirmed.
             "confirm": min([epochs.end, *acks]) if master else begin,
-            "copies": send_ok_guarantee(self._plan, settings_of(self.plan_of(node), master=True))[0] if master else 1,
+            "copies": send_ok_guarantee(self._plan, values_of(self.plan_of(node)))[0] if master else 1,
             "state": "serving" if epochs.broker_id >= 0 else "fenced",
         }
         return NodeStatus(

@@ -67,6 +67,8 @@ class RocketMQWithDLedger(RocketMQSystem):
         """Compare the effective settings, and the peers that the Raft port reports, which show the mode that really
         runs."""
         differences = await super().unlike(node)
+        if self._kind(node) == "namesrv":
+            return differences
         group = self._group(node)
         peers = raft_port.read_peers(await self._raft(node, raft_port.ask_peers(group.name, member_id(node))))
         expected = {member_id(peer): f"{self._hosts.address(peer)}:{MEMBER_PORT}" for peer in group.nodes}

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.systems.rocketmq.apache.release import UNVERIFIED, Release, java
+from lab.systems.rocketmq.setting_values import with_defaults
 
 MAIN: Final[Mapping[str, str]] = {
     "namesrv": "org.apache.rocketmq.namesrv.NamesrvStartup",
@@ -57,7 +58,7 @@ def compiler_options(line: int, kind: str, settings: Mapping[str, str]) -> tuple
     lasts. A broker with a timer wheel needs it: it compares 37 MB byte by byte every second (TimerWheel.flush), which
     takes three quarters of a core with the first compiler's code.
     """
-    has_timer_wheel = line == 5 and kind == "broker" and settings.get(TIMER_WHEEL, "true").lower() == "true"
+    has_timer_wheel = line == 5 and kind == "broker" and with_defaults(settings)[TIMER_WHEEL] == "true"
     return () if has_timer_wheel else ("-XX:TieredStopAtLevel=1",)
 
 

@@ -16,6 +16,7 @@ from typing import Final
 from lab.errors import PlanError
 from lab.plans.synonyms import did_you_mean, meant_word
 from lab.systems.rocketmq.apache.release import Release
+from lab.systems.rocketmq.settings import DECLARED, NAMES_IN_4
 from nodes.differences import STRICT_KEY
 
 # Classes whose setters are the property keys, in 4.x and 5.x; a release may lack some of them.
@@ -28,10 +29,6 @@ _CLASSES: Final[Mapping[str, tuple[str, ...]]] = {
 APPOINTED: Final = ("brokerId", "brokerRole")
 """Properties that a broker sets itself when a controller appoints it."""
 _SETTER: Final = re.compile(rb"set((?:[A-Z]|d[A-Z])[A-Za-z0-9]{1,80})\Z")  # setdLegerGroup is one
-_SPELLINGS: Final[Mapping[int, Mapping[str, str]]] = {
-    4: {"haMaxGapNotInSync": "haSlaveFallbehindMax", "preferredLeaderIds": "preferredLeaderId"},
-    5: {"haSlaveFallbehindMax": "haMaxGapNotInSync", "preferredLeaderIds": "preferredLeaderId"},
-}
 _WIDTHS: Final = {
     3: 4,
     4: 4,
@@ -95,25 +92,15 @@ def constants(data: bytes) -> Iterator[bytes]:
 def translated(release: Release, kind: str, settings: Mapping[str, str]) -> dict[str, str]:
     """Return the settings with the release's own key names. Raises PlanError for a key that the release does not
     know. The key that makes our nodes behave like a release is left out, so that one test runs on both."""
-    spellings, known_keys = _SPELLINGS[release.line], keys_of(release, kind)
+    known_keys = keys_of(release, kind)
     result = {}
     for key, value in settings.items():
         if key == STRICT_KEY:
             continue
-        release_key = spellings.get(key, key)
+        name = DECLARED.name_of(key)
+        release_key = NAMES_IN_4.get(name, name) if release.line == 4 else name
         if release_key not in known_keys:
             hint = did_you_mean(meant_word(key, known_keys))
             raise PlanError(f"RocketMQ {release.version} has no {kind} setting {key!r}{hint}")
         result[release_key] = value
     return result
-
-
-def differences(wanted: Mapping[str, str], effective: Mapping[str, str]) -> list[str]:
-    """Return a sentence for each setting that a running node reports differently than its file has it. Pure."""
-    return [
-        f"{key} is {effective[key]!r}, its file says {value!r}"
-        if key in effective
-        else f"{key} is not among its settings"
-        for key, value in wanted.items()
-        if effective.get(key, "").strip().lower() != value.strip().lower()
-    ]

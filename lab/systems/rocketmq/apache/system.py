@@ -18,15 +18,16 @@ from typing import Any, Final, ParamSpec, TypeVar
 
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import MASTER_SLAVE, Plan
-from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology, property_text
+from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology
 from lab.recording.rundir import RunDir
 from lab.systems.rocketmq.apache.jvm_programs import compiler_options, java_program
-from lab.systems.rocketmq.apache.property_keys import differences, translated
+from lab.systems.rocketmq.apache.property_keys import translated
 from lab.systems.rocketmq.apache.release import Release, release_of
 from lab.systems.rocketmq.apache.store_files import StoreFiles
 from lab.systems.rocketmq.calls import Assigned, LogPattern, LogPiece, NodeStatus, queue_of
 from lab.systems.rocketmq.own_nodes import CLUSTER, DELAYED, OPEN_TRANSACTIONS, READ_TIMEOUT_S, PythonSystem, answer_of
-from lab.systems.rocketmq.send_ok import copies_of, settings_of
+from lab.systems.rocketmq.send_ok import copies_of
+from lab.systems.rocketmq.setting_values import name_server_settings, settings_of, values_of
 from nemesis.world import LeverError, ProofTimeouts
 from nodes.config import write_properties
 from nodes.remoting import fastjson
@@ -136,7 +137,7 @@ class RocketMQSystem(PythonSystem):
 
     def _settings(self, node: str) -> dict[str, str]:
         if self._kind(node) == "namesrv":
-            settings = {key: property_text(value) for key, value in self.plan_of(node).namesrv.items()}
+            settings = name_server_settings(self.plan_of(node))
             return translated(self.release_on(node), "namesrv", settings) | {"listenPort": str(NAMESRV_PORT)}
         group = self._topology.group_of(node)
         if group is None:
@@ -155,8 +156,6 @@ class RocketMQSystem(PythonSystem):
             "storePathRootDir": str(self._folder.node(node).resolve() / "store"),
             "storePathCommitLog": str(self._folder.node(node).resolve() / "store" / "commitlog"),
         }
-        settings.setdefault("autoCreateTopicEnable", "false")
-        settings.setdefault("registerNameServerPeriod", "10000")
         return settings
 
     def _kind(self, node: str) -> str:
@@ -167,18 +166,9 @@ class RocketMQSystem(PythonSystem):
 
     # --- requests
 
-    async def unlike(self, node: str) -> list[str]:
-        """Return the broker's effective settings that differ from its file; all of them are stored beside it."""
-        effective = await self._effective(node)
-        if effective is None:
-            return [f"{node} did not report its settings"]
-        path = self._folder.node(node) / "effective.properties"
-        path.write_text(write_properties(dict(sorted(effective.items()))), encoding="utf-8")
-        return [f"{node}: {difference}" for difference in differences(self._lasting(node), effective)]
-
-    def _lasting(self, node: str) -> dict[str, str]:
-        """Return the settings of the broker's file that must not change while it runs."""
-        return self._settings(node)
+    def _compared_keys(self, node: str) -> set[str]:
+        """Add all keys of the node's file, since a release ignores a value that it cannot read."""
+        return super()._compared_keys(node) | self._settings(node).keys()
 
     async def reported_version(self, node: str) -> tuple[str, list[str]]:
         """Return the version in a broker's runtime information. A name server tells none."""
@@ -213,7 +203,7 @@ class RocketMQSystem(PythonSystem):
         master = role in ("SYNC_MASTER", "ASYNC_MASTER")
         slaves = await self._slaves(node) if master else ()
         acks = [int(slave["ack"]) for slave in slaves if slave["connected"]]
-        copies = copies_of(settings_of(self.plan_of(node), master=True) | {"brokerRole": role}) if master else 1
+        copies = copies_of(values_of(self.plan_of(node)) | {"brokerRole": role}) if master else 1
         # A master that was replaced but still runs keeps its own, older term.
         term = (self._master_terms.get(node, 0) if master else self._terms[group.name], "")
         begin, end = ends_of(runtime)

@@ -6,14 +6,25 @@ from typing import Final
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Cluster, Plan
 from lab.plans.topology import majority
 from lab.systems.files.api import REPLICA, Promise
-from lab.systems.rocketmq.description import GUARANTEE_KEYS, RELEASE_SLACK_S, weakened
+from lab.systems.rocketmq.description import (
+    CONTROLLER_TIMERS,
+    GUARANTEE_KEYS,
+    LAG_TIMERS,
+    RELEASE_SLACK_S,
+    failover_s,
+    lag_s,
+    weakened,
+)
+from lab.systems.rocketmq.in_sync_guarantee import InSyncGuarantee, in_sync_guarantee
 from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
+from lab.systems.rocketmq.setting_values import seconds_of, with_defaults
 
 REGISTER_KEY: Final = "registerNameServerPeriod"
+SCAN_KEY: Final = "scanNotActiveBrokerInterval"
 UNCLEAN_KEY: Final = "enableElectUncleanMaster"
 BROKER_KEYS: Final = (*GUARANTEE_KEYS, REGISTER_KEY, "slaveReadEnable")
-ELECTION_S: Final[Mapping[str, float | None]] = {MASTER_SLAVE: None, DLEDGER: 30.0, CONTROLLER: 40.0}
 SYNC_FLUSH: Final = "SYNC_FLUSH"
+_BROKER_TIMERS: Final = (*(key for key in CONTROLLER_TIMERS if key != SCAN_KEY), *LAG_TIMERS)
 _UNSAFE_VALUES: Final = {"flushDiskType": "ASYNC_FLUSH", "transientStorePoolEnable": "true"}
 
 
@@ -27,39 +38,52 @@ def mode_of(configuration: Mapping[str, str]) -> str:
 def weakest_settings(mode: str, masters: Sequence[Mapping[str, str]]) -> dict[str, str]:
     """Return the settings of the broker that waits for the fewest copies, among all that may be master. It counts as
     syncing only if all of them do."""
-    weakest = min(masters, key=lambda master: send_ok_guarantee(_plan(mode, 1, master), master)[0])
+    weakest = min(masters, key=lambda master: send_ok_guarantee(_plan(mode, 1), _values(master))[0])
     settings = {key: weakest[key] for key in BROKER_KEYS if key in weakest}
     settings |= {key: value for key, value in _UNSAFE_VALUES.items() if any(one.get(key) == value for one in masters)}
-    settings[REGISTER_KEY] = str(max(int(master.get(REGISTER_KEY, 30_000)) for master in masters))
+    timers = (REGISTER_KEY, *_BROKER_TIMERS) if mode == CONTROLLER else (REGISTER_KEY,)
+    settings |= {key: _longest(masters, key) for key in timers}
     if mode != MASTER_SLAVE:
         settings.pop("brokerRole", None)  # it changes with each election
     return settings
 
 
+def weakest_controller_settings(controllers: Sequence[Mapping[str, str]]) -> dict[str, str]:
+    """Return the settings with which controllers promise least, since any of them may lead."""
+    is_unclean = any(one.get(UNCLEAN_KEY) == "true" for one in controllers)
+    return {UNCLEAN_KEY: str(is_unclean).lower(), SCAN_KEY: _longest(controllers, SCAN_KEY)}
+
+
+def election_s(mode: str, settings: Mapping[str, str]) -> float | None:
+    """Return how long a failover may take; None if no slave takes over by itself."""
+    if mode == MASTER_SLAVE:
+        return None
+    return failover_s(_plan(mode, 1), _values(settings)) + (RELEASE_SLACK_S if mode == CONTROLLER else 0.0)
+
+
 def promise_of(mode: str, settings: Mapping[str, str], replicas: int, needed_roles: Mapping[str, int]) -> Promise:
     """Return the promise of groups with at least so many replicas."""
-    plan = _plan(mode, replicas, settings)
+    plan, settings = _plan(mode, replicas), _values(settings)
     copies = majority(replicas) if mode == DLEDGER else min(replicas, send_ok_guarantee(plan, settings)[0])
     to_sync = {} if mode == DLEDGER else {"flushDiskType": SYNC_FLUSH, "transientStorePoolEnable": "false"}
     to_sync = {key: value for key, value in to_sync.items() if settings.get(key, value) != value}
-    to_copy = {}
-    if mode == CONTROLLER and replicas > 1:
-        to_copy = {"allAckInSyncStateSet": "true", UNCLEAN_KEY: "false"}
-        to_copy |= {"minInSyncReplicas": "2"} if int(settings.get("minInSyncReplicas", "1")) < 2 else {}
-        to_copy = {key: value for key, value in to_copy.items() if settings.get(key, value) != value}
+    to_copy = _to_copy(in_sync_guarantee(plan, settings)) if mode == CONTROLLER else {}
+    despite_lag = in_sync_guarantee(plan, settings).to_copy_despite_lag() if mode == CONTROLLER else {}
     all_in_sync = mode == CONTROLLER and not to_copy.keys() & {"allAckInSyncStateSet", UNCLEAN_KEY}
     # Only a master syncs before SEND_OK. That is the whole promise where no slave can take its place.
     is_only_copy = mode == MASTER_SLAVE or replicas == 1 or (copies == 1 and not all_in_sync)
     is_synced = flush_of(settings, plan.cluster) == SYNC_FLUSH and not to_sync and is_only_copy
     # A name server that was started again has no routes until the brokers register, which they do every 10 to 60 s.
-    register_s = min(max(int(settings[REGISTER_KEY]) / 1000, 10.0), 60.0)
+    register_s = min(max(seconds_of(settings, REGISTER_KEY), 10.0), 60.0)
     return Promise(
         copies=1 if is_synced else copies,
         synced=is_synced,
         to_sync=to_sync,
         to_copy=to_copy,
+        to_copy_despite_lag=despite_lag,
+        lag_s=lag_s(settings) if mode == CONTROLLER else 0.0,
         needs={REPLICA: copies, **needed_roles},
-        stall_s=register_s + RELEASE_SLACK_S + (ELECTION_S[mode] or 0.0),
+        stall_s=register_s + RELEASE_SLACK_S + (election_s(mode, settings) or 0.0),
         successor={DLEDGER: "majority", CONTROLLER: "in-sync" if all_in_sync else "any"}.get(mode, "any"),
         replicas=replicas,
         all_in_sync=all_in_sync,
@@ -70,7 +94,7 @@ def promise_of(mode: str, settings: Mapping[str, str], replicas: int, needed_rol
 
 def weakness_remarks(mode: str, settings: Mapping[str, str], replicas: int) -> list[str]:
     """Return a sentence for each way in which the cluster gives less than its owner may expect."""
-    remarks = [f"{weakness}." for weakness in weakened(_plan(mode, replicas, settings), settings)]
+    remarks = [f"{weakness}." for weakness in weakened(_plan(mode, replicas), _values(settings))]
     if mode == DLEDGER:
         remarks.append("DLedger syncs in the background, whatever flushDiskType says.")
     elif mode == MASTER_SLAVE and replicas > 1:
@@ -80,7 +104,28 @@ def weakness_remarks(mode: str, settings: Mapping[str, str], replicas: int) -> l
     return remarks
 
 
-def _plan(mode: str, replicas: int, settings: Mapping[str, str]) -> Plan:
+def _to_copy(guarantee: InSyncGuarantee) -> dict[str, str]:
+    """Return the settings with which controllers appoint a replica that has all acknowledged messages."""
+    if guarantee.replicas == 1:
+        return {}
+    changes = {"allAckInSyncStateSet": "true"} if guarantee.partial else {}
+    if guarantee.unclean:
+        changes[UNCLEAN_KEY] = "false"
+    if guarantee.least < 2 and (guarantee.partial or guarantee.every):
+        changes["minInSyncReplicas"] = "2"
+    return changes
+
+
+def _values(reported: Mapping[str, str]) -> dict[str, str]:
+    """Complete the reported settings with the defaults that all releases have, so that a broker of 4.x gets none of the
+    settings of 5.x."""
+    return with_defaults(reported, (4,))
+
+
+def _longest(nodes: Sequence[Mapping[str, str]], key: str) -> str:
+    return str(round(1000 * max(seconds_of(node, key) for node in nodes)))
+
+
+def _plan(mode: str, replicas: int) -> Plan:
     """Return the plan with which the lab would start such a cluster from a release."""
-    cluster = Cluster(system=ROCKETMQ, mode=mode, replicas=replicas)
-    return Plan(cluster=cluster, namesrv={UNCLEAN_KEY: settings.get(UNCLEAN_KEY, "false")})
+    return Plan(cluster=Cluster(system=ROCKETMQ, mode=mode, replicas=replicas))

@@ -26,9 +26,11 @@ from lab.systems.rocketmq.compose.guarantee import (
     BROKER_KEYS,
     UNCLEAN_KEY,
     mode_of,
+    weakest_controller_settings,
     weakest_settings,
     weakness_remarks,
 )
+from lab.systems.rocketmq.setting_values import with_defaults
 from nodes.client.node_admin import read_settings
 from nodes.client.results import CommandFailed
 from nodes.remoting.client import CallError, split_address
@@ -141,7 +143,7 @@ async def _cluster_of(calls: Calls, found: Mapping[str, Found], running: Mapping
     if mode == CONTROLLER_MODE:
         if not (controllers := [one.controller for one in servers.values() if one.controller_port]):
             raise NotReadyError("the brokers need a controller, and none answers")
-        settings[UNCLEAN_KEY] = str(any(one.get(UNCLEAN_KEY) == "true" for one in controllers)).lower()
+        settings |= weakest_controller_settings(controllers)
     left_out = dict.fromkeys(found.keys() - servers, "it speaks RocketMQ's protocol and stores nothing, as a proxy")
     left_out |= dict.fromkeys(unused, "no broker has this name server's name and port in its namesrvAddr")
     first = next(iter(brokers.values()))
@@ -235,7 +237,7 @@ def _member(mode: str, one: Found) -> Member:
     if one.name_server_port:
         facts["name_server_port"] = str(one.name_server_port)
     if one.controller_port:
-        facts |= {"controller_port": str(one.controller_port), UNCLEAN_KEY: one.controller.get(UNCLEAN_KEY, "false")}
+        facts |= {"controller_port": str(one.controller_port), UNCLEAN_KEY: with_defaults(one.controller)[UNCLEAN_KEY]}
     if not (broker := one.broker):
         role = NAME_SERVER if one.name_server_port else CONTROLLER
         return Member(role, one.name_server_port or one.controller_port, PING, facts)

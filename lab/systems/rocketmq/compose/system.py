@@ -20,7 +20,7 @@ from lab.systems.rocketmq.cluster import DLEDGER_WORDS, WORDS
 from lab.systems.rocketmq.compose.calls import Calls, calls_with
 from lab.systems.rocketmq.compose.client import READ_BATCH, Client, queue_of
 from lab.systems.rocketmq.compose.definitions import BROKER, CONTROLLER, NAME_SERVER, first_access_key
-from lab.systems.rocketmq.compose.guarantee import ELECTION_S, promise_of
+from lab.systems.rocketmq.compose.guarantee import election_s, promise_of
 from nodes.client.results import CommandFailed
 from nodes.remoting.codes import RequestCode
 
@@ -47,7 +47,7 @@ class System:
                 self._mode = member.facts["mode"]
                 self._groups.setdefault(member.facts["group"], []).append(name)
         self.settings = dict(survey.settings)
-        self.election_s = ELECTION_S[self._mode]
+        self.election_s = election_s(self._mode, self.settings)
         self.words = DLEDGER_WORDS if self._mode == DLEDGER else WORDS
         self.message_files = "**/dledger-*/data/*" if self._mode == DLEDGER else "**/commitlog/*"
         has_controller = any(one.role == NAME_SERVER and "controller_port" in one.facts for one in members.values())

@@ -7,7 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from lab.systems.rocketmq.deployment.cluster import APPOINTED, SLAVE, Broker, host_of, loopback
+from lab.systems.rocketmq.deployment.cluster import APPOINTED, SLAVE, Broker, Remark, host_of, loopback
+from lab.systems.rocketmq.setting_values import with_defaults
 from nodes.client.config import ClientConfigError, parse_name_servers
 
 CONTROLLED: Final = "enableControllerMode"
@@ -23,15 +24,15 @@ def is_on(settings: Mapping[str, str], key: str) -> bool:
 
 def broker_fields(
     settings: Mapping[str, str], name: str, release: tuple[int, ...] = ()
-) -> tuple[dict[str, Any], list[str]]:
+) -> tuple[dict[str, Any], list[Remark]]:
     """Return the fields of a `Broker` that follow from the settings in force, and remarks.
 
     ``name`` is the broker's name and address if the settings have none.
     """
-    doubts: list[str] = []
+    doubts: list[Remark] = []
     members = dledger_members(settings)
     own_member = members.get(settings.get("dLegerSelfId", ""))
-    role, number = settings.get("brokerRole", "ASYNC_MASTER"), int(settings.get("brokerId", "0"))
+    role, number = with_defaults(settings, release)["brokerRole"], int(settings.get("brokerId", "0"))
     elects = is_on(settings, ELECTS)
     if elects:
         number = [*members].index(settings["dLegerSelfId"]) if own_member is not None else number
@@ -39,7 +40,8 @@ def broker_fields(
     elif is_on(settings, CONTROLLED) and not (release and release < (5,)):  # 4.x has no such key
         role = APPOINTED
     elif role != SLAVE and number:
-        doubts.append(f"{name}: brokerRole is {role}, so RocketMQ takes brokerId {number} for 0: one more master")
+        problem = f"brokerRole is {role}, so RocketMQ takes brokerId {number} for 0: one more master"
+        doubts.append(Remark(name, problem))
         number = 0
     own_host = _host(own_member) if elects and own_member else ""
     announced = settings.get("brokerIP1", "") or own_host

@@ -4,9 +4,9 @@ It is written as TOML, which the owner can complete, and read back.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec import Struct
@@ -34,6 +34,22 @@ HEAD: Final = """\
 # An empty value means that nothing is shared. A disk or a line still fails together with its host.
 
 """
+
+
+class Remark(NamedTuple):
+    """Something to say about a file, a line, a container or a running node."""
+
+    where: str
+    problem: str
+
+    def __str__(self) -> str:
+        return f"{self.where}: {self.problem}"
+
+    @classmethod
+    def from_text(cls, text: str) -> "Remark":
+        """Read the form in which a topology file stores a remark."""
+        where, _, problem = text.partition(": ")
+        return cls(where, problem)
 
 
 class NameServer(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -159,7 +175,7 @@ class Unread(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
 
 class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """All nodes of the cluster, and remarks that begin with their place and a colon.
+    """All nodes of the cluster, and remarks about them.
 
     ``doubts`` are about lines that RocketMQ ignores or reads in another way than they seem to mean. ``silent`` is about
     running nodes that did not answer or did not report their settings.
@@ -168,8 +184,8 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     name_server: tuple[NameServer, ...] = ()
     broker: tuple[Broker, ...] = ()
     client: tuple[Client, ...] = ()
-    doubts: tuple[str, ...] = ()
-    silent: tuple[str, ...] = ()
+    doubts: tuple[Remark, ...] = ()
+    silent: tuple[Remark, ...] = ()
     unread: tuple[Unread, ...] = ()
 
     @property
@@ -186,11 +202,13 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 TABLES: Final[dict[str, type[Struct]]] = {
     "name_server": NameServer, "broker": Broker, "client": Client, "unread": Unread,
 }  # fmt: skip
+_REMARKS: Final = ("doubts", "silent")
 
 
 def write_cluster(cluster: Cluster) -> str:
     """Return the topology as TOML, for its owner to complete."""
-    return HEAD + tables_text(msgspec.to_builtins(cluster))
+    remarks = {key: [*map(str, getattr(cluster, key))] for key in _REMARKS}
+    return HEAD + tables_text(msgspec.to_builtins(cluster) | remarks)
 
 
 def is_topology(path: Path) -> bool:
@@ -211,12 +229,21 @@ def read_cluster(path: Path) -> Cluster:
     if source.mistakes:
         raise refusal(source.mistakes, source)
     try:
-        cluster = msgspec.convert(source.tables, Cluster, strict=True)
+        cluster = msgspec.convert(_with_remarks(source.tables), Cluster, strict=True)
     except msgspec.ValidationError as error:
         raise refusal([_mistake(error)], source) from None
     if not cluster.broker:
         raise PlanError(f"{path} names no [[broker]]")
     return cluster
+
+
+def _with_remarks(stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the tables of a topology file with its remarks as values. What is malformed stays, to be refused."""
+    tables = dict(stored)
+    for key in _REMARKS:
+        if isinstance(tables.get(key), list):
+            tables[key] = [Remark.from_text(text) if isinstance(text, str) else text for text in tables[key]]
+    return tables
 
 
 def _mistake(error: msgspec.ValidationError) -> Mistake:

@@ -18,7 +18,7 @@ from lab.settings.formats.text_files import TextFile, paths_below, places_text, 
 from lab.settings.formats.yaml_documents import documents_of
 from lab.systems.rocketmq.deployment.application_files import clients_of
 from lab.systems.rocketmq.deployment.brokers import with_dledger_groups, with_ids
-from lab.systems.rocketmq.deployment.cluster import Cluster, Unread, name_servers
+from lab.systems.rocketmq.deployment.cluster import Cluster, Remark, Unread, name_servers
 from lab.systems.rocketmq.deployment.containers import Container
 from lab.systems.rocketmq.deployment.operator_resources import operator_containers
 from lab.systems.rocketmq.deployment.source_files import SOURCES, clients_in, source_of
@@ -92,12 +92,12 @@ def cluster_of_files(folder: Path, all_files: Sequence[TextFile], release: tuple
     )
 
 
-def _no_broker_text(folder: Path, unread: Iterable[Unread], silent: Iterable[str]) -> str:
+def _no_broker_text(folder: Path, unread: Iterable[Unread], silent: Iterable[Remark]) -> str:
     """Return the error text for a folder in which no broker was read, with what was not read and how to audit it."""
     places: dict[str, list[str]] = {}
     for remark in unread:
         places.setdefault("; ".join(filter(None, (remark.what, remark.advice))), []).append(remark.where)
-    lines = [*(f"{places_text(wheres)}: {reason}" for reason, wheres in places.items()), *silent]
+    lines = [*(f"{places_text(wheres)}: {reason}" for reason, wheres in places.items()), *map(str, silent)]
     if not lines:
         return f"{folder} has no file of a broker: none sets brokerName, brokerId or brokerRole"
     return "\n".join([f"{folder} has no file of a broker that the audit can read", *lines])

@@ -13,7 +13,7 @@ from lab.settings.formats.containers import Mount
 from lab.settings.formats.embedded_files import CONFIG_MAP
 from lab.systems.rocketmq.deployment.broker_file import BYTE_ORDER_MARK, BrokerFile, read_broker_file
 from lab.systems.rocketmq.deployment.brokers import CONTROLLED, ELECTS, STORE_KEYS, broker_fields, is_on
-from lab.systems.rocketmq.deployment.cluster import Broker, Unread, release_numbers
+from lab.systems.rocketmq.deployment.cluster import Broker, Remark, Unread, release_numbers
 from lab.systems.rocketmq.deployment.containers import Container
 from lab.systems.rocketmq.deployment.unread_files import has_template_marks, is_script, script, template
 from nodes.config.properties import parse_properties
@@ -62,8 +62,8 @@ class Started:
     which the settings are unknown, and the files and containers that make no broker since too little is known."""
 
     brokers: list[Broker]
-    doubts: list[str]
-    silent: list[str]
+    doubts: list[Remark]
+    silent: list[Remark]
     unread: list[Unread]
 
 
@@ -86,20 +86,20 @@ def started_brokers(texts: Sequence[BrokerText], containers: Sequence[Container]
         if not container.runs_broker:
             continue
         if variables := _unused_identity_variables(container):
-            started.doubts.append(f"{container.where}: RocketMQ does not read {variables} from the environment")
+            started.doubts.append(Remark(container.where, f"RocketMQ does not read {variables} from the environment"))
         path = container.configuration or (_file_of_proxy(container) if WITH_PROXY in container.command else "")
         text = _text_at(container.source_of_configuration() or path, texts) if path else None
         if text is not None:
             starters.setdefault(text, []).append(container)
         elif path:
-            remark = f"{container.where}: the file with which this broker starts is not here: {path}"
+            remark = Remark(container.where, f"the file with which this broker starts is not here: {path}")
             started.silent += [remark] if remark not in started.silent else []
         else:
             started.brokers.append(_broker(BrokerFile(), container.where, container.name, (container,), release))
             for target, unread in _texts_by_mount(container, texts):
                 ignored |= unread
-                remark = f"mqbroker starts without -c, so RocketMQ reads no file at {target}"
-                started.doubts.append(f"{container.where}: {remark}")
+                problem = f"mqbroker starts without -c, so RocketMQ reads no file at {target}"
+                started.doubts.append(Remark(container.where, problem))
     is_alone = len(texts) == 1 and not mounted
     for text in texts:
         if text in starters or text not in ignored:
@@ -112,17 +112,18 @@ def _add_brokers_of_text(
 ) -> None:
     """Add to ``started`` a broker for each of the ``processes`` that start with a text, one if there is none, or the
     reason why the text makes no broker. ``is_alone`` says that the audit has no other text and no container."""
-    doubts: list[str] = []
+    doubts: list[Remark] = []
     file = _file(text, release or release_numbers(processes[0].release if processes else ""), doubts)
     is_edited = len(processes) > 1 and processes[0].edits_files
     if unread_text := _unread_text(text, file, is_started=bool(processes) and not is_edited, is_alone=is_alone):
         started.unread.append(unread_text)
         return
     if is_edited:
-        started.silent.append(
-            f"{processes[0].where}: {len(processes)} processes start with one file, {text.default_name}, and a "
+        problem = (
+            f"{len(processes)} processes start with one file, {text.default_name}, and a "
             "script may change it before: their names and ids are unknown"
         )
+        started.silent.append(Remark(processes[0].where, problem))
     for container in processes:
         started.brokers.append(_broker(file, text.name, container.name, (container, *processes), release))
     if not processes:
@@ -186,12 +187,12 @@ def _unread_text(text: BrokerText, file: BrokerFile, *, is_started: bool, is_alo
     return None
 
 
-def _file(text: BrokerText, release: tuple[int, ...], doubts: list[str]) -> BrokerFile:
+def _file(text: BrokerText, release: tuple[int, ...], doubts: list[Remark]) -> BrokerFile:
     """Read a file as this release does, and add remarks about it to ``doubts``."""
     source = text.text
     if text.encoding == "utf-16":  # every letter has a zero byte beside it, so no key is recognized
         source = ""
-        doubts.append(f"{text.name}: RocketMQ ignores this whole file, since it is saved as UTF-16")
+        doubts.append(Remark(text.name, "RocketMQ ignores this whole file, since it is saved as UTF-16"))
     elif text.encoding == "utf-8-sig":
         source = BYTE_ORDER_MARK + source
     try:
@@ -202,7 +203,7 @@ def _file(text: BrokerText, release: tuple[int, ...], doubts: list[str]) -> Brok
     def line_of(number: int) -> int:
         return text.line + (0 if text.in_one_line else number - 1)
 
-    doubts += [f"{text.name}:{line_of(line)}: {remark}" for line, remark in file.remarks]
+    doubts += [Remark(f"{text.name}:{line_of(line)}", remark) for line, remark in file.remarks]
     file.lines = {key: line_of(line) for key, line in file.lines.items()}
     file.ignored = {key: line_of(line) for key, line in file.ignored.items()}
     return file

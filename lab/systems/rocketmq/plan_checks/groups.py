@@ -10,13 +10,12 @@ from lab.plans.plan import (
     MASTER_ROLES,
     MASTER_SLAVE,
     MODES,
-    REGISTER_MS,
     ROCKETMQ,
     Plan,
 )
 from lab.plans.synonyms import nearest
-from lab.plans.topology import property_text
-from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies, settings_of
+from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies, replica_count
+from lab.systems.rocketmq.setting_values import name_server_settings, values_of
 
 
 def unknown_mode(plan: Plan) -> Iterator[Mistake]:
@@ -82,12 +81,12 @@ def _controlled_shape(plan: Plan) -> Iterator[Mistake]:
             (MODE,),
         )
     yield from _all_alike(plan, "its controllers appoint the master of a group")
-    settings = settings_of(plan, master=True)
+    settings = values_of(plan)
     counts = ("inSyncReplicas", "minInSyncReplicas")
-    wrong = [key for key in counts if not settings.get(key, "1").isdecimal()]
+    wrong = [key for key in counts if key in settings and not settings[key].isdecimal()]
     for key in wrong:
         yield Mistake(f"{key} = {settings[key]!r} is not a number of copies", ("broker", key))
-    if not wrong and max(in_sync_copies(settings), int(settings.get("minInSyncReplicas", "1"))) > cluster.replicas:
+    if not wrong and max(in_sync_copies(settings), replica_count(settings, "minInSyncReplicas")) > cluster.replicas:
         yield Mistake(
             f"a group has {cluster.replicas} replica(s), and SEND_OK would need more copies: no message could ever be "
             "acknowledged; raise cluster.replicas, or lower inSyncReplicas and minInSyncReplicas",
@@ -97,8 +96,8 @@ def _controlled_shape(plan: Plan) -> Iterator[Mistake]:
 
 
 def _appointed_shape(plan: Plan) -> Iterator[Mistake]:
-    master = settings_of(plan, master=True)
-    role = master.get("brokerRole", "ASYNC_MASTER")
+    master = values_of(plan)
+    role = master["brokerRole"]
     table = "master" if "brokerRole" in plan.master else "broker"
     if role not in MASTER_ROLES:
         mistake = (
@@ -123,8 +122,8 @@ def _appointed_shape(plan: Plan) -> Iterator[Mistake]:
 
 def forgotten_brokers(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake if name servers would forget running brokers between two registrations."""
-    expiry = property_text(plan.namesrv.get("brokerChannelExpiredTime", ""))
-    period = settings_of(plan, master=True).get("registerNameServerPeriod", str(REGISTER_MS))
+    expiry = name_server_settings(plan).get("brokerChannelExpiredTime", "")
+    period = values_of(plan)["registerNameServerPeriod"]
     if plan.cluster.system == ROCKETMQ or not (expiry.isdecimal() and period.isdecimal()):
         return
     if int(expiry) <= int(period):

@@ -22,7 +22,7 @@ from lab.plans.plan import (
     Load,
     Plan,
 )
-from lab.systems.rocketmq.send_ok import settings_of
+from lab.systems.rocketmq.setting_values import values_of
 from lab.workloads.flaws import ClientFlaw
 from nodes.proxy import INSTALL_ADVICE
 
@@ -88,7 +88,7 @@ def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
         mistake = f"{client} does not learn which queue a message went to, so there is one group with one queue"
         yield Mistake(mistake, place, (("cluster", "groups"), ("cluster", "sizes"), ("load", "queues")))
     if load.workload == TRANSACTIONS:
-        settings = {key: str(value) for key, value in CHECK_BACKS.items()} | settings_of(plan, master=True)
+        settings = {key: str(value) for key, value in CHECK_BACKS.items()} | values_of(plan)
         interval_ms, checks = (settings[key] for key in CHECK_BACKS)
         needed_s = plan.time_limit.s + 2 * plan.drain.recover_within.s
         if interval_ms.isdecimal() and checks.isdecimal() and int(interval_ms) * int(checks) < needed_s * 1000:

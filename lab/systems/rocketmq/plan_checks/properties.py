@@ -1,7 +1,6 @@
 """Checks the RocketMQ properties of a plan with the code that will read them: the loader of brokerlab's own nodes, or
 the classes of a release."""
 
-import re
 import tempfile
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -14,7 +13,7 @@ from lab.plans.mistakes import Mistake
 from lab.plans.plan import Plan
 from lab.plans.topology import property_text, topology_of
 from lab.systems.rocketmq.dledger import elects, member_settings
-from lab.systems.rocketmq.send_ok import settings_of
+from lab.systems.rocketmq.setting_values import name_server_settings, settings_of
 from nodes.config import ConfigError, load_broker, load_namesrv, write_properties
 
 # Set by the lab for each node: its addresses, its name, its name servers and its folders.
@@ -52,7 +51,7 @@ def check_settings(plan: Plan) -> list[str]:
                 settings = {"brokerRole": role, **settings_of(plan, master=master)}
                 settings["brokerId"] = "0" if master else "1"
                 without_effect += _load(Path(folder, f"{table}.conf"), settings, _broker)
-        namesrv_settings = {key: property_text(value) for key, value in plan.namesrv.items()}
+        namesrv_settings = name_server_settings(plan)
         without_effect += _load(Path(folder, "namesrv.conf"), namesrv_settings, _namesrv)
     return sorted(set(without_effect))
 
@@ -60,7 +59,7 @@ def check_settings(plan: Plan) -> list[str]:
 def setting_mistakes(plan: Plan) -> tuple[list[Mistake], list[str]]:
     """Return all mistakes that `check_settings` finds, and the properties without effect.
 
-    The property that an error names is removed, and the others are checked again. Raises SetupError if the plan's
+    The property that causes an error is removed, and the others are checked again. Raises SetupError if the plan's
     release is missing, and no mistake shows without it.
     """
     mistakes: list[Mistake] = []
@@ -73,17 +72,27 @@ def setting_mistakes(plan: Plan) -> tuple[list[Mistake], list[str]]:
             if not mistakes:
                 raise
             break
-        keys = [(table, key) for table in TABLES for key in getattr(plan, table)]
-        place = next((key for key in keys if re.search(rf"(?<!\w){re.escape(key[1])}(?!\w)", refusal)), None)
+        slots = ((table, key) for table in TABLES for key in getattr(plan, table))
+        place = next((slot for slot in slots if _refusal(_without(plan, slot[1])) != refusal), None)
         if place is None:
             mistakes.append(Mistake(refusal))
             break
         mistakes.append(Mistake(refusal, place))
-        kept = {
-            table: {key: value for key, value in getattr(plan, table).items() if key != place[1]} for table in TABLES
-        }
-        plan = msgspec.structs.replace(plan, **kept)
+        plan = _without(plan, place[1])
     return mistakes, []
+
+
+def _refusal(plan: Plan) -> str | None:
+    try:
+        check_settings(plan)
+    except (PlanError, SetupError) as error:
+        return str(error)
+    return None
+
+
+def _without(plan: Plan, removed: str) -> Plan:
+    kept = {table: {key: value for key, value in getattr(plan, table).items() if key != removed} for table in TABLES}
+    return msgspec.structs.replace(plan, **kept)
 
 
 def _refuse_own(plan: Plan) -> None:

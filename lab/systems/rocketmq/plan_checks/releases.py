@@ -8,7 +8,7 @@ from lab.plans.topology import property_text, topology_of
 from lab.systems.rocketmq.apache.property_keys import APPOINTED, translated
 from lab.systems.rocketmq.apache.release import Release, release_of
 from lab.systems.rocketmq.dledger import elects, member_settings
-from lab.systems.rocketmq.send_ok import settings_of
+from lab.systems.rocketmq.setting_values import name_server_settings, settings_of
 
 CONTROLLER_KEYS: Final = ("enableControllerMode", "enableControllerInNamesrv")
 STORE_TYPE: Final = "storeType"
@@ -51,7 +51,7 @@ def check_rocketmq(plan: Plan) -> list[str]:
         without_effect += [key for key in IGNORED_BY_DLEDGER if key in settings_of(plan, master=True)]
     for master in (True, False):
         translated(release, "broker", settings_of(plan, master=master))
-    translated(release, "namesrv", {key: property_text(value) for key, value in plan.namesrv.items()})
+    translated(release, "namesrv", name_server_settings(plan))
     return without_effect
 
 
@@ -108,4 +108,4 @@ def check_controlled(plan: Plan, release: Release) -> None:
     """Raise PlanError for anything that this release, or the controller mode, cannot do."""
     _with_controllers(plan, release.version)
     translated(release, "broker", settings_of(plan, master=True))
-    translated(release, "controller", {key: property_text(value) for key, value in plan.namesrv.items()})
+    translated(release, "controller", name_server_settings(plan))
