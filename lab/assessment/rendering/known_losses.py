@@ -13,7 +13,7 @@ from lab.systems.known_losses import KnownLoss
 
 MEANING: Final = (
     "The lab has reproduced these losses, some only with other settings than yours. A version in which a loss was "
-    "not seen may have it, too; the list leaves out only those that your version is known to be free of."
+    "not seen may have it, too, unless its range of versions says otherwise."
 )
 
 
