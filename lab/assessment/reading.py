@@ -66,7 +66,7 @@ def configuration_of(
 def configuration_text(configuration: Configuration) -> str:
     """Return what --dry-run prints: what was assumed, replaced and left out, and the tables that every event gets."""
     lists = {
-        "Settings that decide": configuration.deciding_settings,
+        "Settings that decide": [*map(str, configuration.deciding_settings)],
         "Settings without effect": configuration.without_effect,
         "Assumed": configuration.assumed,
         "Replaced by the lab's values": configuration.replaced,

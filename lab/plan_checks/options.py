@@ -9,7 +9,6 @@ from lab.errors import PlanError
 from lab.plans.plan import Cluster
 from lab.plans.spellings import as_meant
 from lab.plans.system_names import system_named
-from lab.settings.assignments import replaced_slots
 from lab.systems.product import Choices
 from lab.systems.registry import product_named
 
@@ -108,7 +107,7 @@ def parse_properties(plan_options: Sequence[str]) -> dict[str, str]:
 def set_value(tables: dict[str, Any], key: str, value: object) -> None:
     """Give a setting this value in the tables of a plan, in place of all its values there, whatever their spelling."""
     product = product_named(str(_table(dict(tables), "cluster").get("system")))
-    for table, replaced_key in replaced_slots(tables, key, product.declared_settings()):
+    for table, replaced_key in product.declared_settings().replaced_slots(tables, key):
         del tables[table][replaced_key]
     _table(tables, product.table_of_setting(key))[key] = value
 

@@ -12,6 +12,7 @@ from lab.settings.declared import ByVersion, Declarations, Deviation, Scope, Set
 from lab.settings.resolved import Resolved
 from lab.systems.files import api
 from lab.systems.files.optional_members import OptionalAttributes, OptionalClientMethods, OptionalMethods
+from lab.systems.files.shipped_classes import shipped_system
 from lab.systems.programs import Habit, ProgramGuide
 
 PROTOCOLS: Final[Mapping[str, type]] = {
@@ -41,6 +42,7 @@ def tables() -> Iterator[Table]:
         yield Table(value.__name__, ("field", "default", "meaning"), [whole, *_members(value)])
     exceptions = [(code(exception.__name__), _markdown(exception.__doc__)) for exception in EXCEPTIONS]
     yield Table("Exceptions", ("exception", "meaning"), exceptions)
+    yield Table("Functions", ("function", "meaning"), [(code("shipped_system"), _markdown(shipped_system.__doc__))])
 
 
 def _members(kind: type) -> Iterator[tuple[str, str, str]]:

@@ -5,8 +5,6 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any, Final
 
-from lab.settings.declared import Declarations
-
 PREFIXED_TABLES: Final = ("topic", "client", "role")
 """In --set, the settings of these tables have the table's name and a dot in front."""
 ROLE_TABLES: Final = ("master", "slave", "namesrv", "proxy")
@@ -120,15 +118,3 @@ def assignments_in(
         origin = (origins or {}).get(slot, Origin(Layer.PLAN))
         assignments.append(Assignment(key, property_text(tables[table][own_key]), origin, role, slot))
     return assignments
-
-
-def replaced_slots(tables: Mapping[str, Any], key: str, declared: Declarations) -> list[Slot]:
-    """Return the slots whose values give way if this key is set: those of the same setting in any spelling, and for any
-    role unless the key names one."""
-    role, key = role_and_key(key)
-    names = {declared.name_of(one) for one in (key, *declared.narrower_keys(key))}
-    return [
-        assignment.slot
-        for assignment in assignments_in(tables)
-        if assignment.slot and role in ("", assignment.role) and declared.name_of(assignment.key) in names
-    ]

@@ -4,21 +4,18 @@ A *key* is what --set takes: ``topic.retention.ms`` for ``retention.ms`` in the 
 have several keys, one of which is its *name*.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, TypeAlias
+from typing import Any, TypeAlias
 
 from checkers.report.passwords import declare_secrets
+from lab.settings.assignments import Assignment, Slot, assignments_in, role_and_key
 
-if TYPE_CHECKING:
-    from lab.settings.assignments import Assignment
-    from lab.settings.resolved import Resolved
-
-Computed: TypeAlias = "str | Callable[[Resolved], str | None] | None"
+Values: TypeAlias = Any
+"""What the functions in a declaration get: the cluster's `lab.settings.resolved.Resolved`, which is built on them."""
+Computed: TypeAlias = str | Callable[[Values], str | None] | None
 """A string, or a function that derives it from the version, the size of the cluster or other settings."""
 
 
@@ -36,7 +33,7 @@ class ByVersion:
 
     since: Mapping[tuple[int, ...], str | None]  # by the first version that has the value
 
-    def __call__(self, settings: Resolved) -> str | None:
+    def __call__(self, settings: Values) -> str | None:
         reached = [version for version in self.since if version <= settings.version]
         return self.since[max(reached)] if reached else None
 
@@ -55,7 +52,7 @@ class Candidates:
     """Settings whose names the user chooses, such as the keys of policies, and of which one may supply a value."""
 
     keys: str  # a pattern that matches their whole keys
-    chosen: Callable[[Resolved], Assignment | None]  # returns the one that applies
+    chosen: Callable[[Values], Assignment | None]  # returns the one that applies
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +68,7 @@ class Setting:
     lab: Deviation | None = None  # where the lab's own clusters differ from the vendor's default
     overrides: str = ""  # the name of the setting whose value it inherits, and replaces if it is set
     candidates: Candidates | None = None  # it inherits from the chosen one of these rather than from `overrides`
-    prevails: Callable[[Resolved, str, str], bool] | None = None
+    prevails: Callable[[Values, str, str], bool] | None = None
     """Given its own value and the inherited one, returns whether its own counts. By default it always does."""
     role: Computed = None  # the role whose value counts for the whole cluster, if that role has nodes
     per_node: bool = False
@@ -175,6 +172,17 @@ class Declarations:
         while setting.name in self._overriding:
             setting = self._overriding[setting.name]
         return setting
+
+    def replaced_slots(self, tables: Mapping[str, Any], key: str) -> list[Slot]:
+        """Return the slots whose values give way if this key is set: those of the same setting in any spelling, and for
+        any role unless the key names one."""
+        role, key = role_and_key(key)
+        names = {self.name_of(one) for one in (key, *self.narrower_keys(key))}
+        return [
+            assignment.slot
+            for assignment in assignments_in(tables)
+            if assignment.slot and role in ("", assignment.role) and self.name_of(assignment.key) in names
+        ]
 
     def fixed_values(self) -> dict[str, str]:
         """Return each `Setting.fixed_value` by name, in the form of a system file's ``settings``."""

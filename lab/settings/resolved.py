@@ -154,13 +154,16 @@ class Resolved:
         return deviations
 
     def shadowed(self) -> Iterator[Shadowed]:
-        """Yield the user's values that have no effect, except those that a higher layer or a role has replaced."""
+        """Yield the user's values that have no effect, except those that a higher layer or a role has replaced. Of the
+        values in configuration files only those of deciding settings count, since topics override many others."""
         for assignment in self.assignments:
             in_force = self.in_force(assignment.key, assignment.role)
             if not (assignment.is_given and assignment.slot) or in_force is None or self.is_replaced(assignment):
                 continue
             is_for_other_roles = in_force.role and not assignment.role and not self.deciding_role(assignment.key)
-            if not is_for_other_roles and not self.declared[assignment.key].is_same(assignment.text, in_force.text):
+            setting = self.declared[assignment.key]
+            is_minor = assignment.origin.layer is Layer.FILE and not setting.deciding
+            if not (is_for_other_roles or is_minor or setting.is_same(assignment.text, in_force.text)):
                 yield Shadowed(assignment, in_force)
 
     def is_replaced(self, assignment: Assignment) -> bool:

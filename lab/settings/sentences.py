@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Any, Final
 
+from checkers.explanation.formatting import joined
 from checkers.report.passwords import MASK, masked_tables
 from lab.settings.assignments import Assignment, Origin
 from lab.settings.read_back import Difference
@@ -21,9 +22,14 @@ class ShownSetting:
     role: str  # empty if the value is not that of a single role
     is_deciding: bool
 
+    @property
+    def assignment(self) -> str:
+        """The name and the value, as --set takes them."""
+        return f"{self.name}={self.value or EMPTY}"
+
     def __str__(self) -> str:
         whose = f" on each {self.role}" if self.role else ""
-        return f"{self.name}={self.value or EMPTY}{whose} ({self.origin})"
+        return f"{self.assignment}{whose} ({self.origin})"
 
     def to_json(self) -> dict[str, Any]:
         """Return the setting as plain JSON values."""
@@ -74,7 +80,7 @@ def deviation_sentences(settings: Resolved) -> list[str]:
         if (deviation := settings.declared[name].lab) is not None:
             text = shown_text(settings, name, value.text) or EMPTY
             by_reason.setdefault(deviation.reason, []).append(f"{name}={text}")
-    return [f"The lab changes the vendor's defaults {why}: {', '.join(values)}." for why, values in by_reason.items()]
+    return [f"The lab sets {joined(values, len(values))} {why}." for why, values in by_reason.items()]
 
 
 def difference_sentence(settings: Resolved, node: str, difference: Difference) -> str:

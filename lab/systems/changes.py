@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from lab.plans.fault_tables import Nemesis, spec_of
 from lab.plans.mistakes import Place
 from lab.plans.plan import Plan
-from lab.settings.assignments import PREFIXED_TABLES, replaced_slots
+from lab.settings.assignments import PREFIXED_TABLES
 from lab.settings.declared import Declarations
 from lab.systems.plan_settings import setting_tables
 from nemesis.catalogue import CatalogueError, effects_of, parse
@@ -35,7 +35,7 @@ def changed_plan(
     setting that the plan has in a table such as [master] stays in the tables that have it."""
     tables = setting_tables(plan)
     for key, value in change.settings.items():
-        slots = replaced_slots(tables, key, declared)
+        slots = declared.replaced_slots(tables, key)
         for table, replaced_key in slots:
             del tables[table][replaced_key]
         holders = [table for table, _ in slots if table not in PREFIXED_TABLES]
@@ -56,7 +56,7 @@ def with_features(plan: Plan, levels: Mapping[str, str | None], declared: Declar
     """Return the plan of a cluster with these levels of features. None stands for the default of the plan's version."""
     tables = setting_tables(plan)
     for name, level in levels.items():
-        for table, replaced_key in replaced_slots(tables, name, declared):
+        for table, replaced_key in declared.replaced_slots(tables, name):
             del tables[table][replaced_key]
         if level is not None:
             tables["broker"][name] = level

@@ -49,9 +49,9 @@ class Configuration:
     """The user's values that others override, each with the reason."""
 
     @property
-    def deciding_settings(self) -> list[str]:
-        """A line for each setting on which durability or failover depends."""
-        return [str(setting) for setting in self.settings if setting.is_deciding]
+    def deciding_settings(self) -> list[ShownSetting]:
+        """The settings on which durability, failover or consumption depends."""
+        return [setting for setting in self.settings if setting.is_deciding]
 
     def with_settings(self, settings: Resolved) -> "Configuration":
         """Return the configuration with what results say about these values."""

@@ -76,6 +76,8 @@ def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
         figures = [(each.label, str(each.first), str(each.second), each.finding_text) for each in cost.differences]
         head = ("time to acknowledge", "your settings", "with the advice", "difference")
         yield from (f"{level} Cost in latency", _table(head, figures), cost.method)
+    if settings := candidate.configuration.deciding_settings:
+        yield from (f"{level} Settings that decide", _items([*map(str, settings)]))
     for title, lines in phrases.differences_from_files(candidate).items():
         yield from (f"{level} {title}", _items(lines))
 

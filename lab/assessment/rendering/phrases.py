@@ -206,7 +206,6 @@ def differences_from_files(candidate: Candidate) -> dict[str, Sequence[str]]:
     """Return by their headings the lists of all in which the tested cluster may differ from the user's."""
     configuration = candidate.configuration
     lists = {
-        "Settings that decide": configuration.deciding_settings,
         "Assumed": configuration.assumed,
         "Replaced by the lab's values": configuration.replaced,
         "Left out": configuration.left_out,

@@ -49,6 +49,8 @@ def render_text(assessment: Assessment, width: int | None = None) -> str:
         blocks.append([] if is_alone else [f"== {candidate.name}: {phrases.heading(candidate)}"])
         blocks += [_table(candidate.rows, width), [line for row in candidate.rows for line in _details(row, width)]]
         blocks += _advice(candidate, width)
+        if settings := candidate.configuration.deciding_settings:
+            blocks.append(["Settings that decide:", *_items([*map(str, settings)], width)])
         blocks += [
             [f"{title}:", *_items(lines, width)] for title, lines in phrases.differences_from_files(candidate).items()
         ]

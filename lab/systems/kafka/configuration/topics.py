@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import many
-from lab.settings.assignments import replaced_slots
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Entry, Part, Reading, Rules, without
@@ -77,7 +76,7 @@ def _apply_own_settings(reading: Reading, part: Part) -> None:
     settings = reading.applicable(without(part, [OWN_REPLICAS]) if reading.is_overruled(FACTOR) else part, rules)
     reading.apply("topic", [without(settings, [PARTITIONS])], rules)
     if PARTITIONS in settings.entries:
-        for table, key in replaced_slots(reading.tables, PARTITIONS, DECLARED):
+        for table, key in DECLARED.replaced_slots(reading.tables, PARTITIONS):
             del reading.tables[table][key]
         reading.take("broker", PARTITIONS, settings.entries[PARTITIONS])
     for setting in DECLARED:
