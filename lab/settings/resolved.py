@@ -160,6 +160,8 @@ class Resolved:
             in_force = self.in_force(assignment.key, assignment.role)
             if not (assignment.is_given and assignment.slot) or in_force is None or self.is_replaced(assignment):
                 continue
+            if self._only_undoes_deviation(assignment):
+                continue
             is_for_other_roles = in_force.role and not assignment.role and not self.deciding_role(assignment.key)
             setting = self.declared[assignment.key]
             is_minor = assignment.origin.layer is Layer.FILE and not setting.deciding
@@ -191,6 +193,13 @@ class Resolved:
         if text is None or text == self._computed(setting.default):
             return None
         return Assignment(setting.name, text, Origin(Layer.LAB))
+
+    def _only_undoes_deviation(self, assignment: Assignment) -> bool:
+        """Return whether a plan restores the vendor's default for all nodes, as those of an assessment do."""
+        default = self.default(assignment.key)
+        if default is None or assignment.role or assignment.origin.layer is not Layer.PLAN:
+            return False
+        return self.declared[assignment.key].lab is not None and assignment.text == default.text
 
     def _is_configured_by_lab(self, key: str) -> bool:
         return self.context.configures_servers or self.declared.scope_of(key) is not Scope.SERVER

@@ -262,7 +262,9 @@ class SystemFile:
                 known = [*dict.fromkeys([*defaults, *(setting.name for setting in self.declared)])]
                 hint = nearest(key, known) if known else "; its class System declares no `settings`"
                 raise PlanError(f"{self.name} has no setting {key!r}{hint}")
-        values = {key: resolved.value(key, role) for key in (*defaults, *self.declared.fixed_values(), *given)}
+        chosen_by_lab = (setting.name for setting in self.declared if setting.lab and setting.deciding)
+        keys = (*defaults, *self.declared.fixed_values(), *chosen_by_lab, *given)
+        values = {key: resolved.value(key, role) for key in keys}
         settings = Settings.of({key: value.text for key, value in values.items() if value is not None}, resolved)
         self._secrets = self._secrets | secrets_in(settings)
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)

@@ -175,6 +175,17 @@ def test_the_controllers_decide_the_replicas_and_these_cap_min_insync_replicas(t
     assert [(one.replicas, one.copies) for one in (before, after)] == [(1, 1), (3, 2)]
 
 
+def test_the_plan_of_an_assessment_blames_no_default_that_the_lab_has_put_there(tmp_path):
+    (tmp_path / "orders.txt").write_text("Topic: orders\tPartitionCount: 1\tReplicationFactor: 3\n")
+    plan = plan_of(**configuration_of(tmp_path).tables)
+    assert (plan.broker[FACTOR], promise(plan).replicas) == ("1", 3)
+    assert not list(system_file_of(plan).resolved(plan).shadowed())
+
+
+def test_the_settings_of_a_run_have_the_number_of_replicas_that_the_lab_has_chosen():
+    assert node(plan_of(cluster={"replicas": 2})).settings[FACTOR] == "2"
+
+
 def test_without_a_file_of_the_controllers_their_value_is_assumed_and_advice_names_no_file():
     configuration = configuration_of(SEPARATE / "broker.properties")
     promised = promise(plan_of(**configuration.tables))
