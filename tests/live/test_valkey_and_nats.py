@@ -29,6 +29,17 @@ async def main():
             print(f"placed order-{number}")
 asyncio.run(main())
 """
+WRONG_DEFAULTS = """
+from dataclasses import replace
+from lab.settings.declared import Declarations
+from lab.systems.{system}.system import System as Shipped
+wrong, right = {wrong}, Shipped.declared_settings
+class System(Shipped):
+    declared_settings = Declarations(
+        *(replace(one, default=wrong[one.name], lab=None) if one.name in wrong else one for one in right)
+    )
+    settings = declared_settings.fixed_values()
+"""
 APPLICATIONS = {
     "valkey": (
         VALKEY_SHOP,
@@ -85,3 +96,20 @@ def test_a_setting_that_a_nats_stream_does_not_have_is_refused(tmp_path):
         brokerlab.cluster(settings={"topic.max_aeg": "1h"}, **nats).close()
     with pytest.raises(brokerlab.SetupError, match=r"has no setting 'topic\.colour'"):  # only the server can tell
         brokerlab.cluster(settings={"topic.colour": "red"}, **nats).close()
+
+
+@pytest.mark.parametrize(
+    ("system", "wrong"),
+    [
+        ("valkey", {"appendfsync": "always", "failover-timeout": "7"}),
+        ("nats", {"sync_interval": "always", "topic.num_replicas": "2"}),
+    ],
+)
+def test_the_servers_contradict_a_wrong_default(tmp_path, system, wrong):
+    server_or_skip(system)
+    (tmp_path / "wrong.py").write_text(WRONG_DEFAULTS.format(system=system, wrong=wrong))
+    (tmp_path / "plan.toml").write_text('time_limit = "10s"\n[cluster]\nsystem = "wrong.py"\n[load]\nrate = 30\n')
+    judged = lab(tmp_path / "runs", "run", str(tmp_path / "plan.toml"), shall_be_unknown=True)
+    assert judged.code == 3, str(judged)
+    verdict = (judged.run / "verdict.json").read_text()
+    assert all(f"runs with {name}=" in verdict for name in wrong), str(judged)
