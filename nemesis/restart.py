@@ -57,7 +57,11 @@ class Restart:
         self._pid, self._incarnation = world.processes.pid(self.node), world.processes.incarnation(self.node)
         world.ledger.add_nodes(fault_id, [self.node])
         asked_ns = world.now_ns()
-        ended = await self._end(world)
+        ended = await self._drain(world)
+        if not ended:
+            ended = await _endings(world).terminate(self.node, world.patience.end_s, fault_id)
+        elif handover is Handover.NONE:
+            handover = Handover.DRAINED
         done_ns = world.now_ns()
         self._has_overrun = done_ns - asked_ns >= world.patience.end_s * 1e9
         evidence: dict[str, object] = {
@@ -77,12 +81,11 @@ class Restart:
             return Handover.FAILED, f"no handover: {error}"
         return Handover.DONE if request else Handover.NONE, request
 
-    async def _end(self, world: World) -> str:
-        """Drain the node if it is to hand over and can be drained, and else terminate it. Return what was done."""
-        node, grace_s = self.node, world.patience.end_s
-        if self._successors is not None and (drained := await _restarts(world).drain(node, grace_s, self._fault_id)):
-            return drained
-        return await _endings(world).terminate(node, grace_s, self._fault_id)
+    async def _drain(self, world: World) -> str:
+        """End the node by `Restarts.drain` if it is to hand over. Return what was done; nothing if it still runs."""
+        if self._successors is None:
+            return ""
+        return await _restarts(world).drain(self.node, world.patience.end_s, self._fault_id)
 
     async def prove_injected(self, world: World) -> Proof:
         """The process is gone, by its own doing or after all the time that it may take, and its port refuses."""

@@ -37,6 +37,7 @@ class Handover(StrEnum):
 
     NONE = "none"  # the node only got its stop signal
     DONE = "done"
+    DRAINED = "drained"  # the node got its vendor's signal for planned restarts, at which it hands over by itself
     FAILED = "failed"  # it was requested, and no other node was seen to take over
 
 

@@ -53,6 +53,7 @@ _HANDOVERS: Final = {
         "Leaders came last, and the lab moved the leadership to another node before it stopped them. The result does "
         "not hold for a stop signal alone."
     ),
+    Handover.DRAINED: "Leaders came last. The result does not hold for a plain SIGTERM.",
     Handover.FAILED: "Leaders came last, after a request to hand over the leadership, which failed at least once.",
 }
 
@@ -201,7 +202,9 @@ def _waited_for_healing(faults: Sequence[ObservedFault]) -> tuple[str, ...]:
 def _handover(faults: Faults) -> Handover | None:
     """Return what became of the handovers of all rolls; None without a roll."""
     of_steps = {fault.handover for fault in faults.values() if fault.roll}
-    return next((each for each in (Handover.FAILED, Handover.DONE, Handover.NONE) if each in of_steps), None)
+    return next(
+        (each for each in (Handover.FAILED, Handover.DONE, Handover.DRAINED, Handover.NONE) if each in of_steps), None
+    )
 
 
 def _promoted(faults: Faults) -> tuple[str, ...]:
@@ -275,9 +278,11 @@ def _redelivery_notes(outcome: Outcome, fault: ObservedFault, redelivery_s: floa
 
 def _roll_notes(handover: Handover, failed_sends: int) -> Iterator[str]:
     """Yield how the nodes were restarted, since the result holds only for that, and what producers noticed of it."""
+    is_drained = handover is Handover.DRAINED
+    signal = "its vendor's signal for planned restarts" if is_drained else "its stop signal (usually SIGTERM)"
     yield (
-        "The lab sent each node its stop signal (usually SIGTERM), and took the next one when all replicas had caught "
-        f"up, which takes longer with more data and load. {_HANDOVERS[handover]}"
+        f"The lab sent each node {signal}, and took the next one when all replicas had caught up, which takes longer "
+        f"with more data and load. {_HANDOVERS[handover]}"
     )
     if failed_sends:
         yield f"{many(failed_sends, 'send')} failed or got no answer in time; your producers must repeat such sends."

@@ -24,7 +24,7 @@ from lab.systems.files.changes import names_version
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.version import VERSION
 from nemesis.catalogue import CatalogueError, parse
-from nemesis.restarting import Change
+from nemesis.restarting import Change, Handover
 from tests.live import versioned_system
 from tests.simulated import SMALL, simulate
 from tests.unit.checkers.partitioned import PartitionedStory
@@ -73,9 +73,10 @@ def test_a_roll_takes_the_leader_last_after_a_handover_and_waits_for_a_fault_dur
 def test_only_a_patient_roll_drains_a_node(tmp_path, monkeypatch, kind, sent):
     spec = SimulatedProcesses.spec
     monkeypatch.setattr(SimulatedProcesses, "spec", lambda *both: replace(spec(*both), drain_signal=signal.SIGUSR2))
-    verdict, _ = rolled(tmp_path, {"kind": kind, "at": "2s"})
-    assert verdict, verdict.why
-    assert [step["done"].split()[0] for step in verdict.faults] == [sent]
+    result = simulate({**SMALL, "fault": [{"kind": kind, "at": "2s"}]}, tmp_path)
+    assert result.verdict, result.verdict.why
+    assert [step["done"].split()[0] for step in result.verdict.faults] == [sent]
+    assert (f'"{Handover.DRAINED}"' in result.folder.faults.read_text()) is (sent == "SIGUSR2")
 
 
 @pytest.mark.thorough
