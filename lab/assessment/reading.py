@@ -9,7 +9,7 @@ from checkers.report.passwords import declare_secrets, masked_tables
 from lab.assessment.user_files import compose_file_in, configuration_of_files, is_compose_file
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
-from lab.plan_checks.options import RunOptions, apply_options, default_tables, parse_properties
+from lab.plan_checks.options import RunOptions, apply_options, default_tables, option_origins, parse_properties
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.plan import Cluster, Plan
 from lab.plans.planfile import stands_for_default_plan, tables_text
@@ -129,9 +129,12 @@ def _completed(configuration: Configuration, options: RunOptions, source: Source
     elif not {"replicas", "sizes"} & set(given):
         assumed.append(f"{sum(cluster.nodes)} nodes hold the messages, as is the lab's default.")
     tables["cluster"]["system"] = cluster.system  # a path is absolute now
-    value_origins = origins_in(_source_of(configuration), tables)
+    value_origins = origins_in(_source_of(configuration), tables) | option_origins(tables, options)
     settings = _resolved(plan, value_origins)
     declare_secrets(secret_keys(plan, settings.declared))
+    for table, key in settings.replaced_slots():
+        tables.get(table, {}).pop(key, None)
+        value_origins.pop((table, key), None)
     overruled = {settings.declared.name_of(key) for key in parse_properties(options.settings)}
     origins = {key: at for key, at in configuration.origins.items() if settings.declared.name_of(key) not in overruled}
     assumed += deviation_sentences(settings)

@@ -19,7 +19,7 @@ from lab.cluster.kernel.netns import NamespaceError
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables, plan_of_tables
 from lab.plan_checks.machine import refuse_lacking
-from lab.plan_checks.options import RunOptions, apply_options, default_tables
+from lab.plan_checks.options import RunOptions, apply_options, default_tables, option_origins
 from lab.plan_checks.upgrade import with_upgrade
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.other_system import for_system
@@ -34,6 +34,7 @@ from lab.run.runner import RunResult, run_plan
 from lab.show import Show, show_for
 from lab.stored.run_folders import require_run
 from lab.stored.settings import stored_plan
+from lab.systems.plan_settings import added_by_lab
 
 HISTORY = "history.jsonl.zst"
 
@@ -49,22 +50,25 @@ def tables_of(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], S
             raise PlanError(f"{path} is a compose file, and so the system; leave out --system")
         return tables_to_run(None, replace(options, system=str(path)))
     source = Source(OPTIONS) if path is None else for_system(read_source(find_plan(path)), options.system)
-    return _with_options(source.tables, source, options), source
+    return _with_options(source.tables, source, options)
 
 
-def _with_options(tables: Mapping[str, Any], source: Source, options: RunOptions) -> dict[str, Any]:
-    """Lay the options over the tables of a source, or over default ones. Raises PlanError."""
+def _with_options(tables: Mapping[str, Any], source: Source, options: RunOptions) -> tuple[dict[str, Any], Source]:
+    """Lay the options over the tables of a source, or over default ones. The returned source has the origins of the
+    settings that this adds. Raises PlanError."""
     merged = apply_options(tables, options)
+    source = replace(source, origins=option_origins(merged, options))
     if options.upgrade_to is None:
-        return merged
-    return with_upgrade(merged, source, options.upgrade_to, apply_options(source.tables, options))
+        return merged, source
+    upgraded = with_upgrade(merged, source, options.upgrade_to, apply_options(source.tables, options))
+    return upgraded, replace(source, origins={**source.origins, **added_by_lab(merged, upgraded)})
 
 
 def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], Source]:
     """The same for `lab run` and `lab try`, which use the default plan without a path. Raises PlanError."""
     if path is not None:
         return tables_of(path, options)
-    return _with_options(default_tables(options), source := Source(OPTIONS), options), source
+    return _with_options(default_tables(options), Source(OPTIONS), options)
 
 
 def plan_of(path: Path | None, options: RunOptions) -> Plan:

@@ -18,11 +18,12 @@ from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
 from lab.plans.plan import LONGEST_WAIT, Plan
 from lab.plans.plan_from_tables import plan_from_tables, times_without_unit
 from lab.plans.planfile import with_located_system
+from lab.plans.spellings import as_meant
 from lab.plans.topology import Topology, topology_of
 from lab.settings.assignments import Origins
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import shadowed_sentences
-from lab.systems.plan_settings import origins_in, without_replaced
+from lab.systems.plan_settings import added_by_lab, origins_in, setting_tables, without_replaced
 from lab.systems.registry import product_of
 from lab.systems.secret_settings import with_masked_settings
 
@@ -98,13 +99,14 @@ def _checked(
     product, bare_times = product_of(plan), [*times_without_unit(plan, tables)]
     plan = with_masked_settings(plan, product.declared_settings())
     plan = product.with_roles(product.with_needs(plan), source)
+    origins = added_by_lab(as_meant(tables), setting_tables(plan)) if tables else {}
     about_services: list[str] = []
     if product.survey is not None:
         refuse_mistakes(plan, unread, source, tables)  # before the survey, which takes long
         plan, about_services = product.survey(with_located_system(plan, source), source, tables, may_start=may_start)
     without_effect = refuse_mistakes(plan, unread, source, tables)
     plan = with_located_system(plan, source)
-    origins = origins_in(source, tables)
+    origins |= origins_in(source, tables)
     plan = without_replaced(plan, product.resolved_settings(plan, origins))
     review = product.installed_review(plan)  # before `resolve`, so that a missing download hides no mistake
     if mistakes := review.mistakes or [*roll_mistakes(plan)]:

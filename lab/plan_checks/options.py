@@ -9,7 +9,8 @@ from lab.errors import PlanError
 from lab.plans.plan import Cluster
 from lab.plans.spellings import as_meant
 from lab.plans.system_names import system_named
-from lab.systems.product import Choices
+from lab.settings.assignments import Layer, Origin, Slot
+from lab.systems.product import Choices, Product
 from lab.systems.registry import product_named
 
 
@@ -93,6 +94,12 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
     return as_meant(merged)
 
 
+def option_origins(tables: Mapping[str, Any], options: RunOptions) -> dict[Slot, Origin]:
+    """Return the origins of the values that --set has given to these tables, even if the plan had the same ones."""
+    product = _product_in(tables)
+    return {(product.table_of_setting(key), key): Origin(Layer.OPTION) for key in parse_properties(options.settings)}
+
+
 def parse_properties(plan_options: Sequence[str]) -> dict[str, str]:
     """Parse ``key=value`` texts into a table. Raises PlanError."""
     properties = {}
@@ -106,10 +113,14 @@ def parse_properties(plan_options: Sequence[str]) -> dict[str, str]:
 
 def set_value(tables: dict[str, Any], key: str, value: object) -> None:
     """Give a setting this value in the tables of a plan, in place of all its values there, whatever their spelling."""
-    product = product_named(str(_table(dict(tables), "cluster").get("system")))
+    product = _product_in(tables)
     for table, replaced_key in product.declared_settings().replaced_slots(tables, key):
         del tables[table][replaced_key]
     _table(tables, product.table_of_setting(key))[key] = value
+
+
+def _product_in(tables: Mapping[str, Any]) -> Product:
+    return product_named(str(_table(dict(tables), "cluster").get("system")))
 
 
 def _table(merged: dict[str, Any], name: str) -> dict[str, Any]:

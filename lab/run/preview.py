@@ -1,6 +1,7 @@
 """Shows what a plan would do: the complete plan with its defaults, and the schedule of its faults. Nothing is
 started."""
 
+import contextlib
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -20,6 +21,7 @@ from lab.plans.planfile import plan_tables, write_plan
 from lab.plans.topology import topology_of
 from lab.run.foreign_programs import render_foreign_programs
 from lab.systems import product_of
+from lab.systems.plan_settings import origins_in, without_replaced
 from nemesis.catalogue import parse
 
 RECORD_BYTES: Final = 250
@@ -50,6 +52,8 @@ def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool 
     if plan is None:
         plan = plan_of_tables(tables, source)
         plan = product_of(plan).with_roles(plan, source)
+        with contextlib.suppress(SetupError, NotSurveyedError):  # the check has reported it
+            plan = without_replaced(plan, product_of(plan).resolved_settings(plan, origins_in(source, tables)))
     return preview(plan, as_json=as_json, missing=missing, remarks=[*render_foreign_programs(plan), *remarks])
 
 

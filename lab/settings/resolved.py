@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from lab.settings.assignments import Assignment, Layer, Origin
+from lab.settings.assignments import Assignment, Layer, Origin, Slot
 from lab.settings.declared import Computed, Declarations, Scope, Setting
 
 
@@ -174,6 +174,10 @@ class Resolved:
         if chosen is None or chosen is assignment:
             return False
         return chosen.origin.layer > assignment.origin.layer or chosen.origin.layer is Layer.OPTION
+
+    def replaced_slots(self) -> list[Slot]:
+        """Return where the plan holds the values that are replaced."""
+        return [one.slot for one in self.assignments if one.slot is not None and self.is_replaced(one)]
 
     @property
     def _first_role(self) -> str:

@@ -35,21 +35,25 @@ def origins_in(source: Source, tables: Mapping[str, Any]) -> dict[Slot, Origin]:
     """Return the origin of each setting in ``tables``, which are those of ``source`` with options laid over them."""
     origins = {}
     for slot in slots_in(tables):
-        if value_at(tables, slot) != value_at(source.tables, slot):
-            origins[slot] = Origin(Layer.OPTION if source.name or source.tables else Layer.PLAN)
-        elif slot in source.origins:
+        value, written = value_at(tables, slot), value_at(source.tables, slot)
+        if slot in source.origins and written in (value, None):
             origins[slot] = source.origins[slot]
+        elif value != written:
+            origins[slot] = Origin(Layer.OPTION if source.name or source.tables else Layer.PLAN)
         else:
             origins[slot] = Origin(Layer.PLAN, Path(source.name).name, source.lines.get(slot, 0))
     return origins
+
+
+def added_by_lab(given: Mapping[str, Any], completed: Mapping[str, Any]) -> dict[Slot, Origin]:
+    """Return the origins of the settings that the lab has added to the tables that it was given."""
+    return {slot: Origin(Layer.LAB) for slot in slots_in(completed) if value_at(given, slot) is None}
 
 
 def without_replaced(plan: Plan, settings: Resolved) -> Plan:
     """Return the plan without the values that options have replaced under another spelling. A stored plan does not tell
     which of its values were options, and must resolve to the same settings."""
     tables = setting_tables(plan)
-    for assignment in settings.assignments:
-        if assignment.slot is not None and settings.is_replaced(assignment):
-            table, key = assignment.slot
-            del tables[table][key]
+    for table, key in settings.replaced_slots():
+        del tables[table][key]
     return replace(plan, **tables)

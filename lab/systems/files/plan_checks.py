@@ -151,7 +151,9 @@ def _setting_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:
     for slot in slots_in(tables):
         table, key = slot
         role, own_key = role_and_key(key_of(slot), counts)
-        if (role or table == "role") and not counts.get(role):
+        # A file without declarations may have its own settings whose names begin with "role.".
+        is_mistyped_role = any(file.declared) and role_and_key(own_key)[0] and own_key not in file.declared
+        if (role or table == "role" or is_mistyped_role) and not counts.get(role):
             roles = ", ".join(name for name, count in counts.items() if count)
             yield Mistake(f"{key_of(slot)}: write role.ROLE.KEY with a role that has nodes: {roles}", slot)
         elif role and (scope := file.declared.scope_of(own_key)) is not Scope.SERVER:

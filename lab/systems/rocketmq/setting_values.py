@@ -30,7 +30,8 @@ def resolved(plan: Plan, origins: Origins | None = None) -> Resolved:
     if version and names_folder(version):  # the digits in a path are no version
         version = ""
     context = context_of(plan, version, roles_of(cluster.nodes, cluster.namesrvs, cluster.proxies))
-    return Resolved(declared, assignments_in(setting_tables(plan), origins), context)
+    # Its roles have their own tables, such as [master]. So role.master.KEY is an unknown key, and is refused.
+    return Resolved(declared, assignments_in(setting_tables(plan), origins, roles=()), context)
 
 
 def settings_of(plan: Plan, *, master: bool) -> dict[str, str]:

@@ -8,8 +8,10 @@ import pytest
 
 from checkers.remedy import Remedy
 from lab.assessment.reading import configuration_of
+from lab.commands.run_and_judge import tables_to_run
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
+from lab.settings.assignments import Layer
 from lab.settings.declared import Scope
 from lab.settings.read_back import differences
 from lab.systems.files.api import NoSuchTopic
@@ -19,6 +21,7 @@ from lab.systems.kafka import clients, features, read_back, servers, topics
 from lab.systems.kafka.client_keys import OWN_KEYS
 from lab.systems.kafka.protocol import TOPIC_RESOURCE, Answer, Config, Partition, compact
 from lab.systems.kafka.settings import DECLARED, ELIGIBLE_REPLICAS, FACTOR, FLUSH, MIN_IN_SYNC, REPLICAS, UNCLEAN
+from lab.systems.plan_settings import origins_in
 from tests.unit.lab.settings.each_setting import plans_with
 
 SEPARATE = Path(__file__).parents[3] / "inputs/settings/kafka-separate-controllers"
@@ -265,3 +268,10 @@ def test_only_what_a_broker_really_does_otherwise_is_a_difference(options, told,
     monkeypatch.setattr(read_back, "configs", configs)
     monkeypatch.setattr(read_back, "feature_levels", lambda node, tag: levels)
     assert [one.key for one in differences(values, read_back.reported_settings(broker, "t"), "broker")] == named
+
+
+def test_the_setting_that_an_upgrade_adds_is_no_option():
+    options = RunOptions(system="kafka", version="3.9.1", upgrade_to="4.1.0", settings=("acks=1",))
+    tables, source = tables_to_run(None, options)
+    layers = {key: origin.layer for (_, key), origin in origins_in(source, tables).items()}
+    assert layers == {"acks": Layer.OPTION, "auto.offset.reset": Layer.LAB}

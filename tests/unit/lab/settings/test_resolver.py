@@ -4,13 +4,18 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from lab.assessment.assess import read_candidates
+from lab.assessment.reading import configuration_of
+from lab.commands.run_and_judge import tables_of
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
+from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import write_plan
 from lab.run.meta_event import meta_value
-from lab.settings.assignments import Layer, Origin
+from lab.run.preview import checked_preview
+from lab.settings.assignments import Layer, Origin, assignments_in
 from lab.settings.declared import Declarations, Scope, Setting
 from lab.settings.read_back import differences
 from lab.settings.sentences import shadowed_sentences, shown_settings
@@ -75,6 +80,27 @@ def test_a_value_without_effect_is_named(tmp_path, plan, options, ignored, in_fo
     assert [[(one.key, one.text) for one in pair] for pair in result.settings.shadowed()] == [[ignored, in_force]]
     assert list(result.remarks) == shadowed_sentences(result.settings)
     assert result.settings.key_to_change(ignored[0]) == in_force[0]
+
+
+@pytest.mark.parametrize("more", ["", '[broker]\nacks = "1"'])
+def test_a_dry_run_prints_only_the_value_of_the_option(tmp_path, more):
+    plan_with(tmp_path, f"[client]\nacks = 2\n{more}")
+    path, options = tmp_path / "mine.toml", ("acks=1",)
+    of_run = tomllib.loads(checked_preview(*tables_of(path, RunOptions(settings=options))))
+    for tables in (of_run, configuration_of(path, settings=options).tables):
+        assert [(one.key, one.text) for one in assignments_in(tables)] == [("acks", "1")]
+
+
+def test_a_value_that_a_command_adds_is_the_labs(tmp_path):
+    plan_with(tmp_path)
+    tables, source = tables_of(tmp_path / "mine.toml", RunOptions())
+    result = check_tables(tables, source, lambda plan: replace(plan, broker={"threads": "3"}))
+    assert result.settings.in_force("threads").origin == Origin(Layer.LAB)
+
+
+def test_an_option_for_a_mistyped_role_is_refused_with_the_roles(tmp_path):
+    with pytest.raises(PlanError, match="server, keeper"):
+        plan_with(tmp_path, "", "role.keper.copies=2")
 
 
 def test_each_role_gets_its_own_values_and_no_default_of_the_vendor(tmp_path):

@@ -4,6 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.errors import PlanError
+from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from lab.plans.planfile import build_plan
 from lab.plans.topology import NAMESRV, topology_of
 from lab.recording.rundir import RunDir
@@ -124,6 +126,13 @@ def test_a_result_lists_only_the_defaults_of_its_mode_and_release():
     assert {"brokerRole", "inSyncReplicas"} <= listed() - listed(mode="dledger")
     assert "allAckInSyncStateSet" in listed(mode="controller") - listed()
     assert "inSyncReplicas" not in listed(version="4.9.7")
+
+
+@pytest.mark.parametrize("key", ["role.broker.syncFlushTimeout", "role.master.listenPort"])
+def test_a_key_with_a_role_is_refused_also_in_a_roll(key):
+    for tables in ({"broker": {key: "7"}}, {"fault": [{"kind": f"roll,set={key}=7", "at": "5s"}]}):
+        with pytest.raises(PlanError, match=f"unknown key '{key}'"):
+            check_tables(tables, NOWHERE)
 
 
 def test_the_digits_in_a_folders_name_are_no_version():
