@@ -12,7 +12,7 @@ from lab.errors import LabBugError
 from lab.plan_checks.adaptive import outside_envelope, with_adaptive_defaults
 from lab.plan_checks.checks import mistakes_of
 from lab.plan_checks.demands import idle_bounds
-from lab.plan_checks.rolls import roll_mistakes
+from lab.plan_checks.rolls import roll_mistakes, roll_remarks
 from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
 from lab.plans.plan import LONGEST_WAIT, Plan
@@ -117,6 +117,7 @@ def _checked(
             raise refusal(outside, source, tables)
         plan = with_adaptive_defaults(plan)
     remarks = [f"setting {key} is genuine and has no effect here" for key in (*without_effect, *review.without_effect)]
+    remarks += roll_remarks(plan)
     return CheckedPlan(
         _CHECKER, plan, [*bare_times, *_doubts(plan), *idle_bounds(plan), *remarks], about_services, origins
     )

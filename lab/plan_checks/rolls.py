@@ -1,6 +1,7 @@
 """Checks the versions and settings that rolls give to the nodes, in the same way as those that the nodes begin with."""
 
 from collections.abc import Iterator
+from itertools import chain
 
 from msgspec.structs import replace
 
@@ -8,7 +9,10 @@ from lab.errors import PlanError
 from lab.plans.fault_tables import Nemesis
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Plan
-from lab.systems.changes import changes_of
+from lab.settings.assignments import role_and_key
+from lab.settings.declared import Scope
+from lab.settings.sentences import shadowed_sentences
+from lab.systems.changes import changes_of, rolled_plans
 from lab.systems.registry import product_of
 from nemesis.restarting import Change
 
@@ -23,12 +27,24 @@ def roll_mistakes(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(str(error), place)
 
 
+def roll_remarks(plan: Plan) -> list[str]:
+    """Return a sentence for each value that has no effect after a roll, unless it had none from the start."""
+    product = product_of(plan)
+    stages = [plan, *rolled_plans(plan, product.resolved_settings(plan), product.changed)]
+    first, *later = (shadowed_sentences(product.resolved_settings(stage)) for stage in stages)
+    return [f"after the roll, {sentence}" for sentence in dict.fromkeys(chain(*later)) if sentence not in first]
+
+
 def checked_change(plan: Plan, change: Change) -> Plan:
     """Return the plan of the nodes after a change, without faults. Raises PlanError if they cannot run so, and
     SetupError if their server is missing."""
     product, calm = product_of(plan), replace(plan, fault=(), nemesis=Nemesis())
-    if outside := [key for key in change.settings if key.startswith(("topic.", "client."))]:
-        raise PlanError(f"roll: {outside[0]} is no setting of the servers, so no restart changes it")
+    declared = product.resolved_settings(calm).declared
+    for key in change.settings:
+        if declared.scope_of(key) is not Scope.SERVER:
+            raise PlanError(f"roll: {key} is no setting of the servers, so no restart changes it")
+        if declared[role_and_key(key)[1]].feature:
+            raise PlanError(f"roll: {key} is the level of a feature, which only the fault finalize changes")
     if reason := product.change_refusal(calm, change):
         raise PlanError(f"roll: {reason}")
     changed = product.changed(calm, change)

@@ -9,6 +9,7 @@ from lab.plans.mistakes import Place
 from lab.plans.plan import Plan
 from lab.settings.assignments import PREFIXED_TABLES
 from lab.settings.declared import Declarations
+from lab.settings.resolved import Resolved
 from lab.systems.plan_settings import setting_tables
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect
@@ -50,6 +51,12 @@ def later_plans(plan: Plan, changed: Callable[[Plan, Change], Plan]) -> list[Pla
     for _, change in changes_of(plan):
         plans.append(changed(plans[-1], change))
     return plans[1:]
+
+
+def rolled_plans(plan: Plan, first: Resolved, changed: Callable[[Plan, Change], Plan]) -> list[Plan]:
+    """Return the `later_plans` with the features of ``first``, the plan's own settings, since no roll changes them."""
+    levels = {setting.name: first.get(setting.name) or None for setting in first.declared if setting.feature}
+    return [with_features(later, levels, first.declared) for later in later_plans(plan, changed)]
 
 
 def with_features(plan: Plan, levels: Mapping[str, str | None], declared: Declarations) -> Plan:

@@ -25,7 +25,7 @@ from lab.plans.topology import PROXY, has_effect, property_text
 from lab.settings.assignments import Assignment, Layer, Origin, Origins, assignments_in
 from lab.settings.declared import Declarations
 from lab.settings.resolved import Resolved
-from lab.systems.changes import changed_plan, later_plans, with_features
+from lab.systems.changes import changed_plan, rolled_plans, with_features
 from lab.systems.files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
 from lab.systems.files.call_thread import NoReturnError
 from lab.systems.files.weakest_promise import weakest_promise
@@ -285,12 +285,10 @@ class SystemFile:
 
     def _later_plans(self, plan: Plan) -> list[Plan]:
         """Return a plan for each state into which rolls and the final step of an upgrade may bring the cluster."""
-        first = self.resolved(plan)
-        levels = {setting.name: first.get(setting.name) or None for setting in self.declared if setting.feature}
-        rolled = later_plans(plan, partial(changed_plan, declared=self.declared))
-        plans = [with_features(later, levels, self.declared) for later in rolled]
-        if levels and has_effect(plan, Need.FINAL_STEP):
-            plans += [with_features(state, dict.fromkeys(levels), self.declared) for state in (plan, *rolled)]
+        plans = rolled_plans(plan, self.resolved(plan), partial(changed_plan, declared=self.declared))
+        features = [setting.name for setting in self.declared if setting.feature]
+        if features and has_effect(plan, Need.FINAL_STEP):
+            plans += [with_features(state, dict.fromkeys(features), self.declared) for state in (plan, *plans)]
         return plans
 
     def _promise(self, plan: Plan) -> Promise:

@@ -87,7 +87,8 @@ def _needs(values: Resolved, node_count: int) -> dict[str, int]:
         raise ValueError(f"min-replicas-to-write={connected}: {node_count} nodes have {node_count - 1} replicas")
     own_hosts = values.context.roles.get(SENTINEL, 0)
     sentinels = own_hosts or node_count
-    voters = max(sentinels // 2 + 1, number(values, "quorum") if values.get("quorum") else 0)
+    has_quorum = values.context.configures_servers or values.get("quorum")  # a compose file may have no Sentinel
+    voters = max(sentinels // 2 + 1, number(values, "quorum") if has_quorum else 0)
     if voters > sentinels:
         raise ValueError(f"quorum={voters}: there are only {sentinels} Sentinels")
     # No single replica is enough, since the Sentinels promote none that was disconnected for long.

@@ -125,6 +125,30 @@ def test_a_roll_replaces_every_spelling_for_every_role(tmp_path):
     assert (rolled["acks"], rolled["copies"], list(rolled.shadowed())) == ("1", "2", [])
 
 
+def rolled(folder, setting, plan=""):
+    changes = {
+        "def leads": "def read_settings(self, node, topic): return {}\n    def leads",
+        'Setting("limit"),': 'Setting("limit"), Setting("level", "1", feature=True),',
+    }
+    return checked(folder, DECLARING | changes, plan, nemesis=(f"roll,set={setting}",), time_limit="300s")
+
+
+@pytest.mark.parametrize("key", ["acks", "level", "role.server.level"])
+def test_a_roll_is_refused_for_what_no_restart_changes(tmp_path, key):
+    with pytest.raises(PlanError, match=f"roll: {key} is "):
+        rolled(tmp_path, f"{key}=2")
+
+
+@pytest.mark.parametrize(("table", "remarks"), [("topic", 1), ("broker", 0)])
+def test_a_value_of_a_roll_that_has_no_effect_is_named(tmp_path, table, remarks):
+    assert len(rolled(tmp_path, "copies=2", f"[{table}]\ncopies = 1").remarks) == remarks
+
+
+def test_a_plan_is_assessed_whatever_the_case_of_its_extension(tmp_path):
+    plan_with(tmp_path, "[client]\nacks = 2")
+    assert configuration_of((tmp_path / "mine.toml").rename(tmp_path / "MINE.TOML")).tables["client"] == {"acks": 2}
+
+
 def test_defaults_and_inherited_values_are_compared_with_the_report(tmp_path):
     settings = plan_with(tmp_path, "[role.server]\ncopies = 3").settings
     assert differences(settings, {"copies": "01", "topic.copies": 1, "limit": "", "undeclared": "x"}, "server") == []

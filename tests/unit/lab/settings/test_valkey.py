@@ -149,3 +149,8 @@ def test_each_node_confirms_its_own_settings(tmp_path, monkeypatch, name, sentin
 
     changes = FileChanges(file, topology_of(plan), Mock(node=lambda _: node, plan_of=lambda _: plan), call, str)
     assert len(asyncio.run(changes.odd_settings(name))) == (0 if is_confirmed else 1)
+
+
+def test_an_empty_quorum_is_refused():
+    with pytest.raises(PlanError, match="quorum="):
+        promised(plan_of({"cluster": CLUSTER, "broker": {"quorum": ""}}))
