@@ -8,7 +8,7 @@ seed.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, final
 
-from lab.errors import LabBugError
+from lab.errors import LabBugError, NotSurveyedError, SetupError
 from lab.plan_checks.adaptive import outside_envelope, with_adaptive_defaults
 from lab.plan_checks.checks import mistakes_of
 from lab.plan_checks.demands import idle_bounds
@@ -91,6 +91,18 @@ def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
     plan = product_of(plan).with_needs(plan)
     refuse_mistakes(plan, unread, source, tables)
     return with_located_system(plan, source)
+
+
+def plan_to_show(tables: Mapping[str, Any], source: Source) -> Plan:
+    """Return `plan_of_tables` with its roles, and without the values that options have replaced, so that it means the
+    same if it is saved. This executes a system file, but needs no server."""
+    plan = plan_of_tables(tables, source)
+    product = product_of(plan)
+    plan = product.with_roles(plan, source)
+    try:
+        return without_replaced(plan, product.resolved_settings(plan, origins_in(source, tables)))
+    except (SetupError, NotSurveyedError):  # a library or a survey is missing, which `check_tables` reports
+        return plan
 
 
 def _checked(

@@ -1,7 +1,6 @@
 """Shows what a plan would do: the complete plan with its defaults, and the schedule of its faults. Nothing is
 started."""
 
-import contextlib
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -12,7 +11,7 @@ from checkers.report.escaping import visible_line
 from checkers.report.passwords import masked_plan, masked_tables, masked_text
 from lab.errors import NotSurveyedError, SetupError
 from lab.generator.faults import FaultPlan, fault_schedule
-from lab.plan_checks.checked_plan import check_tables, plan_of_tables
+from lab.plan_checks.checked_plan import check_tables, plan_to_show
 from lab.plan_checks.faults import impossible_faults
 from lab.plan_checks.seed_and_versions import seed_of
 from lab.plans.mistakes import Source
@@ -21,7 +20,6 @@ from lab.plans.planfile import plan_tables, write_plan
 from lab.plans.topology import topology_of
 from lab.run.foreign_programs import render_foreign_programs
 from lab.systems import product_of
-from lab.systems.plan_settings import origins_in, without_replaced
 from nemesis.catalogue import parse
 
 RECORD_BYTES: Final = 250
@@ -50,10 +48,7 @@ def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool 
     except SetupError as error:
         missing = str(error)
     if plan is None:
-        plan = plan_of_tables(tables, source)
-        plan = product_of(plan).with_roles(plan, source)
-        with contextlib.suppress(SetupError, NotSurveyedError):  # the check has reported it
-            plan = without_replaced(plan, product_of(plan).resolved_settings(plan, origins_in(source, tables)))
+        plan = plan_to_show(tables, source)
     return preview(plan, as_json=as_json, missing=missing, remarks=[*render_foreign_programs(plan), *remarks])
 
 
