@@ -42,6 +42,7 @@ VALUES = {
     "fileReservedTime": ("48", "24"),
     "autoCreateTopicEnable": SWITCH,
     "timerWheelEnable": ("false", "true"),
+    "metricsGrpcExporterHeader": ("token:first", "token:second"),
     "heartBeatTimeIntervalMs": ("2000", "1000"),
     "maxHeartBeatLeak": ("5", "4"),
     "minElectTimeIntervalMs": ("900", "700"),
@@ -57,7 +58,7 @@ NEEDS = {
     "maxHeartBeatLeak": {"heartBeatTimeIntervalMs": "1000"},
 }
 """The other settings without which one has no effect."""
-WITHOUT_CLAIM = ("autoCreateTopicEnable", "timerWheelEnable")
+WITHOUT_CLAIM = ("autoCreateTopicEnable", "timerWheelEnable", "metricsGrpcExporterHeader")
 
 
 @pytest.fixture(autouse=True)
@@ -103,7 +104,7 @@ def node_files(setting, cluster, folder, files=()):
 
 @pytest.mark.parametrize("setting", list(DECLARED), ids=lambda setting: setting.name)
 def test_a_setting_of_apache_has_one_value(setting, tmp_path):
-    files = [lambda value: files_with(setting, value)]
+    files = [] if setting.secret else [lambda value: files_with(setting, value)]  # no secret is taken from files
     for way, properties in node_files(setting, {"system": "rocketmq", "version": "5.3.3"}, tmp_path, files):
         assert properties[setting.name] == VALUES[setting.name][0], way
 
