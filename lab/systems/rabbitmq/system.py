@@ -96,9 +96,8 @@ class System:
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         deviations = self.values(nodes[0].settings).deviations()
-        of_servers = {key: value.text for key, value in deviations.items() if DECLARED.scope_of(key) is Scope.SERVER}
-        of_queue = {f"topic.{key}": str(value) for key, value in self.queue_arguments(nodes[0]).items()}
-        return programs.guide([self.url(node) for node in nodes], of_servers | of_queue)
+        changed = {key: value.text for key, value in deviations.items() if DECLARED.scope_of(key) is not Scope.CLIENT}
+        return programs.guide([self.url(node) for node in nodes], changed)
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
         return programs.habits(sent, received, is_classic=not is_quorum(self.values(settings)))

@@ -216,3 +216,9 @@ def test_a_node_whose_raft_supervisor_has_ended_gave_up_until_its_next_start(tmp
 )
 def test_an_upgrade_may_not_skip_a_required_release(version, next_version, is_supported):
     assert (not rabbitmq.System().why_unsupported(version, next_version)) == is_supported
+
+
+@pytest.mark.parametrize(("nodes", "changed"), [(3, None), (5, "5")])
+def test_the_guide_names_the_number_of_replicas_only_if_it_is_not_the_default(nodes, changed):
+    guide = rabbitmq.System().guide([node(cluster={"replicas": nodes})])
+    assert guide.changed_settings.get("topic.x-quorum-initial-group-size") == changed
