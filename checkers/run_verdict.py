@@ -17,6 +17,7 @@ from checkers.facts.backlogs import backlogs
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import phases
 from checkers.history.columns import History
+from checkers.history.meta import ODD_SETTING
 from checkers.reasons import Sentence, SentenceKind, check_sentence, distinct_sentences
 from checkers.verdict import Record, Validity, Verdict, worst
 from checkers.words import Words
@@ -30,10 +31,16 @@ def not_applicable(history: History) -> dict[str, str]:
     return {code_of(word): reason for word, reason in history.meta.not_applicable.items()}
 
 
+def odd_settings(history: History) -> list[str]:
+    """Return a sentence for each setting that a node did not confirm before the load."""
+    logged = (event.value for event in history.lab("log-pattern") if isinstance(event.value, dict))
+    return [str(value.get("line")) for value in logged if value.get("pattern") == ODD_SETTING]
+
+
 def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...], folder: Path | None) -> Verdict:
     """Return the verdict of a run. It is the worst result of its checks, but not valid if one of the `required` checks
-    did not run or the cluster was not the user's, and unknown if the history is broken. `folder` is that of the run;
-    the advice may name its plan."""
+    did not run or the cluster was not the user's, and unknown if the history is broken or a node contradicts the
+    settings from which the claims follow. `folder` is that of the run; the advice may name its plan."""
     history = facts.history
     ran = {record.checker for record in records}
     missing = [name for name in required if name not in ran]
@@ -41,12 +48,13 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
     if missing or differences_of(history):
         valid = max(valid, Validity.UNKNOWN)
     is_history_broken = is_broken(history)
-    if is_history_broken:
+    is_unreliable = is_history_broken or bool(odd_settings(history))
+    if is_unreliable:
         valid = Validity.UNKNOWN
     reasons = [(record, reason) for record in records for reason in record.typed_reasons]
     why = _why(facts, records, missing, is_history_broken, valid)
     plain = Explanation(why, undecided_checks=names_of_undecided(reasons))
-    explanation = plain if is_history_broken else _explained(facts, records, valid, missing, folder, plain)
+    explanation = plain if is_unreliable else _explained(facts, records, valid, missing, folder, plain)
     return Verdict(
         valid=valid,
         why=plain.why,
@@ -63,7 +71,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
             if code != CheckCode.PROGRESS_WITH_QUORUM or code not in ran
         },
         **about_system(history.meta),
-        told=() if is_history_broken else explanation.why,
+        told=() if is_unreliable else explanation.why,
         sentences=explanation.sentences,
         undecided_checks=explanation.undecided_checks,
         interrupted=facts.span.interrupted,
@@ -134,6 +142,7 @@ def _why(
         soundness = _record_of(records, CheckCode.HISTORY_SOUND)
         detail = f": {soundness.reasons[0]}" if soundness is not None and soundness.reasons else ""
         reasons.append(f"the history is broken, so nothing it shows can be relied on{detail}")
+    reasons.extend(odd_settings(facts.history))
     reasons.extend(_survival(_record_of(records, CheckCode.ACKNOWLEDGED_SURVIVE), valid, facts.history.meta.words))
     reasons.extend(differences_of(facts.history))
     for level in (Validity.INVALID, Validity.UNKNOWN):

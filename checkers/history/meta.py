@@ -137,6 +137,8 @@ class Gates(msgspec.Struct, frozen=True):
     info_ratio: float = 0.05
 
 
+ODD_SETTING: Final = "effective-settings"
+"""The pattern of a `log-pattern` event about a setting that a node did not confirm."""
 PROGRAM_FINDING: Final = "program-finding"
 """The event of a finding about users' programs; its value has a `kind`, a `severity` and a `text`."""
 APPLICATION: Final = "application"

@@ -8,6 +8,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.history.meta import ODD_SETTING
 from checkers.report.passwords import masked_command, masked_text
 from checkers.report.run_description import secrets_of_run
 from lab.cluster.privileges.sudo_user import typed_command
@@ -141,9 +142,7 @@ class LabJournal:
     def odd_setting(self, node: str, difference: str) -> None:
         """Write that a broker runs with another setting than its file has, so that another configuration is tested than
         the plan asks for."""
-        self._write(
-            "log-pattern", {"node": node, "pattern": "effective-settings", "line": difference, "severity": "unknown"}
-        )
+        self._write("log-pattern", {"node": node, "pattern": ODD_SETTING, "line": difference, "severity": "unknown"})
 
     def _write(self, f: str, value: object) -> None:
         if self._before_meta is None:

@@ -62,7 +62,7 @@ def test_the_queue_confirms_forty_messages_and_keeps_ten(name, version, tmp_path
 def test_a_wrong_default_and_a_wrong_precedence_are_named_and_end_unknown(tmp_path):
     (tmp_path / "wrong.py").write_text(WRONG_DECLARATIONS)
     plan = plan_of("policy-overrides-argument", "3.10.8", tmp_path, str(tmp_path / "wrong.py"))
-    options = ("--time-limit", "10s", "--rate", "60", "--set", "topic.x-max-length=100000")
+    options = ("--time-limit", "10s", "--rate", "60")
     judged = lab(tmp_path, "run", str(plan), *options, shall_be_unknown=True)
     assert judged.code == UNKNOWN, str(judged)
     assert "net_ticktime=60, not 50" in judged.out + judged.err
