@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, ValuesView
 from typing import Final
 
 import msgspec
@@ -57,6 +57,33 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
         settings = {key: str(value) for key, value in table.items()}
         version, client = settings.pop(VERSION_OPTION, ""), settings.pop(CLIENT_OPTION, "")
         return cls(settings, version=version, client=client)
+
+    # In release 0.3.0 four remedies of `Claims` are tables in the flat form, and users' checks may read them so.
+
+    def __getitem__(self, key: str) -> str:
+        return self.to_table()[key]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.to_table())
+
+    def __len__(self) -> int:
+        return len(self.to_table())
+
+    def get(self, key: str, default: str | None = None) -> str | None:
+        """Return a value of the flat form."""
+        return self.to_table().get(key, default)
+
+    def keys(self) -> KeysView[str]:
+        """Return the keys of the flat form."""
+        return self.to_table().keys()
+
+    def values(self) -> ValuesView[str]:
+        """Return the values of the flat form."""
+        return self.to_table().values()
+
+    def items(self) -> ItemsView[str, str]:
+        """Return the items of the flat form."""
+        return self.to_table().items()
 
 
 def combined(remedies: Iterable[Remedy]) -> Remedy:
