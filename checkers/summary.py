@@ -6,10 +6,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from enum import IntEnum
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from checkers.reasons import Sentence, SentenceKind, json_of
-from checkers.remedy import Remedy
+
+if TYPE_CHECKING:
+    from checkers.remedy import Remedy
 
 Interval = tuple[float, float | None]
 
@@ -69,6 +71,8 @@ class Cause:
     @property
     def remedy(self) -> Remedy:
         """What would have avoided the loss; `settings` is its flat form."""
+        from checkers.remedy import Remedy  # imported late, since `lab --help` does without msgspec
+
         return Remedy.from_table(self.settings)
 
     def to_json(self) -> dict[str, Any]:

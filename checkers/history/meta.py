@@ -364,5 +364,8 @@ def parse_meta(value: Any) -> Meta:
 def with_declared(value: dict[str, Any]) -> dict[str, Any]:
     """Return the value of a meta event with the key `declared`, if a system file makes its claims. That key repeats
     some of them for programs that were written for histories of 0.2.0."""
-    declared = as_declared(msgspec.convert(with_typed_remedies(value.get("claims", {})), Claims))
+    claims = msgspec.convert(with_typed_remedies(value.get("claims", {})), Claims)
+    if claims.storing_roles is None:  # all roles store, which that key can say only by listing them
+        claims = msgspec.structs.replace(claims, storing_roles=list(value.get("roles", ())))
+    declared = as_declared(claims)
     return value if declared is None else value | {"declared": msgspec.to_builtins(declared)}

@@ -5,26 +5,33 @@ import contextlib
 import inspect
 import secrets
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 import aio_pika
 from aio_pika.exceptions import PublishError
 
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Delivery, NeverComplete, Node, NotStored, Stored
+from lab.systems.files.api import Delivery, NeverComplete, Node, NotStored, Settings, Stored
 from lab.systems.rabbitmq import programs, read_back
 from lab.systems.rabbitmq.application_queues import DROPPED, reached_limit
 from lab.systems.rabbitmq.queue_setup import typed
 from lab.systems.rabbitmq.queue_state import CLASSIC_COUNTS, QUORUM_COUNTS
 
-if TYPE_CHECKING:
-    from lab.systems.rabbitmq.system import System
-
 PREFETCH_MAX = 65535
 CONNECTION_OPTIONS = ("heartbeat", "timeout", "name", "auth")
 PROPERTIES = tuple(inspect.signature(aio_pika.Message).parameters)[1:]
 NO_STRINGS = ("delivery_mode", "priority", "expiration", "timestamp", "headers")  # of those properties
+
+
+class Servers(Protocol):
+    """What a client needs of the class ``System``, whose methods explain these."""
+
+    def values(self, settings: Settings) -> Resolved: ...
+
+    def ask(self, node: Node, expression: str) -> Any: ...
+
+    def about_queue(self, node: Node, topic: str, if_quorum: str, if_classic: str) -> Any: ...
 
 
 class Consumer:
@@ -66,7 +73,7 @@ class Consumer:
 class Client:
     """A reader takes messages without acknowledging them, so they return to the queue when it is closed."""
 
-    def __init__(self, system: "System", node: Node, connection: Any, channel: Any) -> None:
+    def __init__(self, system: Servers, node: Node, connection: Any, channel: Any) -> None:
         self.system, self.node, self.connection, self.channel = system, node, connection, channel
         values = system.values(node.settings)
         self.properties, self.is_mandatory = properties(values), values.has("client.mandatory", "true")
