@@ -71,6 +71,7 @@ def test_no_broker_is_left_out():
 
 
 @pytest.mark.parametrize("system", [*SERVER_SECRETS, "mine.py"])
+@pytest.mark.slow
 def test_no_dry_run_and_no_error_shows_a_secret_in_any_spelling(system, lab, runs, monkeypatch, tmp_path):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "no servers"))
     for key in secret_keys(system):
@@ -107,6 +108,7 @@ def test_a_secret_in_a_configuration_file_is_replaced_and_not_shown(system, lab)
 
 
 @pytest.mark.parametrize("form", [(), ("--json",), ("--markdown",)], ids=str)
+@pytest.mark.slow
 def test_an_assessment_with_advice_shows_no_secret_that_a_system_file_declares(form, lab, runs):
     in_plan, _, by_option = secret_keys("mine.py")
     options = ("--only", "isolate-leader", "--no-latency", "--set", f"plan.toml:{by_option}={WITH_SPACES}")
@@ -117,6 +119,7 @@ def test_an_assessment_with_advice_shows_no_secret_that_a_system_file_declares(f
     assert marked_files(Path("runs")) == {}
 
 
+@pytest.mark.slow
 def test_a_run_with_a_roll_shows_no_secret_and_neither_do_later_commands(lab):
     key = "msgTraceTopicName"
     roll = {"kind": f"roll:follower,set={key}={MARK}_2+flushDiskType=SYNC_FLUSH", "at": "2s"}

@@ -115,6 +115,7 @@ def files_with(setting):
 
 
 @pytest.mark.parametrize("setting", list(DECLARED), ids=lambda setting: setting.name)
+@pytest.mark.slow
 def test_each_setting_has_one_value_however_it_is_given(setting, tmp_path):
     value, other = next(pair for ending, pair in VALUES.items() if setting.name.endswith(ending))
     tables = {"cluster": {"system": "kafka"}}

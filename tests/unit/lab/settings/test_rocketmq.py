@@ -103,6 +103,7 @@ def node_files(setting, cluster, folder, files=()):
 
 
 @pytest.mark.parametrize("setting", list(DECLARED), ids=lambda setting: setting.name)
+@pytest.mark.slow
 def test_a_setting_of_apache_has_one_value(setting, tmp_path):
     files = [] if setting.secret else [lambda value: files_with(setting, value)]  # no secret is taken from files
     for way, properties in node_files(setting, {"system": "rocketmq", "version": "5.3.3"}, tmp_path, files):
@@ -110,6 +111,7 @@ def test_a_setting_of_apache_has_one_value(setting, tmp_path):
 
 
 @pytest.mark.parametrize("setting", list(own_settings.DECLARED), ids=lambda setting: setting.name)
+@pytest.mark.slow
 def test_a_setting_of_our_nodes_has_one_value(setting, tmp_path):
     load = load_namesrv if setting.role == NAMESRV else load_broker
     for way, properties in node_files(setting, {"system": "python"}, tmp_path):

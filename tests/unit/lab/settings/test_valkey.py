@@ -90,6 +90,7 @@ def option_of(node, name):
 
 
 @pytest.mark.parametrize("name", [setting.name for setting in DECLARED if setting.name not in RESERVED])
+@pytest.mark.slow
 def test_a_setting_has_one_value_however_it_is_given(name, tmp_path):
     setting = DECLARED[name]
     value, other, promise = ("hunter22", "swordfish", {}) if setting.secret else VALUES[name]
