@@ -290,6 +290,7 @@ def test_the_first_lines_name_the_racks_of_kafka(tmp_path, racks, is_told):
 
 
 @pytest.mark.parametrize("has_consumer", [True, False])
+@pytest.mark.slow
 def test_the_first_lines_say_that_java_consumers_are_assumed(tmp_path, has_consumer):
     (tmp_path / "server.properties").write_text("process.roles=broker,controller\nnode.id=1\nlog.dirs=/data\n")
     (tmp_path / "producer.properties").write_text("bootstrap.servers=kafka:9092\nacks=all\n")

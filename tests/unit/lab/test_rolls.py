@@ -57,6 +57,7 @@ def refusing_brokers(monkeypatch):
     return refused
 
 
+@pytest.mark.slow
 def test_a_roll_takes_the_leader_last_after_a_handover_and_waits_for_a_fault_during_it(tmp_path):
     pause = {"kind": "pause:follower", "during": "f1", "at": "1500ms", "for": "3s"}
     verdict, history = rolled(tmp_path, {"kind": f"roll,{CHANGE}", "at": "2s"}, pause)
