@@ -14,7 +14,8 @@ from lab.systems.compose.drivers.interface import Driver, Member, NotReadyError,
 from lab.systems.compose.drivers.probing import PROBE_S, command_of, proxies, require_twins
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.nats.compose.client_port import greeting, login_arguments, request
-from lab.systems.nats.compose.configuration import configuration, jetstream_block, logins, option, sync_interval
+from lab.systems.nats.compose.configuration import configuration as parsed_configuration
+from lab.systems.nats.compose.configuration import jetstream_block, logins, option, sync_interval
 from lab.systems.nats.settings import DECLARED, JETSTREAM_SETTINGS, REPLICAS_MAX
 from lab.systems.nats.units import duration_text
 
@@ -93,7 +94,11 @@ class NatsDriver(Driver):
             if not path:
                 without_file.append(service)
                 continue
-            block = jetstream_block(configuration(path, service.text_of, service.environment)) if is_jetstream else {}
+            block = (
+                jetstream_block(parsed_configuration(path, service.text_of, service.environment))
+                if is_jetstream
+                else {}
+            )
             step = f"add `{line}` to the block `jetstream` of" if block else f"add `{whole}` to the end of"
             step = f"change `{name}` to `{line}` in" if name in block else step
             file = service.mounted_file(path)  # else the image, its start script or `configs` provides it
@@ -120,7 +125,7 @@ def _member(running: RunningService, port: int, info: Mapping[str, Any]) -> Memb
     if info.get("tls_required"):
         raise UnsupportedError(f"{name} requires TLS, which the lab's NATS client does not use; test a copy without it")
     argv = command_of(running, PROGRAM) or running.service.argv
-    table = configuration(path := option(argv, "c", "config"), running.text_of, running.service.environment)
+    table = parsed_configuration(path := option(argv, "c", "config"), running.text_of, running.service.environment)
     facts = {"login": str(_working_login(running, port)), "configuration": path}
     if info["server_name"] != info["server_id"]:  # a server without a name draws one at each start
         facts["server_name"] = info["server_name"]
