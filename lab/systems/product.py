@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
     from lab.systems.downloading import Download
+    from lab.systems.dump_commands import DumpCommand
     from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
@@ -105,6 +106,10 @@ class PlanMaking(Protocol):
     def reader(self) -> Reader | None:
         """Return what recognizes and reads the configuration files of the product's users; None if nothing does."""
         return None
+
+    def dump_commands(self) -> Sequence[DumpCommand]:
+        """Return the commands whose output the `reader` takes in place of files, for the manual and for refusals."""
+        return ()
 
     def driver(self) -> Driver | None:
         """Return what recognizes and tests the product in a compose file; None if nothing does."""

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
     from lab.systems.downloading import Download
+    from lab.systems.dump_commands import DumpCommand
     from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
@@ -108,8 +109,8 @@ class FileProduct(Product):
 
 class ShippedProduct(FileProduct):
     """A system whose folder lab/systems/NAME has its file ``system.py``, a module ``download`` with an instance SERVER,
-    and perhaps ``settings`` with DECLARED, ``compose`` with DRIVER, ``configuration`` with READER and ``known_losses``
-    with KNOWN_LOSSES."""
+    and perhaps ``settings`` with DECLARED, ``compose`` with DRIVER, ``configuration`` with READER, ``dump_commands``
+    with DUMP_COMMANDS and ``known_losses`` with KNOWN_LOSSES."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -135,6 +136,10 @@ class ShippedProduct(FileProduct):
     def reader(self) -> Reader | None:
         module = f"lab.systems.{self._name}.configuration"
         return import_module(module).READER if find_spec(module) else None
+
+    def dump_commands(self) -> Sequence[DumpCommand]:
+        module = f"lab.systems.{self._name}.dump_commands"
+        return import_module(module).DUMP_COMMANDS if find_spec(module) else ()
 
     def known_losses(self) -> Sequence[KnownLoss]:
         module = f"lab.systems.{self._name}.known_losses"

@@ -22,6 +22,7 @@ from lab.systems.rocketmq.settings import DECLARED
 
 if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
+    from lab.systems.dump_commands import DumpCommand
     from lab.systems.file_reading import Reader
     from nemesis.restarting import Change
 
@@ -62,6 +63,11 @@ class ApacheRocketMQ(RocketMQProduct):
         from lab.systems.rocketmq.configuration import READER
 
         return READER
+
+    def dump_commands(self) -> Sequence[DumpCommand]:
+        from lab.systems.rocketmq.dump_commands import DUMP_COMMANDS
+
+        return DUMP_COMMANDS
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         return {"time_limit": RELEASE_TIME_LIMIT} | super().default_tables(choices)

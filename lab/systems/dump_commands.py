@@ -1,0 +1,26 @@
+"""The vendors' commands that print the settings of a running cluster. Users run them; the lab only reads the output."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+
+class DumpCommand(NamedTuple):
+    """One command of `Product.dump_commands`. The user replaces HOST, CONTROLLER and CLUSTER in it."""
+
+    command: str
+    file: str  # a name for its output, which is recognized under any other, too
+    shows: str  # a phrase: "the settings of the brokers"
+    when: str = ""  # a phrase for a command that not every cluster needs exactly once: "on each server"
+
+    def __str__(self) -> str:
+        return f"{self.command} > {self.file}"
+
+    @property
+    def advice(self) -> str:
+        """The clause for a dump that lacks this output."""
+        return f"the dump lacks {self.shows}; add the output of `{self.command}`"
+
+
+def command_lines(commands: Iterable[DumpCommand]) -> list[str]:
+    """Return the lines of a shell script that writes a dump into the current folder."""
+    return [f"{command}  # {command.when}" if command.when else str(command) for command in commands]

@@ -1,0 +1,12 @@
+"""The commands that print the settings of a running RabbitMQ cluster."""
+
+from typing import Final
+
+from lab.systems.dump_commands import DumpCommand
+
+ENVIRONMENT: Final = DumpCommand("rabbitmqctl environment", "environment.txt", "the settings of the nodes")
+STATUS: Final = DumpCommand(
+    "rabbitmqctl cluster_status --formatter json", "status.json", "the version and the number of nodes"
+)
+DEFINITIONS: Final = DumpCommand("rabbitmqctl export_definitions -", "definitions.json", "the queues and policies")
+DUMP_COMMANDS: Final = (ENVIRONMENT, STATUS, DEFINITIONS)
