@@ -7,6 +7,7 @@ The packages of the lab, each of which imports only from those below it:
 * `commands`: the command line interface
 * `assessment`: tries the same events on a user's cluster, and the advice that follows from them
 * `audit`: judges the configuration of a production cluster
+* `sources`: reads a user's cluster from files, manifests and dumps
 * `batch`: many runs, each in a process of its own, with one file of results from which an interrupted batch goes on
 * `background`: a cluster that a background process keeps running, for commands, users' programs and tests
 * `run`: one run, from its plan to its verdict; `run.testcluster` assembles the cluster under test

@@ -4,7 +4,7 @@
 * `rendering`: the screen, Markdown and the page; it decides nothing
 * `conclusions`: what follows from the rows; `trials`: the runs, their rows and the search for advice
 * `exposures`: the known losses that a cluster may have
-* `variant`: a cluster with or without changed settings; `reading` and `user_files` read the user's
+* `variant`: a cluster with or without changed settings
 * `events`: what is done to a cluster; `result`: what came of it
 """
 
@@ -15,6 +15,8 @@ serve_paths(
         "lab.assessment.advice": "lab.assessment.trials.advice",
         "lab.assessment.candidate_runs": "lab.assessment.trials.candidate_runs",
         "lab.assessment.latency_cost": "lab.assessment.trials.latency_cost",
+        "lab.assessment.reading": "lab.sources.reading",
+        "lab.assessment.user_files": "lab.sources.user_files",
         "lab.assessment.rows": "lab.assessment.trials.rows",
         "lab.assessment.rendering_comparison": "lab.assessment.rendering.comparison",
         "lab.assessment.rendering_known_losses": "lab.assessment.rendering.known_losses",

@@ -7,7 +7,6 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from lab.assessment.reading import configuration_of, configuration_text
 from lab.assessment.rendering import PAGE, render_row, write_page
 from lab.assessment.result import Assessment
 from lab.assessment.trials.candidate_runs import CandidateRuns, EventCell, Gate, seeded_plan, trial_of
@@ -21,6 +20,7 @@ from lab.plans.plan import Plan
 from lab.plans.synonyms import nearest
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Show, Silent
+from lab.sources.reading import configuration_of, configuration_text
 from lab.stored.outcome import Outcome
 from lab.systems.configuration import Configuration
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.settings.assignments import Origins
+from lab.settings.deployment import Deployment
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import ShownSetting, shadowed_sentences, shown_settings
 
@@ -47,6 +48,10 @@ class Configuration:
     """The values in force with their origins. Those of a compose file are known only after its first start."""
     without_effect: Sequence[str] = ()
     """The user's values that others override, each with the reason."""
+    files: Sequence[str] = ()
+    """The files that were read, by their paths below the source."""
+    deployment: Deployment = field(default_factory=Deployment)
+    """What manifests, compose files and dumps tell beside the settings, at the size that the owner runs."""
 
     @property
     def deciding_settings(self) -> list[ShownSetting]:

@@ -24,6 +24,7 @@ from lab.settings.assignments import (
     slot_of,
 )
 from lab.settings.declared import Declarations
+from lab.settings.deployment import Deployment
 from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
 from lab.settings.formats.text_files import TextFile, places_text, text_file
@@ -89,7 +90,9 @@ class Reading:
         topic: str,
         overruled: Mapping[str, str],
         declared: Declarations,
+        deployment: Deployment | None = None,
     ) -> None:
+        self.deployment = deployment or Deployment()
         self.declared = declared
         self.source, self.files = source, files
         self.version, self.has_version = version or default_version, bool(version)
@@ -141,7 +144,11 @@ class Reading:
     def take(self, table: str, name: str, entry: Entry) -> None:
         """Give the plan the value of an entry, in place of any that the table has under this name."""
         self.tables.setdefault(table, {})[name] = entry.value
-        self.value_origins[table, name] = Origin(Layer.FILE, entry.file.name, entry.line)
+        place = entry.file.place(entry.line)
+        if place.default_of:
+            self.value_origins[table, name] = Origin(Layer.FILE, f"the default of {place.default_of}")
+        else:
+            self.value_origins[table, name] = Origin(Layer.FILE, place.name, place.line)
 
     def keep_vendors_defaults(self) -> None:
         """Undo those of the lab's deviations that do not hold for a user's cluster. A reader calls this when it has
@@ -185,7 +192,7 @@ class Reading:
         value = self.settings.in_force(name)
         if value is not None and value.origin.layer in (Layer.FILE, Layer.OPTION):
             return str(value.origin)
-        names = {file.path: file.name for file in self.files}
+        names = {file.place().path: file.place().name for file in self.files}
         places = (origin for origin in self.origins.get(name, ()) if origin.line)
         return next((f"{names.get(one.file, one.file)}:{one.line}" for one in places), str(self.source))
 
@@ -195,11 +202,12 @@ class Reading:
         key = key or name
         for part in parts:
             entry = part.entries.get(key)
-            origin = (
-                Location(entry.file.path, entry.line or None, entry.key)
-                if entry
-                else Location(part.file.path, None, spelled or key)
-            )
+            if entry is None:
+                origin = Location(part.file.place().path, None, spelled or key)
+            else:
+                place = entry.file.place(entry.line)
+                is_written = entry.line and place.line and not place.default_of
+                origin = Location(place.path, place.line if is_written else None, place.key or entry.key)
             if origin not in self.origins.setdefault(name, []):
                 self.origins[name].append(origin)
 
@@ -215,7 +223,7 @@ class Reading:
         is_known, reason, kind = rules.is_known(name), _matching(rules.left_out, name), _matching(rules.replaced, name)
         # A line that is no setting may be the rest of a password, so its first word is not shown.
         is_key = is_known or reason or kind or entry.value.strip("=")
-        key = entry.key if is_key and _KEY.fullmatch(entry.key) else f"line {entry.line}"
+        key = entry.key if is_key and _KEY.fullmatch(entry.key) else f"line {entry.file.place(entry.line).line}"
         if reason:
             self.leave_out(key, entry.where, reason)
         elif kind or is_secret(name):
@@ -295,6 +303,8 @@ class Reading:
 
     def set_nodes(self, count: int, sentence: str) -> None:
         """Give the plan the number of nodes that hold messages, with the sentence that says how it was found."""
+        if (told := self.deployment.count()) and not self.roles:
+            count, sentence = told.value, f"{told.value} nodes hold the messages, as {told.place} says."
         if count > NODES_MAX:
             self.refuse(str(self.source), f"the files describe {count} nodes, and the lab builds {NODES_MAX} at most")
         self.tables["cluster"]["replicas"] = count

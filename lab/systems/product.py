@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
+    from lab.systems.unwrapping import Unwrapper
     from nemesis.catalogue import FaultSpec
     from nemesis.restarting import Change
 
@@ -109,6 +110,10 @@ class PlanMaking(Protocol):
 
     def dump_commands(self) -> Sequence[DumpCommand]:
         """Return the commands whose output the `reader` takes in place of files, for the manual and for refusals."""
+        return ()
+
+    def unwrappers(self) -> Sequence[Unwrapper]:
+        """Return what turns manifests, compose files and dumps into files for the `reader`."""
         return ()
 
     def driver(self) -> Driver | None:

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from playwright.sync_api import expect
 
-from lab.assessment.reading import configuration_of
 from lab.assessment.rendering import write_page
+from lab.sources.reading import configuration_of
 from tests.assessments import LOSING, advised, assessment, candidate
 
 MARKUP = "<img src=x onerror=alert(1)>"

@@ -16,7 +16,7 @@ class Entry(NamedTuple):
     @property
     def where(self) -> str:
         """The file and the line, for messages."""
-        return f"{self.file.name}:{self.line}" if self.line else self.file.name
+        return self.file.where(self.line)
 
 
 class Part(NamedTuple):
@@ -31,7 +31,7 @@ class Part(NamedTuple):
 
     def where(self, name: str) -> str:
         """Return the place of a setting, or the file if that lacks it."""
-        return self.entries[name].where if name in self.entries else self.file.name
+        return self.entries[name].where if name in self.entries else self.file.where()
 
 
 class FormatError(ValueError):

@@ -3,7 +3,7 @@
 import codecs
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -15,8 +15,25 @@ FILES_MAX: Final = 2000
 JSON_MAX: Final = 16 * FILE_MAX
 """In bytes. Exported definitions of thousands of queues are larger than any file that people write."""
 PLACES_MAX: Final = 4
+UNWRAPPED: Final = Path("/dev/null")
+"""The folder of unwrapped files. No real file can be below it."""
 BACKUPS: Final = (".bak", ".tmp", ".orig", ".old", ".save", ".swp", ".rpmsave", ".rpmnew", "~")
 """Endings of former versions of a file. RocketMQ itself leaves a .bak when settings are changed while it runs."""
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """A line in one of the user's files. Line 0 stands for the whole file."""
+
+    name: str
+    path: Path
+    line: int = 0
+    key: str = ""  # how that line spells its setting, if not as the server does: KAFKA_CFG_MIN_INSYNC_REPLICAS
+    default_of: str = ""  # the operator or image that gives the value, which the user's file then lacks
+    is_secret: bool = False  # whether it is in a Secret of Kubernetes
+
+    def __str__(self) -> str:
+        return f"{self.name}:{self.line}" if self.line else self.name
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,11 +44,35 @@ class TextFile:
     text: str
     encoding: str = "utf-8"
     path: Path = Path()
+    origin: Place | None = None  # of an `unwrapped_file`
+    places: tuple[Place, ...] = field(default=(), compare=False)  # of its lines
+
+    def place(self, line: int = 0) -> Place:
+        """Return where the user has written a line of this file, or without one the file itself."""
+        if self.origin is None:
+            return Place(self.name, self.path, line)
+        return self.places[line - 1] if 0 < line <= len(self.places) else self.origin
+
+    def where(self, line: int = 0) -> str:
+        """Return that place for messages."""
+        return str(self.place(line))
 
     @property
     def lines(self) -> list[str]:
         """The lines, whichever line endings the file has."""
         return re.split(r"\r\n|\r|\n", self.text)
+
+
+def unwrapped_file(name: str, origin: Place, lines: Iterable[tuple[str, Place]]) -> TextFile:
+    """Return a native file that was made of a manifest or a dump, from its lines and the place of each.
+
+    ``name`` is a path such as "etc/nats/nats.conf", by which readers recognize the file and find what it includes. It
+    must be unique in its cluster. ``origin`` is where a setting belongs that the file lacks.
+    """
+    placed = [(line, place) for text, place in lines for line in re.split(r"\r\n|\r|\n", text)]
+    text, places = "\n".join(line for line, _ in placed), tuple(place for _, place in placed)
+    name = name.lstrip("/")
+    return TextFile(name, text, path=UNWRAPPED / name, origin=origin, places=places)
 
 
 def paths_below(folder: Path) -> list[Path]:

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
+    from lab.systems.unwrapping import Unwrapper
     from nemesis.restarting import Change
 
 
@@ -132,6 +133,11 @@ class ShippedProduct(FileProduct):
     def driver(self) -> Driver | None:
         package = f"lab.systems.{self._name}.compose"
         return import_module(package).DRIVER if find_spec(package) else None
+
+    def unwrappers(self) -> Sequence[Unwrapper]:
+        from lab.systems.unwrapping import unwrappers_in
+
+        return unwrappers_in(f"lab.systems.{self._name}")
 
     def reader(self) -> Reader | None:
         module = f"lab.systems.{self._name}.configuration"

@@ -183,7 +183,7 @@ def _parsed(reading: Reading, file: TextFile) -> tuple[Part, list[TextFile], lis
 
     parser = Parser(text_of, {})
     part = Part(file, dict(entries(parser.file(file.path.name), "")))
-    problems = [f"{by_path[path].name}:{line}: {words}" for path, line, words in parser.problems]
+    problems = [f"{by_path[path].where(line)}: {words}" for path, line, words in parser.problems]
     return part, [*by_path.values()], problems
 
 
@@ -236,7 +236,7 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
         try:
             value = json_of(file)
         except ValueError as error:
-            reading.refuse(file.name, str(error))
+            reading.refuse(file.where(), str(error))
             continue
         is_listing = isinstance(value, JsonObject) and {"streams", "consumers"} & value.keys() and "config" not in value
         items = [*objects_in(value.get("streams")), *objects_in(value.get("consumers"))] if is_listing else value
@@ -247,7 +247,9 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
             elif config.keys() & {"subjects", "num_replicas", "storage", "retention", "mirror"}:
                 streams.append(config.part(file))
             else:
-                reading.refuse(file.name, "it has JSON that is neither the configuration of a stream nor of a consumer")
+                reading.refuse(
+                    file.where(), "it has JSON that is neither the configuration of a stream nor of a consumer"
+                )
     return streams, consumers
 
 

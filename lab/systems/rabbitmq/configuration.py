@@ -130,7 +130,7 @@ def _note_erlang_terms(reading: Reading, file: TextFile) -> None:
     for number, line in enumerate(file.lines, 1):
         for key in ERLANG_SETTINGS.findall(line.partition("%")[0]):
             words = f"{key} bears on the result, and the lab reads no Erlang terms; write it as in rabbitmq.conf"
-            reading.refuse(f"{file.name}:{number}", words)
+            reading.refuse(file.where(number), words)
 
 
 def _nodes(reading: Reading, files: Sequence[TextFile]) -> list[Part]:
@@ -162,7 +162,7 @@ def _entries(reading: Reading, file: TextFile) -> list[tuple[str, Entry]]:
         if found := re.fullmatch(r"([^\s=#]+)\s*=\s*(?:'([^']*)'.*|([^#]*).*)", line.strip()):
             entries.append((found[1], Entry(found[1], (found[2] or found[3] or "").strip(), file, number)))
         elif line.strip() and not line.lstrip().startswith("#"):
-            reading.refuse(f"{file.name}:{number}", "this line is not of the form key = value")
+            reading.refuse(file.where(number), "this line is not of the form key = value")
     return entries
 
 

@@ -43,7 +43,7 @@ def apply_policies(reading: Reading, objects: Objects, queue: JsonObject) -> Non
     matching = [one for one in own.values() if _matches(reading, one, queue["name"])]
     if len(matching) > POLICIES_MAX:
         words = f"{len(matching):,} policies match the queue, and the lab reads {POLICIES_MAX} at most"
-        reading.refuse(matching[0].file.name, words)
+        reading.refuse(matching[0].file.where(), words)
         return
     taken = set()
     for policy in matching:
@@ -83,7 +83,7 @@ def _matches(reading: Reading, policy: Exported, queue_name: str) -> bool:
         return False
     matches = policies.matches_name(str(policy.body.get("pattern", "")), queue_name)
     if matches is None:
-        where = f"{policy.file.name}:{policy.body.lines['pattern']}"
+        where = policy.file.where(policy.body.lines["pattern"])
         reading.refuse(where, "the lab cannot read the pattern of this policy")
     return bool(matches)
 

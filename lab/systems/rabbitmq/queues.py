@@ -57,7 +57,7 @@ def definitions_of(reading: Reading, files: Sequence[TextFile]) -> Definitions:
         try:
             top = json_of(file)
         except ValueError as error:
-            reading.refuse(file.name, str(error))
+            reading.refuse(file.where(), str(error))
             continue
         entries = top.part(file).entries
         version = entries.get("rabbit_version") or entries.get("rabbitmq_version") or version
@@ -69,7 +69,7 @@ def definitions_of(reading: Reading, files: Sequence[TextFile]) -> Definitions:
             reading.leave_out(kind, entries[kind].where, "the lab's producers send straight to the queue")
     for parameter, file in objects.get("parameters", ()):
         if parameter.get("component") != "operator_policy":
-            where = f"{file.name}:{min(parameter.lines.values(), default=1)}"
+            where = file.where(min(parameter.lines.values(), default=1))
             reading.leave_out("shovels, federation and other parameters", where, OTHER_HOSTS)
     return Definitions(objects, version)
 
@@ -94,7 +94,7 @@ def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part
         reading.assumed.append(f"No definitions describe a queue, so it is a durable {kind} queue without arguments.")
         leave_out_policies(reading, definitions.objects)
     else:
-        where = f"{file.name}:{queue.lines['name']}"
+        where = file.where(queue.lines["name"])
         if not _is_lasting(queue):
             reading.refuse(where, f"the lab cannot build {label}, a transient or auto-delete queue")
         is_known = ARGUMENTS.get(kind, ()).__contains__

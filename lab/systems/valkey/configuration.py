@@ -110,7 +110,7 @@ def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: lis
         try:
             words = shlex.split(text) if re.search("[\"']", text) else text.split()
         except ValueError:
-            problems.append(f"{file.name}:{number}: a quote is not closed")
+            problems.append(f"{file.where(number)}: a quote is not closed")
             continue
         if words[0].lower() != "include" or len(words) != 2:
             yield Line(words, file, number)
@@ -122,10 +122,10 @@ def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: lis
         else:
             others = [*filter(None, [included_file(reading, file, words[1])])]
         if not others:
-            problems.append(f"{file.name}:{number}: it includes {words[1].rpartition('/')[2]}, which is not here")
+            problems.append(f"{file.where(number)}: it includes {words[1].rpartition('/')[2]}, which is not here")
         for other in others:
             if seen.count(other) > 1 or len(seen) > INCLUDES_MAX:
-                problems.append(f"{file.name}:{number}: files include each other, or more than {INCLUDES_MAX} others")
+                problems.append(f"{file.where(number)}: files include each other, or more than {INCLUDES_MAX} others")
             else:
                 seen.append(other)
                 yield from _lines(reading, other, seen, problems)

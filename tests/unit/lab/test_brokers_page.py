@@ -8,12 +8,12 @@ import pytest
 from click.testing import CliRunner
 
 from lab.assessment.events import EVENTS
-from lab.assessment.reading import configuration_of
 from lab.campaigns.brokers import __main__ as program
 from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.campaigns.brokers.column import column_of, read_columns
 from lab.campaigns.brokers.page import NOT_ANNOUNCED, page
 from lab.errors import ExitCode, SetupError
+from lab.sources.reading import configuration_of
 from tests.assessments import advised, assessment
 
 

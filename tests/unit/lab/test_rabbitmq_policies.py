@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.assessment.reading import configuration_of, configuration_text
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.settings.read_back import differences
+from lab.sources.reading import configuration_of, configuration_text
 from lab.systems.files.system_file import system_file_of
 from lab.systems.rabbitmq.policies import policies_in
 from lab.systems.rabbitmq.queue_setup import arguments_of, policy_body

@@ -5,11 +5,11 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from lab.assessment.reading import configuration_text
-from lab.assessment.user_files import configuration_of_files
 from lab.commands.cli import main
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions
+from lab.sources.reading import configuration_text
+from lab.sources.user_files import configuration_of_files
 
 SECRET = "hunter2"
 QUEUE = {"name": "orders", "vhost": "/", "durable": True}

@@ -69,7 +69,7 @@ def properties_of(reading: Reading, file: TextFile) -> Part:
     try:
         settings = parse_properties(file.text, inline_comments=False)
     except ValueError as error:
-        reading.refuse(file.name, str(error))
+        reading.refuse(file.where(), str(error))
         settings = []
     return Part(file, {key: Entry(key, plain_value(value), file, line) for key, value, line in settings})
 

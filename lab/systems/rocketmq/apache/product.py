@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.dump_commands import DumpCommand
     from lab.systems.file_reading import Reader
+    from lab.systems.unwrapping import Unwrapper
     from nemesis.restarting import Change
 
 DEPRECATED: Final = "Apache has deprecated DLedger for brokers in 5.5.1, and recommends controllers instead."
@@ -58,6 +59,11 @@ class ApacheRocketMQ(RocketMQProduct):
 
     def is_deprecated(self, plan: Plan) -> bool:
         return plan.cluster.mode == DLEDGER
+
+    def unwrappers(self) -> Sequence[Unwrapper]:
+        from lab.systems.unwrapping import unwrappers_in
+
+        return unwrappers_in("lab.systems.rocketmq")
 
     def reader(self) -> Reader:
         from lab.systems.rocketmq.configuration import READER

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from checkers.remedy import Remedy
-from lab.assessment.reading import configuration_of
 from lab.commands.run_and_judge import tables_to_run
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.settings.assignments import Layer
 from lab.settings.declared import Scope
 from lab.settings.read_back import differences
+from lab.sources.reading import configuration_of
 from lab.systems.files.api import NoSuchTopic
 from lab.systems.files.programs import node_of
 from lab.systems.files.system_file import system_file_of

@@ -9,7 +9,7 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 from msgspec.structs import replace
 
-from lab.assessment.reading import configuration_of
+from lab.sources.reading import configuration_of
 from lab.systems.files.programs import node_of
 from lab.systems.files.system_file import system_file_of
 from lab.systems.rabbitmq.settings import DECLARED

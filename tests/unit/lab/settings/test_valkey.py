@@ -7,10 +7,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.assessment.reading import configuration_of
 from lab.errors import PlanError
 from lab.plans.topology import topology_of
 from lab.settings.declared import Scope
+from lab.sources.reading import configuration_of
 from lab.systems.files.changes import FileChanges
 from lab.systems.files.system_file import system_file_of
 from lab.systems.valkey import clients, read_back, servers

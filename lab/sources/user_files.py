@@ -10,10 +10,12 @@ from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions, parse_properties
 from lab.plans.mistakes import Mistake, Source, refusal
 from lab.plans.planfile import stands_for_default_plan
+from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import TextFile, name_below, paths_below, places_text, text_file, text_files
+from lab.sources.clusters import Found, clusters_in
 from lab.systems.configuration import Configuration
 from lab.systems.file_reading import Reading, printable
-from lab.systems.registry import product_named, recognized_systems
+from lab.systems.registry import product_named
 
 COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 NO_BREAK: Final = "\N{NO-BREAK SPACE}"
@@ -29,21 +31,33 @@ def configuration_of_files(source: Path, options: RunOptions, topic: str | None)
     files = [
         replace(file, text=file.text.replace(NO_BREAK, " ")) if file.path in wrong_spaces else file for file in files
     ]
-    system = _system(source, files, options.system)
-    if system is None:
+    try:
+        found = _chosen(source, [*clusters_in(files)], options.system)
+    except FormatError as error:
+        raise PlanError(printable(f"{error.where}: {error}")) from None
+    if found is None:
         return None
+    system, unwrapped = found.system, found.unwrapped
+    if unwrapped.mistakes:
+        raise refusal([*map(Mistake, unwrapped.mistakes)], Source("", what="files"))
     product = product_named(system)
     reader, download = product.reader(), product.download()
     assert reader is not None
     reading = Reading(
         source,
-        files,
+        [*unwrapped.servers, *unwrapped.topics, *found.beside],
         version=options.version or "",
         default_version="" if download is None else download.default_version,
         topic=topic or "",
         overruled=parse_properties(options.settings),
         declared=product.declared_settings(),
+        deployment=unwrapped.deployment,
     )
+    reading.used |= {*unwrapped.sources}
+    reading.assumed += unwrapped.assumed
+    reading.conditions += unwrapped.conditions
+    if (version := unwrapped.deployment.version) and not options.version:
+        reading.set_version(version.value, f"The version is {version.value}, as {version.place} says.")
     reading.tables["cluster"]["system"] = system
     reader.read(reading)
     for file in (file for file in files if file.path in wrong_spaces and file.name in reading.used):
@@ -58,10 +72,12 @@ def configuration_of_files(source: Path, options: RunOptions, topic: str | None)
         {name: table for name, table in reading.tables.items() if table},
         [*map(printable, dict.fromkeys(reading.assumed))],
         [*map(printable, reading.replaced)],
-        [*map(printable, [*reading.left_out, *_unread_sentences(unread)])],
+        [*map(printable, [*unwrapped.left_out, *reading.left_out, *_unread_sentences(unread)])],
         reading.origins,
         conditions=reading.conditions,
         value_origins=reading.value_origins,
+        files=[printable(file.name) for file in files if file.name in reading.used],
+        deployment=reading.deployment,
     )
 
 
@@ -89,14 +105,14 @@ def _lines_with_wrong_spaces(file: TextFile) -> list[int]:
     return [number for number, line in enumerate(lines, 1) if re.match(rf'[ \t]*(?:[\w."-]+ ?[:=]?)?{NO_BREAK}', line)]
 
 
-def _system(source: Path, files: Sequence[TextFile], chosen: str | None) -> str | None:
-    systems = recognized_systems(files)
-    found = "; ".join(f"{name}: {places_text(file.name for file in own)}" for name, own in systems.items())
-    if chosen and systems and chosen not in systems:
-        raise PlanError(printable(f"{source} has no files of {chosen}, but of {found}"))
-    if not chosen and len(systems) > 1:
+def _chosen(source: Path, clusters: Sequence[Found], system: str | None) -> Found | None:
+    found = "; ".join(f"{one.system}: {one.unwrapped.name}" for one in clusters)
+    wanted = [one for one in clusters if system in (None, one.system)]
+    if clusters and not wanted:
+        raise PlanError(printable(f"{source} has no files of {system}, but of {found}"))
+    if len(wanted) > 1:
         raise PlanError(printable(f"{source} has files of several systems ({found}); choose one with --system"))
-    return (chosen or next(iter(systems))) if systems else None
+    return next(iter(wanted), None)
 
 
 def _unread_sentences(names: Sequence[str]) -> list[str]:

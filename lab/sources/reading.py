@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.report.passwords import declare_secrets, masked_tables
-from lab.assessment.user_files import compose_file_in, configuration_of_files, is_compose_file
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options, default_tables, option_origins, parse_properties
@@ -21,6 +20,7 @@ from lab.settings.assignments import Layer, Origin, Origins, key_of, slots_in
 from lab.settings.declared import Declarations
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import deviation_sentences
+from lab.sources.user_files import compose_file_in, configuration_of_files, is_compose_file
 from lab.systems.configuration import Configuration, Location
 from lab.systems.file_reading import printable
 from lab.systems.plan_settings import origins_in
@@ -38,11 +38,12 @@ def configuration_of(
     version: str | None = None,
     settings: Sequence[str] = (),
     topic: str | None = None,
+    with_server: bool = True,
 ) -> Configuration:
     """Return the cluster that ``source`` describes; without one, the default cluster of ``system``.
 
     ``settings`` are texts KEY=VALUE that overrule the source, as ``version`` does. Nothing is started and no file is
-    changed. Raises PlanError with all mistakes.
+    changed. Without ``with_server``, nothing is checked that needs the server. Raises PlanError with all mistakes.
     """
     options = RunOptions(system=system, version=version, settings=tuple(settings))
     if source is None:
@@ -51,7 +52,8 @@ def configuration_of(
         return _of_options(options, Path(system).stem, topic)
     if source.is_dir() or (source.is_file() and source.suffix.lower() != ".toml" and not is_compose_file(source)):
         if (configuration := configuration_of_files(source, options, topic)) is not None:
-            return _checked(_completed(configuration, options, Source(str(source)), None))
+            configuration = _completed(configuration, options, Source(str(source)), None)
+            return _checked(configuration) if with_server else configuration
         source = compose_file_in(source)
     if stands_for_default_plan(source):
         if system:
@@ -66,6 +68,7 @@ def configuration_of(
 def configuration_text(configuration: Configuration) -> str:
     """Return what --dry-run prints: what was assumed, replaced and left out, and the tables that every event gets."""
     lists = {
+        "Files that were read": configuration.files,
         "Settings that decide": [*map(str, configuration.deciding_settings)],
         "Settings without effect": configuration.without_effect,
         "Assumed": configuration.assumed,

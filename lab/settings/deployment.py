@@ -1,0 +1,101 @@
+"""What manifests, compose files and dumps tell about a cluster beside its settings. None always means unknown."""
+
+from dataclasses import dataclass, fields, replace
+from enum import StrEnum
+from typing import Final, Generic, TypeVar
+
+from lab.settings.formats.text_files import Place
+
+BROKER: Final = "broker"
+"""The role that holds messages, in every system. The others are "controller", "sentinel" and "namesrv"."""
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Fact(Generic[T]):
+    """A value with the place that gives it. ``default_of`` names the operator or platform whose default it is; the
+    place is then that of the resource which lacks the value."""
+
+    value: T
+    place: Place
+    default_of: str = ""
+
+
+class Storage(StrEnum):
+    """What holds the store of a node."""
+
+    PERSISTENT = "persistent"  # a claim or a named volume
+    HOST = "host"  # a folder of the host
+    POD = "pod"  # an emptyDir, which outlives a killed process and no replaced pod
+    MEMORY = "memory"  # a tmpfs
+    CONTAINER = "container"  # nothing is mounted there
+
+    @property
+    def outlives_pod(self) -> bool:
+        """Whether a pod or container that replaces another finds its data."""
+        return self in (Storage.PERSISTENT, Storage.HOST)
+
+
+class Spread(StrEnum):
+    """Whether nodes are kept apart on hosts, or in zones."""
+
+    REQUIRED = "required"
+    PREFERRED = "preferred"
+    NONE = "none"  # the scheduler may put them together
+    TOGETHER = "together"  # all are known to share one
+
+
+@dataclass(frozen=True, slots=True)
+class NodeSet:
+    """Nodes that are deployed alike, such as the pods of a StatefulSet. Each of them has all of the ``roles``, so
+    Sentinels that share the pods of the servers are ("broker", "sentinel")."""
+
+    name: str
+    roles: tuple[str, ...] = (BROKER,)
+    count: Fact[int] | None = None
+    storage: Fact[Storage] | None = None
+    hosts: Fact[Spread] | None = None
+    zones: Fact[Spread] | None = None
+    has_stable_names: Fact[bool] | None = None  # whether a replaced pod or container keeps its host name
+    grace_s: Fact[float] | None = None  # between SIGTERM and SIGKILL
+    readiness: Fact[str] | None = None  # a phrase such as "a port opens"; empty without a probe
+    start_scripts: tuple[Place, ...] = ()  # programs that may change settings, and that the lab does not interpret
+
+
+@dataclass(frozen=True, slots=True)
+class Deployment:
+    """The facts about one cluster, at the size that its owner runs."""
+
+    version: Fact[str] | None = None  # "4.2.5", or "4.2" if a tag tells no more
+    server: str = ""  # whose version that is, if not the system's own: "redis"
+    nodes: tuple[NodeSet, ...] = ()
+
+    def with_role(self, role: str = BROKER) -> list[NodeSet]:
+        """Return the sets whose nodes have a role."""
+        return [one for one in self.nodes if role in one.roles]
+
+    def count(self, role: str = BROKER) -> Fact[int] | None:
+        """Return how many nodes have a role, with the place of their first set."""
+        sets = self.with_role(role)
+        counts = [one.count for one in sets if one.count is not None]
+        if not counts or len(counts) < len(sets):
+            return None
+        return replace(counts[0], value=sum(count.value for count in counts))
+
+    def completed_by(self, other: "Deployment") -> "Deployment":
+        """Return the facts of a running cluster, with what only its manifests tell, such as the storage. Start scripts
+        no longer count for the roles that were dumped, since a dump shows what they did."""
+        nodes: list[NodeSet] = []
+        for own in self.nodes:
+            alike = [one for one in other.nodes if own.roles[0] in one.roles]
+            worst = min(alike, key=lambda one: one.storage is None or one.storage.value.outlives_pod, default=own)
+            unknown = [field.name for field in fields(own) if getattr(own, field.name) is None]
+            nodes.append(replace(own, **{name: getattr(worst, name) for name in unknown}))
+        known = {role for own in self.nodes for role in own.roles}
+        for one in other.nodes:
+            roles = tuple(role for role in one.roles if role not in known)
+            if roles:
+                nodes.append(replace(one, roles=roles))
+        versioned = self if self.version else other
+        return Deployment(versioned.version, versioned.server, tuple(nodes))
