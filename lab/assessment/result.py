@@ -11,6 +11,8 @@ from typing import Any, Final, Literal
 
 from checkers.remedy import Remedy
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
+from lab.audit.finding import Finding
+from lab.audit.forecast import Forecast
 from lab.stored.spread import Spread
 from lab.systems.configuration import Configuration, Location
 from lab.systems.known_losses import KnownLoss
@@ -126,6 +128,9 @@ class Row:
     fault_s: float = 0.0  # how long the longest fault of the event lasted
     reaches_back: bool = False  # nearly all messages from before the fault are lost, so older ones may be at risk
     handover: Handover | None = None  # of an event with a roll: whether the lab moved leaders before it stopped them
+    forecast: Forecast | None = None  # what the audit expected, without a run
+    contradicted_by: tuple[Finding, ...] = ()  # the user's cluster may do worse than this run, so nothing is promised
+    against_forecast: str = ""  # how the measurement contradicts the forecast, if it does
 
     def down_s(self, who: str) -> Interval | None:
         """Return the longest standstill of `PRODUCERS` or `CONSUMERS`."""
@@ -163,6 +168,9 @@ class Row:
             "processor_wait_s": self.processor_wait_s or None,
             "never_recovered": self.never_recovered,
             "findings": list(self.findings),
+            "forecast": self.forecast and self.forecast.to_json(),
+            "contradicted_by": [finding.kind for finding in self.contradicted_by],
+            "against_forecast": self.against_forecast or None,
             "promised": self.is_promised,
             "promise": self.promise or None,
             "handover": self.handover and self.handover.value,
@@ -240,6 +248,8 @@ class Candidate:
     advice_needs_all_replicas: bool = False  # with the changes, no send is acknowledged while a replica is down
     replicas: int = 0  # the number of nodes that keep each message
     exposures: tuple[Exposure, ...] = ()
+    findings: tuple[Finding, ...] = ()  # of the audit, for all topics, the worst first
+    topic_choice: str = ""  # which of several groups of topics was tried, and which ones are worse
 
     @property
     def worse(self) -> dict[str, str]:
@@ -265,6 +275,8 @@ class Candidate:
             "replaced": list(self.configuration.replaced),
             "left_out": list(self.configuration.left_out),
             "notes": list(self.notes),
+            "findings": [finding.to_json() for finding in self.findings],
+            "topic_choice": self.topic_choice or None,
             "rows": [row.to_json() for row in self.rows],
             "changes": [change.to_json() for change in self.changes],
             "advised_rows": [row.to_json() for row in self.advised_rows],

@@ -1,33 +1,57 @@
-"""A finding of the audit: one setting to change, and how severe the problem is."""
+"""A finding of the audit: a problem with its severity, its place, its consequence and its fix."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from enum import IntEnum
 from typing import Any, Final
 
+from lab.audit.forecast import Failure
+from lab.systems.configuration import Location
 from lab.systems.rocketmq.deployment.cluster import SettingPlace
 
 
 class Severity(IntEnum):
     """What the problem puts at risk, the worst first."""
 
-    LOSS = 0
-    OUTAGE = 1
+    LOSS = 0  # after a single failure
+    OUTAGE = 1  # likewise
     DOUBT = 2
+    RISK = 3  # harm needs several failures, a long absence, or a value that is only assumed
+    FACT = 4
 
 
 SEVERITY_TEXT: Final = {
     Severity.LOSS: "loses messages",
     Severity.OUTAGE: "stops service",
     Severity.DOUBT: "not as it looks",
+    Severity.RISK: "further risks",
+    Severity.FACT: "for information",
 }
 
 
 @dataclass(frozen=True, slots=True)
+class Fix:
+    """One setting to change, by its name for --set. `places` is empty if no file is known for it."""
+
+    setting: str
+    value: str
+    places: tuple[Location, ...] = ()
+
+    def __str__(self) -> str:
+        return f"{self.setting}={self.value}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the fix as plain JSON values."""
+        places = [{"file": str(place.file), "line": place.line, "key": place.key} for place in self.places]
+        return {"setting": self.setting, "value": self.value, "places": places}
+
+
+@dataclass(frozen=True, slots=True)
 class Finding:
-    """One problem: what it is, where it is set, what it can cost, and what to change."""
+    """One problem: what it is, where it is set, what it can cost, and what to change. The texts are clauses."""
 
     kind: str
+    """The stable id, as --accept takes it."""
     severity: Severity
     problem: str
     place: SettingPlace | str
@@ -35,21 +59,58 @@ class Finding:
     change: str
     subject: str = ""
     """The group or broker that has the problem. Equal findings of several subjects are merged."""
+    _: KW_ONLY
+    location: Location | None = None  # the first of its places
+    fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make
+    command: str = ""  # shows the harm on real servers
+    condition: str = ""  # what it takes for granted: "unless an option of the command line sets it"
+    source: str = ""  # in the vendor's documentation or code
+    topics: tuple[str, ...] = ()  # those that have it; empty if it is about the whole cluster
+    harmed_by: tuple[frozenset[Failure], ...] = ()
+    """An event with all failures of one of these sets does the harm, although the lab's run may not show it."""
+    is_error: bool = False  # it makes the exit code 1 unless it is accepted
+    is_accepted: bool = False
 
     @property
     def where(self) -> str:
         """The place as text."""
         return str(self.place)
 
+    @property
+    def level(self) -> str:
+        """The severity in the words of linters: error, warning or note."""
+        if self.is_error:
+            return "error"
+        return "note" if self.severity is Severity.FACT else "warning"
+
+    @property
+    def sentence(self) -> str:
+        """The problem and its consequence."""
+        return f"{self.problem}: {self.cost}{f' ({self.condition})' if self.condition else ''}."
+
+    def harms(self, failures: frozenset[Failure]) -> bool:
+        """Return whether it contradicts a promise for an event with these failures."""
+        return any(needed <= failures for needed in self.harmed_by)
+
     def to_json(self) -> dict[str, Any]:
         """Return the finding for programs."""
         return {
+            "id": self.kind,
             "kind": self.kind,
+            "severity": self.level,
             "risk": SEVERITY_TEXT[self.severity],
             "what": self.problem,
             "where": self.where,
+            "file": self.location and str(self.location.file),
+            "line": self.location and self.location.line,
             "cost": self.cost,
             "change": self.change,
+            "fixes": [fix.to_json() for fix in self.fixes],
+            "command": self.command or None,
+            "condition": self.condition or None,
+            "source": self.source or None,
+            "topics": list(self.topics),
+            "accepted": self.is_accepted,
         }
 
 

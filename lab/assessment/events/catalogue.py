@@ -8,10 +8,12 @@ from typing import Final
 from lab.assessment.events import evidence, faults, promises
 from lab.assessment.events.event import Event, Operator, Victim
 from lab.assessment.events.target import Target
+from lab.audit.forecast import Failure
 from lab.plans.topology import NAMESRV
 
 Upgrade = tuple[str, str]
 """The present version and the next one."""
+_OF_ROLL: Final = (Failure.BROKER_DOWN, Failure.PROCESS_ENDS, Failure.REPLACEMENT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +30,7 @@ def _of_roles(family: Family, target: Target, _: Upgrade | None) -> Iterator[Eve
         noun = "name server" if role == NAMESRV else role
         yield Event(
             name=f"kill-{role}",
+            role=role,
             title=f"{'An' if noun[0] in 'aeiou' else 'A'} {noun} is killed",
             help=family.help,
             faults=partial(faults.killed_node, role),
@@ -44,6 +47,7 @@ def _of_upgrade(family: Family, _: Target, upgrade: Upgrade | None, *, goes_back
     forward = f"The nodes are upgraded to {version}, one after the other"
     yield Event(
         name=family.name,
+        failures=_OF_ROLL,
         title=f"After that upgrade the nodes go back to {first}" if goes_back else forward,
         help=family.help,
         faults=partial(faults.upgrade, version, first if goes_back else ""),
@@ -58,6 +62,7 @@ _OF_FAILOVER: Final = (evidence.leader_was_missed, evidence.queue_had_messages)
 CATALOGUE: Final[tuple[Event | Family, ...]] = (
     Event(
         name="kill-leader",
+        failures=(Failure.BROKER_DOWN, Failure.PROCESS_ENDS),
         title="The leader is killed",
         help="the leader gets SIGKILL",
         faults=faults.on_leader(faults.KILL),
@@ -67,6 +72,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="pause-leader",
+        failures=(Failure.BROKER_DOWN,),
         title="The leader freezes",
         help="the leader freezes",
         faults=faults.on_leader(faults.PAUSE, is_silent=True),
@@ -76,6 +82,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="isolate-leader",
+        failures=(Failure.BROKER_DOWN, Failure.LEADER_ALONE),
         title="The leader is cut off from the other nodes",
         help="the leader is cut off from the other nodes, and clients still reach it",
         faults=faults.isolation,
@@ -85,6 +92,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="power-leader",
+        failures=(Failure.BROKER_DOWN, Failure.PROCESS_ENDS, Failure.REBOOT),
         title="The leader loses power",
         help="the leader loses power",
         faults=faults.on_leader(faults.POWER),
@@ -94,6 +102,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="power-all",
+        failures=(Failure.ALL_DOWN, Failure.PROCESS_ENDS, Failure.REBOOT),
         title="All brokers lose power at once",
         help="all brokers lose power at once",
         faults=faults.power_cut_of_all,
@@ -104,6 +113,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="destroy-leader",
+        failures=(Failure.BROKER_DOWN, Failure.DISK_LOST),
         title="The leader loses its disk",
         help="the leader loses its disk, and returns empty",
         faults=faults.on_leader(faults.DESTRUCTION),
@@ -113,6 +123,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="disk-full",
+        failures=(Failure.BROKER_DOWN,),
         title="The leader's disk is full",
         help="the leader's disk is full",
         faults=faults.full_disk,
@@ -131,6 +142,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="kill-consumer",
+        failures=(Failure.CONSUMER_DOWN,),
         title="A consumer is killed at work",
         help="a consumer is killed while it works off a backlog",
         faults=faults.killed_consumer,
@@ -145,6 +157,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     Family("kill-ROLE", "one node of each further role is killed: controller, sentinel, namesrv, …", _of_roles),
     Event(
         name="lag-then-lose-leader",
+        failures=(Failure.BROKER_DOWN, Failure.DISK_LOST, Failure.LEADER_ALONE, Failure.SECOND_FAILURE),
         title="Followers fall behind and then the leader is lost",
         help="the followers fall behind, and then the leader loses its disk; where a majority must confirm, one "
         "follower falls behind",
@@ -156,6 +169,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="restart",
+        failures=_OF_ROLL,
         title="All nodes are restarted, one after the other",
         help="all nodes are restarted in turn, the leaders last",
         faults=faults.rolling_restart,

@@ -10,6 +10,7 @@ from lab.assessment.events.evidence import Proof
 from lab.assessment.events.faults import Step, promotion
 from lab.assessment.events.promises import Promised, PromiseRule, with_promotion
 from lab.assessment.events.target import Target
+from lab.audit.forecast import Failure
 
 
 class Operator(Enum):
@@ -38,6 +39,8 @@ class Event:
     promise: PromiseRule
     evidence: tuple[Proof, ...]
     operator: Operator
+    failures: tuple[Failure, ...] = ()  # for its forecast, and for the findings that contradict its promise
+    role: str = ""  # of the node that fails, if that is no broker
     victim: Victim = Victim.PART_OF_CLUSTER
     preparations: tuple[str, ...] = ()  # the ids of faults that only prepare the main one
     load: Mapping[str, Any] = field(default_factory=dict)  # keys that overrule the common load

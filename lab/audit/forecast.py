@@ -1,0 +1,84 @@
+"""What the claims of a cluster let one expect of an event. Nothing in a forecast was measured."""
+
+from dataclasses import dataclass
+from enum import Enum, IntEnum, auto
+from typing import Any, Final
+
+
+class Failure(Enum):
+    """What happens in an event, as far as forecasts and findings depend on it. An event may have several."""
+
+    BROKER_DOWN = auto()  # one broker at a time does not serve
+    ALL_DOWN = auto()
+    PROCESS_ENDS = auto()
+    REBOOT = auto()  # without a sync
+    DISK_LOST = auto()
+    REPLACEMENT = auto()  # each node gets a new container, if it has one
+    LEADER_ALONE = auto()  # clients reach the leader, and its followers do not
+    SECOND_FAILURE = auto()  # two independent failures overlap
+    CONSUMER_DOWN = auto()
+
+
+class Loss(IntEnum):
+    """How many acknowledged messages may be lost, the best first."""
+
+    NONE = 0
+    BOUNDED = 1
+    UNBOUNDED = 2
+
+
+class Service(IntEnum):
+    """Whether clients are served while the fault lasts, apart from the time of a failover. The best comes first."""
+
+    CONTINUES = 0
+    DEGRADED = 1  # some queues or consumer groups are unavailable, or no further failover is possible
+    NEEDS_OPERATOR = 2
+    STOPS = 3
+
+
+LOSS_TEXT: Final = {Loss.NONE: "no loss", Loss.BOUNDED: "bounded loss", Loss.UNBOUNDED: "unbounded loss"}
+SERVICE_TEXT: Final = {
+    Service.CONTINUES: "continues",
+    Service.DEGRADED: "degraded",
+    Service.NEEDS_OPERATOR: "needs an operator",
+    Service.STOPS: "stops",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Forecast:
+    """The worst that one event may do to one topic."""
+
+    event: str
+    loss: Loss
+    service: Service
+    extent: str = ""  # what may be lost, as a phrase: "about 10 s of sends"
+    bound_s: float | None = None  # of a bounded loss, if a timer bounds it
+    why: str = ""
+    conditions: tuple[str, ...] = ()  # the assumed values on which it rests, each as KEY=VALUE
+    findings: tuple[str, ...] = ()  # the ids of the findings that make it worse than the claims alone
+    failures: frozenset[Failure] = frozenset()
+
+    @property
+    def is_single_failure(self) -> bool:
+        """Whether one failed node, disk, link or consumer is enough for the event."""
+        return not self.failures & {Failure.ALL_DOWN, Failure.SECOND_FAILURE}
+
+    @property
+    def loss_text(self) -> str:
+        """The possible loss as a phrase."""
+        return f"{self.loss.name.lower()}: {self.extent}" if self.extent else LOSS_TEXT[self.loss]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the forecast as plain JSON values."""
+        return {
+            "event": self.event,
+            "measured": False,
+            "loss": self.loss.name.lower(),
+            "extent": self.extent or None,
+            "bound_s": self.bound_s,
+            "service": self.service.name.lower(),
+            "why": self.why,
+            "conditions": list(self.conditions),
+            "findings": list(self.findings),
+        }
