@@ -5,6 +5,7 @@
 * `conclusions`: what follows from the rows; `trials`: the runs, their rows and the search for advice
 * `exposures`: the known losses that a cluster may have
 * `variant`: a cluster with or without changed settings
+* `claimed_advice`: the advice that needs no run; `progress`: how far the runs have come
 * `events`: what is done to a cluster; `result`: what came of it
 """
 

@@ -115,6 +115,8 @@ class Row:
     exceeds_downtime: bool = False  # producers or consumers stood still for longer than --downtime
     is_accepted: bool = False  # by --accept, so the row does not count for the exit code
     is_applicable: bool = True  # False: no machine can try the event on this cluster, so the row does not count either
+    is_skipped: bool = False  # of a row with the advice: it has no run, since only --thorough tries every event again
+    shared_with: tuple[str, ...] = ()  # the other events of its run, if they had one cluster
     advice: Advice | None = None  # only of a row that `needs_advice`, and only if advice was asked for
     report: Path | None = None  # the page of its run
     command: str = ""  # repeats its run
@@ -179,6 +181,8 @@ class Row:
             "exceeds_downtime": self.exceeds_downtime,
             "accepted": self.is_accepted,
             "applicable": self.is_applicable,
+            "skipped": self.is_skipped,
+            "shared_with": list(self.shared_with),
             "advice": None if self.advice is None else self.advice.to_json(),
             "report": _text(self.report),
             "command": self.command or None,

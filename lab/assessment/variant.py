@@ -52,6 +52,7 @@ class Variant:
         self.changes = dict(changes or {})
         self._tables = _with_settings(tables, self.changes)
         self._no_consumers = no_consumers
+        self._changed: dict[tuple[tuple[str, str], ...], Variant] = {}
         self._source = Source("", tables, origins=origins or {})
         self.checked: CheckedPlan = check_tables({"seed": SEED, **self._tables}, self._source)
         self.claims: Claims = product_of(self.plan).claims(self.plan)
@@ -63,7 +64,10 @@ class Variant:
 
     def changed(self, changes: Changes) -> "Variant":
         """Return the user's cluster with just these changes. Raises PlanError if the system refuses them."""
-        return Variant(self._source.tables, changes, self._no_consumers, self._source.origins)
+        key = tuple(changes.items())
+        if key not in self._changed:
+            self._changed[key] = Variant(self._source.tables, changes, self._no_consumers, self._source.origins)
+        return self._changed[key]
 
     @cached_property
     def target(self) -> Target:

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from checkers.claims import Claims
 from checkers.explanation.formatting import joined, listed
 from checkers.remedy import Remedy, combined
+from lab.assessment.claimed_advice import all_remedies, fewest_promising
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
 from lab.assessment.trials.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of
@@ -21,8 +21,6 @@ from lab.stored.outcome import Outcome
 
 LARGE_LOSS: Final = 10
 MOST_TRIALS: Final = 4
-REMEDY_ROUNDS: Final = 3
-"""A remedy may show only once another is applied."""
 
 Describe = Callable[[str, str], Change]
 """Returns a setting with its new value as a change of the user's files."""
@@ -52,8 +50,8 @@ class AdviceSearch:
         self._outcome = outcome
         self._trials: list[Trial] = []
         self._blamed = users.lacking(_remedy_of_causes(outcome).settings)
-        self._remedies = {**self._blamed, **self._all_remedies()}
-        self._promising = self._fewest_promising()
+        self._remedies = {**self._blamed, **all_remedies(users, event)}
+        self._promising = fewest_promising(users, event, self._remedies)
 
     def next_variant(self) -> Variant | None:
         """Return the cluster to try next; None if the search is over. Pass its run to `note`."""
@@ -146,43 +144,10 @@ class AdviceSearch:
         except PlanError:
             return None
 
-    def _all_remedies(self) -> dict[str, str]:
-        remedies: dict[str, str] = {}
-        variant: Variant | None = self._users
-        for _ in range(REMEDY_ROUNDS):
-            if variant is None or not (further := variant.lacking(_remedy_of_claims(variant.claims).settings)):
-                break
-            remedies |= further
-            variant = self._variant(remedies)
-        if variant is not None and not self._promises(remedies):
-            despite_lag = remedies | variant.claims.to_copy_despite_lag.settings
-            if self._promises(despite_lag):  # it stops sends while a replica is down, so it is the last resort
-                return despite_lag
-        return remedies
-
-    def _promises(self, changes: Changes) -> bool:
-        variant = self._variant(changes)
-        return variant is not None and self.event.is_promised(variant.claims)
-
-    def _fewest_promising(self) -> dict[str, str]:
-        """Return remedies with which the claims promise the event, and without any one of which they do not. Those that
-        the loss blames are kept rather than others. Empty if the promise holds already, or with no remedy."""
-        kept = dict(self._remedies)
-        if self.event.is_promised(self._users.claims) or not self._promises(kept):
-            return {}
-        for key in reversed(self._remedies):
-            fewer = {other: value for other, value in kept.items() if other != key}
-            kept = fewer if self._promises(fewer) else kept
-        return kept
-
 
 def _remedy_of_causes(outcome: Outcome) -> Remedy:
     """Return what the run advises, with the settings against the largest loss first."""
     return combined(cause.remedy for cause in sorted(outcome.causes, key=lambda cause: -cause.messages))
-
-
-def _remedy_of_claims(claims: Claims) -> Remedy:
-    return combined(filter(None, (claims.to_copy, claims.to_write, claims.to_sync, claims.to_acknowledge_late)))
 
 
 def _listed(changes: Changes) -> str:

@@ -1,0 +1,39 @@
+"""How far an assessment has come, for a display that follows it."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from lab.assessment.result import Row
+
+
+class Stage(Enum):
+    """The state of one row."""
+
+    WAITING = auto()
+    RUNNING = auto()
+    DONE = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class RowProgress:
+    """One event of one candidate, with the user's settings or with advice."""
+
+    candidate: str  # as `Candidate.name`
+    event: str
+    title: str
+    with_advice: bool
+    stage: Stage
+    row: Row | None = None  # of every row that is done; of one that is repeated, the result so far
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """All rows in the order of the table. A row with advice appears once it is known to be needed."""
+
+    rows: tuple[RowProgress, ...]
+    left_s: float  # an estimate for the whole assessment, with the runs that the advice will probably need
+
+
+OnProgress = Callable[[Progress], None]
+"""Is called in the caller's thread before the first run, at every change of a row, and about once a second."""
