@@ -40,6 +40,7 @@ class SentenceKind(StrEnum):
     CHECK = "check"  # a reason of a check
     CONSEQUENCES = "consequences"  # the checks that fail only because of the lost messages
     UNDECIDED_CHECKS = "undecided-checks"
+    WINDOW = "window"  # the sends in the windows before faults
     REDELIVERIES = "redeliveries"
     WEAKER_ANSWERS = "weaker-answers"
     CPU_WAIT = "cpu-wait"

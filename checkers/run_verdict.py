@@ -7,6 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
 from checkers.check_budget import crash_text
 from checkers.check_names import CheckCode, code_of, name_of
 from checkers.checks.soundness.history_sound import is_broken
@@ -15,6 +17,7 @@ from checkers.explanation.promise import promise_text
 from checkers.explanation.service_explanations import service_remarks
 from checkers.facts.backlogs import backlogs
 from checkers.facts.facts import Facts
+from checkers.facts.fault_sends import fault_sends
 from checkers.facts.fault_windows import phases
 from checkers.history.columns import History
 from checkers.history.meta import ODD_SETTING
@@ -188,6 +191,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
     losses = {row["fault"]: row for row in _details_of(records, CheckCode.LOSS_PER_FAULT).get("losses", ())}
     notices = {row["fault"]: row for row in _details_of(records, CheckCode.MONITORING_NOTICES).get("notices", ())}
     waiting = backlogs(facts) if facts.history.meta.claims.consuming_removes else {}
+    met = fault_sends(facts)
     return [
         {
             "id": window.id,
@@ -206,6 +210,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
             "consumer rto": consumers.get(window.id),
             "rpo": losses.get(window.id),
             "evidence": dict(window.evidence),
+            "sends": msgspec.to_builtins(met[window.id]),
             **({"noticed": notices[window.id]} if window.id in notices else {}),
             **({"backlog": waiting[window.id]} if window.id in waiting else {}),
         }

@@ -56,6 +56,7 @@ from nemesis.option_values import (
     parse_share,
     parse_stand,
     parse_tail,
+    parse_window,
     parse_wrong_time,
     parse_yes_no,
     render_nearest,
@@ -270,19 +271,31 @@ def _on_targets(
     return request.spec(lambda asked: fault(asked, word=request.word, after_s=request.after_s, **arguments), shown)
 
 
+def _after_window(
+    request: _Request, fault: Callable[..., Fault], shown: Mapping[str, str] | None = None, **arguments: object
+) -> FaultSpec:
+    """The same for a fault that may have a window."""
+    return _on_targets(request, fault, shown, window=parse_window(request.text, request.options), **arguments)
+
+
 def _parse_kill(request: _Request) -> FaultSpec:
     if (written := request.options.get("signal")) is None:
-        return _on_targets(request, Kill)
+        return _after_window(request, Kill)
     signal = written.upper().removeprefix("SIG")
     if signal not in vocabulary.SIGNALS:
         raise CatalogueError(f"{request.text}: signal={written}{render_nearest(signal, vocabulary.SIGNALS)}")
-    return _on_targets(request, Terminate if signal == "TERM" else Kill, {"signal": signal})
+    if signal == "TERM" and "window" in request.options:
+        raise CatalogueError(f"{request.text}: a shutdown may outlast any window; leave out signal or window")
+    return _after_window(request, Terminate if signal == "TERM" else Kill, {**request.options, "signal": signal})
 
 
 def _parse_power(request: _Request) -> FaultSpec:
-    if not request.options:
-        return _on_targets(request, Power)
-    return _on_targets(request, Power, tail=parse_tail(request.text, request.options))
+    return _after_window(request, Power, tail=parse_tail(request.text, request.options))
+
+
+def _parse_destroy(request: _Request) -> FaultSpec:
+    shown = request.options if "window" in request.options else {}
+    return _after_window(request, Destroy, shown, rejoin=request.switch("rejoin"))
 
 
 def _parse_disk(request: _Request) -> FaultSpec:
@@ -397,12 +410,12 @@ def _parse_partition(request: _Request) -> FaultSpec:
 _PARSERS: Final[Mapping[str, Callable[[_Request], FaultSpec]]] = {
     "kill": _parse_kill,
     "power": _parse_power,
-    "destroy": lambda request: _on_targets(request, Destroy, {}, rejoin=request.switch("rejoin")),
+    "destroy": _parse_destroy,
     "disk": _parse_disk,
     "corrupt": lambda request: _on_targets(request, Corrupt),
     "clock": _parse_clock,
     "starve": _parse_starve,
-    "pause": lambda request: _on_targets(request, Pause),
+    "pause": lambda request: _after_window(request, Pause),
     "partition": _parse_partition,
     "blackhole": lambda request: _on_targets(request, Partition, shape=Shape.ISOLATE, kind=request.kind),
     "line": _parse_degraded_link,

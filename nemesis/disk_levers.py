@@ -61,6 +61,15 @@ class DisarmableDisks(Protocol):
         ...
 
 
+@runtime_checkable
+class SyncHoldingDisks(DisarmableDisks, Protocol):
+    """`Disks` whose syncs can be held before a power cut."""
+
+    async def hold_syncs(self, node: str) -> None:
+        """Let no sync of the node complete until it loses its power, or until `disarm`. Raises LeverError."""
+        ...
+
+
 class Disks(Protocol):
     """Disks of single nodes, each of which loses with its power whatever was not synced."""
 

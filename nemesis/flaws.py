@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
 from nemesis.impairment import Impairment
-from nemesis.world import CrashState, DiskFailure, Pair, Processes, Share, Tail, World, WrongTime
+from nemesis.world import CrashState, DisarmableDisks, DiskFailure, Pair, Processes, Share, Tail, World, WrongTime
 
 
 class LeverFlaw(StrEnum):
@@ -188,6 +188,13 @@ class _FlawedDisks(_FlawedLever):
     def __init__(self, real: Any, flaws: Collection[LeverFlaw], processes: Processes) -> None:
         super().__init__(real, flaws)
         self._processes = processes
+
+    async def hold_syncs(self, node: str) -> None:
+        await self._real.hold_syncs(node)  # `isinstance` does not see what `__getattr__` forwards
+
+    async def disarm(self, node: str) -> None:
+        if isinstance(self._real, DisarmableDisks):
+            await self._real.disarm(node)
 
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
         if LeverFlaw.NO_POWER_CUT in self._flaws:

@@ -7,8 +7,10 @@ from collections.abc import Mapping, Sequence
 
 from nemesis import vocabulary
 from nemesis.disk import DELAY_S, DiskBehaviour
+from nemesis.effects import Effect
 from nemesis.partition import Stand
 from nemesis.restarting import Change
+from nemesis.risk_window import LONGEST_MAX_S, LONGEST_S, Stopped, WindowRequest
 from nemesis.suggest import SYNONYMS, suggestion
 from nemesis.targets import MOMENT_WORDS, PLURALS
 from nemesis.world import CrashState, DiskFailure, Share, Tail, WrongTime
@@ -60,7 +62,9 @@ def parse_disk_behaviour(text: str, options: Mapping[str, str]) -> DiskBehaviour
 
 def parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | range:
     """What a power cut leaves of unsynced data; for a crash state that is to be drawn, the possible numbers."""
-    if len(options) > 1:
+    if "tail" not in options and "state" not in options:
+        return Tail.GONE
+    if "tail" in options and "state" in options:
         raise CatalogueError(f"{text}: tail and state both say what is left of unsynced data; leave one out")
     if (state := options.get("state")) is None:
         if options["tail"] not in vocabulary.TAILS:
@@ -71,6 +75,27 @@ def parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | ran
     if not _STATE.fullmatch(state):
         raise CatalogueError(f"{text}: state={state} is neither any, journaled nor a number below {vocabulary.STATES}")
     return CrashState(int(state))
+
+
+def parse_window(text: str, options: Mapping[str, str]) -> WindowRequest | None:
+    """What stops just before a fault, and for how long at most; None if nothing does."""
+    if (word := options.get("window")) is None:
+        if "longest" in options:
+            raise CatalogueError(f"{text}: longest is the length of a window; add one, such as window=replication")
+        return None
+    if word not in (words := [member.value for member in Stopped]):
+        raise CatalogueError(f"{text}: window={word}{render_nearest(word, words)}")
+    effects = vocabulary.effects_of(text)
+    if word == Stopped.FSYNC and not effects.has(Effect.LOSES_UNSYNCED):
+        raise CatalogueError(f"{text}: an fsync matters only to a power cut; write window=replication, or use power")
+    if effects.permanent:
+        raise CatalogueError(f"{text}: the cut of this window lasts until the healing; add rejoin=yes")
+    longest_s = parse_seconds(text, "longest", options["longest"]) if "longest" in options else LONGEST_S
+    if not 0 < longest_s <= LONGEST_MAX_S:
+        raise CatalogueError(
+            f"{text}: a window lasts from 1ms to {LONGEST_MAX_S:g}s; make a longer one a fault of its own"
+        )
+    return WindowRequest(Stopped(word), longest_s)
 
 
 def parse_wrong_time(text: str, options: Mapping[str, str]) -> WrongTime:

@@ -13,6 +13,7 @@ from nemesis.degraded_link import prove_deferred_links
 from nemesis.fault import Done, Proof, UnsupportedError, Verified
 from nemesis.partition import prove_matrix
 from nemesis.process import Kill, TargetNode
+from nemesis.risk_window import WindowRequest
 from nemesis.vocabulary import DRAWN_STATES
 from nemesis.world import CrashState, DisarmableDisks, Disks, LeverError, NodeState, Pair, Tail, World
 
@@ -26,11 +27,18 @@ class Power(Kill):
     at the injection; None stands for those of ``state=any``."""
 
     kind = "power"
+    keeps_window_cut = True
 
     def __init__(
-        self, asked: str, *, word: str = "", after_s: float = 0.0, tail: Tail | CrashState | range | None = Tail.GONE
+        self,
+        asked: str,
+        *,
+        word: str = "",
+        after_s: float = 0.0,
+        tail: Tail | CrashState | range | None = Tail.GONE,
+        window: WindowRequest | None = None,
     ) -> None:
-        super().__init__(asked, word=word, after_s=after_s)
+        super().__init__(asked, word=word, after_s=after_s, window=window)
         tail = DRAWN_STATES["any"] if tail is None else tail
         self._states = tail if isinstance(tail, range) else None
         self._tail = CrashState(0) if isinstance(tail, range) else tail

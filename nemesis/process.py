@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.risk_window import RiskWindow, WindowRequest
 from nemesis.targets import TargetError, resolve
 from nemesis.waiting import poll, resolve_moments, roles_for
 from nemesis.world import GracefulTermination, LeverError, NodeState, Pair, PortState, Role, World
@@ -31,11 +32,16 @@ class ProcessFault(ABC):
     kind = "process"
     permanent = False
     hits: tuple[NodeState, ...] = (NodeState.RUNNING, NodeState.PAUSED)  # the states of nodes on which it can be proven
+    keeps_window_cut = False  # until the healing; otherwise the kernel delivers what the process had sent
 
-    def __init__(self, asked: str, *, word: str = "", after_s: float = 0.0) -> None:
+    def __init__(
+        self, asked: str, *, word: str = "", after_s: float = 0.0, window: WindowRequest | None = None
+    ) -> None:
         self.asked = asked
         self._word = word or asked
         self._after_s = after_s  # seconds after the moment of an election that the word waits for
+        self._window_request = window
+        self._window: RiskWindow | None = None
         self._fault_id = ""
         self._targets: list[TargetNode] = []
         self._refused: dict[str, str] = {}
@@ -58,6 +64,32 @@ class ProcessFault(ABC):
             await asyncio.gather(*(self._wait_until_serving(world, node) for node in nodes if node in known))
         if world.ledger.skips_missed:
             nodes = self._reachable(world, nodes)
+        if self._window_request is None:
+            return await self._hit(world, nodes, seen)
+        self._window = RiskWindow(
+            self._window_request, world, fault_id, [node for node in nodes if node in known], roles
+        )
+        return await self._hit_after(self._window, world, nodes, seen)
+
+    async def _hit_after(
+        self, window: RiskWindow, world: World, nodes: Sequence[str], seen: Mapping[str, object]
+    ) -> Done:
+        """Hit the nodes at the end of the window. The fault begins only then."""
+        try:
+            await window.run()
+            done = await self._hit(world, nodes, {**seen, "window": window.evidence()})
+        except (Exception, asyncio.CancelledError):
+            await window.abandon()
+            raise
+        done = replace(done, what=f"{done.what}, {window.text()}")
+        if self.keeps_window_cut:
+            return replace(done, cut=done.cut | window.pairs)
+        await window.end_cut()
+        return done
+
+    async def _hit(self, world: World, nodes: Sequence[str], seen: Mapping[str, object]) -> Done:
+        """Pull the levers; ``seen`` is the evidence of what the fault has waited for."""
+        fault_id, known = self._fault_id, world.processes.nodes()
         targets = [_snapshot_target(world, node) for node in nodes if node in known]
         refused = {node: f"{node} is not a process of this lab" for node in nodes if node not in known}
         # Recorded before the levers act: the healing of another fault that begins meanwhile must not start these nodes.
@@ -82,7 +114,9 @@ class ProcessFault(ABC):
         )
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every target shows the injected state, and none was refused."""
+        """Every target shows the injected state, none was refused, and no probe has passed the cut of the window."""
+        if self._window is not None and (leaks := await self._window.leaks()):
+            return Proof.of(False, reason=f"packets from {leaks[0][0]} reached {leaks[0][1]} during the window")
         return await self._prove(world, self._targets, self._check_injected, self._refused)
 
     async def heal(self, world: World) -> Done:
@@ -91,6 +125,8 @@ class ProcessFault(ABC):
 
         A target that is as it should be already needs no lever, but is proven like the others.
         """
+        if self._window is not None:
+            await self._window.end_cut()
         later_faults = {target.node: world.ledger.later_faults(self._fault_id, target.node) for target in self._targets}
         self._left_to_others = {node: f"left to {', '.join(faults)}" for node, faults in later_faults.items() if faults}
         own_targets = self._own_targets()
@@ -241,9 +277,18 @@ class Destroy(Kill):
 
     kind = "destroy"
     hits = (*Kill.hits, NodeState.DEAD)
+    keeps_window_cut = True
 
-    def __init__(self, asked: str, *, word: str = "", after_s: float = 0.0, rejoin: bool = False) -> None:
-        super().__init__(asked, word=word, after_s=after_s)
+    def __init__(
+        self,
+        asked: str,
+        *,
+        word: str = "",
+        after_s: float = 0.0,
+        rejoin: bool = False,
+        window: WindowRequest | None = None,
+    ) -> None:
+        super().__init__(asked, word=word, after_s=after_s, window=window)
         self.permanent = not rejoin
 
     async def heal(self, world: World) -> Done:

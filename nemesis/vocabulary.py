@@ -98,6 +98,19 @@ _DISK_NEEDS: Final = (Need.OWN_DISK, Need.FAILING_DISK, Need.RUNNING_TARGET)
 _ADDITION: Final = (Effect.ADDS_MEMBER, Need.MEMBERSHIP, Need.SPARE_NODE, Need.RUNNING_TARGET)
 _REMOVAL: Final = (Effect.REMOVES_MEMBER, Need.MEMBERSHIP, Need.RUNNING_TARGET)
 
+
+def _window_options(fault: str, ending: str) -> tuple[Option, Option]:
+    """Return the options of the window before a fault; `ending` says what is special to that fault."""
+    example = f"{fault},window=replication"
+    says = f"replication: during its last few sends, the target's packets to the other brokers are lost; {ending}"
+    return (
+        Option("window", says, example),
+        Option(
+            "longest", "the window ends after this time at the latest; without it 500ms", f"{example},longest=200ms"
+        ),
+    )
+
+
 KINDS: Final = (
     Kind(
         "kill",
@@ -112,6 +125,7 @@ KINDS: Final = (
                 "TERM: it is asked to end, as by an operator or a machine that shuts down; without it KILL",
                 "kill:leader,signal=TERM",
             ),
+            *_window_options("kill:leader", "they pass again after the kill"),
         ),
         waits=True,
         grave=True,
@@ -138,11 +152,12 @@ KINDS: Final = (
                 "which repeats the state in place of the word",
                 "power:all,state=any",
             ),
+            *_window_options("power:leader", "fsync: its fsyncs do not complete during those sends"),
         ),
         waits=True,
         grave=True,
         effects=Effects.of(*_POWER_CUT),
-        effects_with=dict.fromkeys(("tail", "state"), Effects.of(*_POWER_CUT, Need.FAILING_DISK)),
+        effects_with=dict.fromkeys(("tail", "state", "window=fsync"), Effects.of(*_POWER_CUT, Need.FAILING_DISK)),
         drawn=Drawn(2, "power cuts", weight=4),
     ),
     Kind(
@@ -152,7 +167,10 @@ KINDS: Final = (
         "no process, and no folder of its store",
         "destroy:master",
         target="master",
-        options=(Option("rejoin", "yes: it starts again, empty, under its old name", "destroy:slave,rejoin=yes"),),
+        options=(
+            Option("rejoin", "yes: it starts again, empty, under its old name", "destroy:slave,rejoin=yes"),
+            *_window_options("destroy:leader,rejoin=yes", "they stay lost until the healing"),
+        ),
         waits=True,
         grave=True,
         effects=Effects.of(*_DESTRUCTION, permanent=True),
@@ -231,6 +249,7 @@ KINDS: Final = (
         "the kernel says that every thread stands still",
         "pause:leader",
         target="one",
+        options=_window_options("pause:leader", "they pass again once it is suspended"),
         waits=True,
         effects=Effects.of(Effect.FREEZES_PROCESS, Need.RUNNING_TARGET),
         drawn=Drawn(5, "pauses", weight=2),

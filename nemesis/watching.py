@@ -1,6 +1,6 @@
 """The states of nodes that a fault can wait for, and the Protocols by which a system under test reports them."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol
@@ -61,4 +61,20 @@ class Watch(Protocol):
 
     async def logged(self, pattern: LogPattern, nodes: Collection[str]) -> Sighting:
         """Wait until a node logs such a line, counted from the call."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class SendsSeen:
+    """When each send since some moment began, on the clock of the history, and how many of them are acknowledged."""
+
+    begun_ns: tuple[int, ...]
+    acknowledged: int
+
+
+class Sends(Protocol):
+    """The sends of the lab's own load."""
+
+    def watch(self, groups: Collection[str]) -> Callable[[], SendsSeen]:
+        """Return a function that tells the sends to these groups from now on; without groups, all sends."""
         ...

@@ -40,6 +40,7 @@ from nemesis.watching import Election as Election
 from nemesis.watching import Elections as Elections
 from nemesis.watching import Lag as Lag
 from nemesis.watching import Moment as Moment
+from nemesis.watching import Sends as Sends
 from nemesis.watching import Sighting as Sighting
 from nemesis.watching import Watch as Watch
 
@@ -369,6 +370,7 @@ class World:
     restarts: Restarts | None = None  # None: nodes cannot be restarted as an operator would do it
     holds: HeldConnections | None = None  # None: single connections cannot be held
     broker_groups: BrokerGroups | None = None  # None: no name servers tell which groups have the topic
+    sends: Sends | None = None  # None: the load is not the lab's own
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -31,6 +31,7 @@ from checkers.explanation.transaction_explanations import (
 )
 from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknown_reasons
 from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
+from checkers.explanation.window_text import window_texts
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.load_shortfall import shortfall_text
@@ -127,6 +128,7 @@ def explain(
         Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),
         Sentence(SentenceKind.CONSEQUENCES, folded_sentence),
         *_sentences_of_checks(facts, records, valid, missing, other_reasons),
+        *(Sentence(SentenceKind.WINDOW, text) for text in window_texts(facts)),
         Sentence(SentenceKind.REDELIVERIES, redeliveries_text(facts, records)),
         Sentence(SentenceKind.WEAKER_ANSWERS, _weaker_answers_text(facts)),
         _nobody_read_text(facts, valid),

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from checkers.facts.earlier_faults import PERMANENT_KINDS, RELEASED_SETS, effects_by_name, family
 from checkers.facts.fault_effects import NEEDS_HEALING, Effect
+from checkers.facts.risk_windows import RiskWindow, risk_window_in
 from checkers.history.columns import History
 from checkers.history.event import Event
 
@@ -107,6 +108,18 @@ class Window:
         from the injection until the healing."""
         evidence = self.evidence.get("inject")
         return str(evidence.get("roll", "")) if isinstance(evidence, Mapping) else ""
+
+    @property
+    def risk_window(self) -> RiskWindow | None:
+        """Return the time just before `inject_begin` in which the targets could not replicate or fsync, if any."""
+        return risk_window_in(self.evidence.get("inject"))
+
+    @property
+    def disturbs_from(self) -> int:
+        """Return from when on the fault, or the window before it, may have delayed an operation."""
+        if (window := self.risk_window) is None:
+            return self.inject_begin
+        return min(self.inject_begin, window.begin, *(begin for begin, _ in window.earlier))
 
     @property
     def title(self) -> str:

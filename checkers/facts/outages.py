@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import accumulate
 from typing import Final
@@ -133,6 +133,7 @@ def fault_periods(windows: Sequence[Window], load_end: int) -> list[FaultPeriod]
 def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]:
     """Return the outages of a scope in the order of time. `load` has the begin and the end of the load."""
     faults = disruptions(windows)
+    scope = _without_risk_windows(scope, faults)
     injections = np.array([fault.inject_begin for fault in faults], dtype=np.int64)
     edges = np.concatenate([[min(load[0], int(scope.begin.min(initial=NEVER)))], scope.done, [NEVER]])
     gap = scope.gap_number
@@ -165,6 +166,27 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
         possible = struck[0].inject_begin if is_only_cause else last_success
         result.append(Outage((certain, end), (possible, int(edges[last_gap + 1])), noticed))
     return result
+
+
+def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
+    """Return a scope in which the lab's windows before faults are no downtime.
+
+    An operation that such a window has delayed counts from the window's end on, and not at all if it failed before.
+    One that had waited long enough to show an outage before the window stays as it is.
+    """
+    spans: list[Span] = []
+    for fault in faults:
+        if (window := fault.risk_window) is not None:
+            spans += [*window.earlier, (window.begin, fault.inject_begin)]
+    if not spans:
+        return scope
+    begin, counts = scope.begin.copy(), np.ones(len(scope), dtype=bool)
+    for opened, closed in spans:
+        is_delayed = (begin > opened - WAIT_NS) & (begin < closed) & (scope.end > opened)
+        begin[is_delayed] = np.minimum(scope.end[is_delayed], closed)
+        counts &= ~(is_delayed & ~scope.good & (scope.end <= closed))
+    due = None if scope.due is None else scope.due[counts]
+    return replace(scope, begin=begin[counts], end=scope.end[counts], answer=scope.answer[counts], due=due)
 
 
 def _is_lone_last(scope: Scope, faults: Sequence[Window]) -> Mask:

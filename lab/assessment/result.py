@@ -11,6 +11,7 @@ from typing import Any, Final, Literal
 
 from checkers.remedy import Remedy
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
+from lab.assessment.row_evidence import Evidence
 from lab.audit.finding import Finding
 from lab.audit.forecast import Forecast
 from lab.stored.spread import Spread
@@ -133,6 +134,12 @@ class Row:
     forecast: Forecast | None = None  # what the audit expected, without a run
     contradicted_by: tuple[Finding, ...] = ()  # the user's cluster may do worse than this run, so nothing is promised
     against_forecast: str = ""  # how the measurement contradicts the forecast, if it does
+    evidence: Evidence | None = None  # what the event has put at risk; None without a run
+
+    @property
+    def is_at_risk(self) -> bool:
+        """Whether sends were acknowledged too early in the window before the fault, even if none was lost."""
+        return self.evidence is not None and self.evidence.is_risk
 
     def down_s(self, who: str) -> Interval | None:
         """Return the longest standstill of `PRODUCERS` or `CONSUMERS`."""
@@ -175,6 +182,7 @@ class Row:
             "against_forecast": self.against_forecast or None,
             "promised": self.is_promised,
             "promise": self.promise or None,
+            "evidence": None if self.evidence is None else self.evidence.to_json(),
             "handover": self.handover and self.handover.value,
             "operator": self.operator or None,
             "notes": list(self.notes),

@@ -45,6 +45,7 @@ from lab.run.meta_event import meta_value
 from lab.run.monitoring_process import MonitoringProcess
 from lab.run.overtime import Overtime
 from lab.run.progress_line import ProgressLine, leaders_of
+from lab.run.send_watch import JournalSends
 from lab.run.service_watch import ServiceWatch
 from lab.run.status_polling import StatusPoller
 from lab.run.store_evidence import STORE_EFFECTS, store_evidence
@@ -446,7 +447,8 @@ class Run:
     def _make_schedule(self) -> FaultScheduler:
         flaws = [LeverFlaw(flaw) for flaw in self.plan.lever_flaws]
         world = self.cluster.world(self._journal.now)
-        world = dataclasses.replace(world, processes=NodesAndWorkers(world.processes, self.pool))
+        sends = JournalSends([self.folder.journal(host) for host in self.pool.hosts])
+        world = dataclasses.replace(world, processes=NodesAndWorkers(world.processes, self.pool), sends=sends)
         world.ledger.skips_missed = self.plan.nemesis.skip_missed
         return FaultScheduler(
             with_leader(fault_schedule(self.plan, self.seed), self.plan.nemesis.first_leader, self._first_leader()),

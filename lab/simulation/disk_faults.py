@@ -33,12 +33,16 @@ class SimulatedPower:
         if not self._processes.runs(node):
             return  # its power is already cut; the canaries that prove it must stay
         volume = self._volumes[node]
-        volume.holds_syncs = tail is not Tail.GONE
+        volume.holds_syncs |= tail is not Tail.GONE
         for name in (SYNCED, UNSYNCED):
             canary = volume.root.seen[name] = volume.root.stable[name] = Inode()
             canary.change(0, name.encode())
             if name == SYNCED:
                 canary.sync(canary.version)
+
+    async def hold_syncs(self, node: str) -> None:
+        """See ``nemesis.disk_levers.SyncHoldingDisks``."""
+        self._volumes[node].holds_syncs = True
 
     async def disarm(self, node: str) -> None:
         """See ``nemesis.world.DisarmableDisks``."""

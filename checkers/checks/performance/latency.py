@@ -90,7 +90,7 @@ def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
     """Return for each instant the number of its phase, and the phases' names: *before* all faults, *during* each,
     *recovery* from the end of its healing until the service is back, and *steady*."""
     names = ["before", "steady"]
-    phase = np.where(when < min((w.inject_begin for w in facts.windows), default=int(NEVER)), 0, 1).astype(np.int64)
+    phase = np.where(when < min((w.disturbs_from for w in facts.windows), default=int(NEVER)), 0, 1).astype(np.int64)
     load_end = facts.span.load_end
     found = outages(send_scope(facts, send_answers(facts)), facts.windows, (facts.span.load_begin, load_end))
     ends: list[int] = []
@@ -104,7 +104,7 @@ def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
         phase[(when > healed) & (when <= over)] = 3 + 2 * number
     for number, window in enumerate(facts.windows):
         healed = window.heal_end if window.heal_seen or not window.permanent else window.inject_end
-        phase[(when >= window.inject_begin) & (when <= healed)] = 2 + 2 * number
+        phase[(when >= window.disturbs_from) & (when <= healed)] = 2 + 2 * number
     return phase, names
 
 

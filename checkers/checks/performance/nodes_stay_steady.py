@@ -122,7 +122,7 @@ def outside_faults(facts: Facts) -> Mask:
     time = facts.history.events.time
     calm: Mask = (time >= facts.span.load_begin) & (time <= facts.span.load_end)
     for window in facts.windows:
-        calm &= (time < window.inject_begin - facts.history.meta.operation_timeout_ns) | (
+        calm &= (time < window.disturbs_from - facts.history.meta.operation_timeout_ns) | (
             time > window.heal_end + facts.history.meta.operation_timeout_ns
         )
     return calm

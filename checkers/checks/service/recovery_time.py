@@ -225,7 +225,8 @@ def recoveries(
             for ends in failures
         )
         gap = _longest_gap(scope, period, last_send)
-        whole_gap = _longest_gap(scope, replace(period, begin=scope.success_before(period.begin)), last_send)
+        since = period.begin if window.risk_window else scope.success_before(period.begin)
+        whole_gap = _longest_gap(scope, replace(period, begin=since), last_send)
         nothing = (period.begin, period.begin)
         row = Recovery(
             window, scope.name, RecoveryState.NONE_VISIBLE, nothing, whole_gap, gap, (refused, weaker, unanswered)

@@ -128,7 +128,7 @@ def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
     healed and the nodes that it ended are ready again, or the restart of a node by its supervisor."""
     inside = np.zeros(len(begin), dtype=bool)
     for window in facts.cluster_windows:
-        inside |= (begin <= window.heal_end) & (end > window.inject_begin)
+        inside |= (begin <= window.heal_end) & (end > window.disturbs_from)
     supervised = facts.history.meta.supervised
     starting = [restart for restart in restarts(facts) if restart[0] not in facts.history.meta.clients]
     restarted = [ended for ended in exits(facts) if ended[0] in supervised and ended[2] < NEVER] if supervised else []

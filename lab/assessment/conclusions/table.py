@@ -17,13 +17,14 @@ class Result(StrEnum):
     NOT_APPLICABLE = auto()
     UNDECIDED = auto()
     ENDLESS_DOWNTIME = auto()  # the run is valid, but clients still waited at its end
+    AT_RISK = auto()  # nothing was lost, but sends were acknowledged too early
     UNPROMISED = auto()
     PROMISED = auto()
 
     @property
     def is_survived(self) -> bool:
         """Whether nothing was lost, and the cluster served again."""
-        return self in (Result.PROMISED, Result.UNPROMISED)
+        return self in (Result.PROMISED, Result.UNPROMISED, Result.AT_RISK)
 
 
 class Harm(Enum):
@@ -51,6 +52,8 @@ def result_of(row: Row, *, with_limit: bool = True) -> Result:
         return Result.UNDECIDED
     if any(down is not None and down[1] is None for down in (row.producers_down_s, row.consumers_down_s)):
         return Result.ENDLESS_DOWNTIME
+    if row.is_at_risk:
+        return Result.AT_RISK
     return Result.PROMISED if row.is_promised else Result.UNPROMISED
 
 
@@ -87,8 +90,9 @@ class Table:
         self.failed_checks = self._with(Result.FAILED_CHECK)
         self.untried = self._with(Result.NOT_TRIED, Result.NOT_APPLICABLE)
         self.undecided = self._with(Result.UNDECIDED)
-        self.valid = self._with(Result.PROMISED, Result.UNPROMISED, Result.ENDLESS_DOWNTIME)
+        self.valid = self._with(Result.PROMISED, Result.UNPROMISED, Result.AT_RISK, Result.ENDLESS_DOWNTIME)
         self.lucky = [row for row in self.valid if not row.is_promised]
+        self.at_risk = [row for row in self.lucky if row.is_at_risk]
         self.stalling = [row for row in self.rows if row.stalls]
         self.too_slow = [row for row in self.rows if row.exceeds_downtime]
 

@@ -7,8 +7,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from lab.assessment.events.faults import DISK, LEADER
+from checkers.claims import Claims
+from checkers.facts.fault_sends import WindowSends
+from checkers.facts.risk_windows import Stopped
+from lab.assessment.events.faults import CONSUMER, DISK, LAG, LEADER, OPERATOR
 from lab.assessment.events.observed import NO_OUTAGE, Observed, observed_in
+from lab.assessment.row_evidence import Evidence, EvidenceKind
 from lab.stored.outcome import Outcome
 
 
@@ -96,3 +100,35 @@ def queue_had_messages(_: Outcome, observed: Observed) -> NoRisk | None:
         "messages at once, or handle them more slowly."
     )
     return NoRisk(Gap.EMPTY_QUEUE, text)
+
+
+def evidence_of(outcome: Outcome, observed: Observed, claims: Claims) -> Evidence | None:
+    """Return the most telling figures of what an event has put at risk; None if its run has counted none."""
+    faults = observed.faults
+    met = {name: fault.sends for name, fault in faults.items() if fault.sends and fault.targets and name != OPERATOR}
+    if not met:
+        return None
+    before = min(sends.acknowledged_before for sends in met.values())
+    for name, sends in met.items():
+        if sends.window is not None:
+            return _of_window(sends.window, before, _others_have_copies(claims, len(faults[name].targets)))
+        if sends.held is not None:
+            return Evidence(EvidenceKind.LATE_SENDS, sends.held, acknowledged_before=before)
+    if CONSUMER in met:
+        return Evidence(EvidenceKind.REDELIVERIES, outcome.redelivered or 0, acknowledged_before=before)
+    if LAG in met and claims.successor != "majority":
+        return Evidence(EvidenceKind.LAG, met[LAG].begun, met[LAG].acknowledged, acknowledged_before=before)
+    begun, acknowledged = sum(one.begun for one in met.values()), sum(one.acknowledged for one in met.values())
+    return Evidence(EvidenceKind.DURING_FAULT, begun, acknowledged, acknowledged_before=before)
+
+
+def _others_have_copies(claims: Claims, targets: int) -> bool:
+    """Return whether an acknowledgement waits for more replicas than a fault has hit."""
+    return (claims.replicas if claims.all_in_sync else claims.copies) > targets
+
+
+def _of_window(window: WindowSends, before: int, others_have_copies: bool) -> Evidence:
+    """An acknowledgement without an fsync is no risk if the promise rests on replicas that keep their power."""
+    kind = EvidenceKind.NO_FSYNC if window.stopped is Stopped.FSYNC else EvidenceKind.NO_FOLLOWER
+    is_risk = window.acknowledged > 0 and not (kind is EvidenceKind.NO_FSYNC and others_have_copies)
+    return Evidence(kind, window.begun, window.acknowledged, window.length_s, before, is_risk)

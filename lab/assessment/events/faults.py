@@ -9,7 +9,9 @@ from lab.assessment.events.target import OPERATOR_S, RESUMING_S, NotApplicableEr
 from lab.errors import PlanError
 from lab.plan_checks.upgrade import upgrade_steps
 from lab.plans.fault_tables import FAILOVER, SERVICE
-from nemesis.catalogue import kind_of
+from nemesis.catalogue import effects_of, kind_of
+from nemesis.effects import Effect
+from nemesis.risk_window import LONGEST_S, Stopped
 
 Step = dict[str, Any]
 """One table [[fault]] of a plan."""
@@ -29,6 +31,9 @@ FULL_DISK_S: Final = 10.0
 HOLD_S: Final = 75.0
 """A hold ends when sends succeed over new connections, or else after this time. A client of Kafka may need 30 s to give
 up its connection to the leader, and 30 s more for that to another broker."""
+WINDOW_SHARE: Final = 0.1
+"""A window takes at most this share of the time for a failover, and of that for which a follower may be silent."""
+SHORTEST_WINDOW_S: Final = 0.05
 
 
 KILL: Final = "kill:{}"
@@ -46,6 +51,32 @@ def _first(fault_id: str, kind: str, **keys: Any) -> Step:
 
 def _duration(seconds: float) -> str:
     return f"{math.ceil(seconds)}s"
+
+
+def _with_window(target: Target, fault: str, stopped: Stopped) -> str:
+    """Return a fault with a window before it that sets off none of the cluster's timers."""
+    if stopped is Stopped.FSYNC and not target.holds_fsyncs:
+        return fault
+    timers_s = filter(None, (target.claims.election_s, target.claims.lag_s))
+    longest_s = max(SHORTEST_WINDOW_S, min([LONGEST_S, *(WINDOW_SHARE * timer_s for timer_s in timers_s)]))
+    return f"{fault},window={stopped}" + (f",longest={1000 * longest_s:.0f}ms" if longest_s < LONGEST_S else "")
+
+
+def _at_worst_moment(target: Target, kind: str) -> str:
+    """Return a fault of the leader, after a window without that on which its messages then depend.
+
+    No window stops both replication and fsyncs: a leader that waits for its own disk would acknowledge nothing, and so
+    hide that it does not wait for a follower.
+    """
+    claims, effects, fault = target.claims, effects_of(kind), kind.format(target.of_group("leader"))
+    if not effects.has(Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS):
+        return fault
+    has_successor = claims.fails_over or target.needs_operator
+    rests_on_replicas = claims.copies > 1 and not claims.synced
+    loses_copy = effects.has(Effect.LOSES_STORE) or (effects.has(Effect.LOSES_UNSYNCED) and rests_on_replicas)
+    if claims.replicas > 1 and (has_successor or loses_copy):
+        return _with_window(target, fault, Stopped.REPLICATION)
+    return _with_window(target, fault, Stopped.FSYNC) if effects.has(Effect.LOSES_UNSYNCED) else fault
 
 
 def _loss_of_leader(target: Target, step: Step, *, is_silent: bool = False) -> list[Step]:
@@ -68,7 +99,7 @@ def on_leader(kind: str, *, is_silent: bool = False) -> Callable[[Target], list[
     def faults(target: Target) -> list[Step]:
         if reason := _why_untried(target.claims, kind):
             raise PlanError(f"{reason}.")
-        return _loss_of_leader(target, _first(LEADER, kind.format(target.of_group("leader"))), is_silent=is_silent)
+        return _loss_of_leader(target, _first(LEADER, _at_worst_moment(target, kind)), is_silent=is_silent)
 
     return faults
 
@@ -119,7 +150,9 @@ def lag_then_loss(target: Target) -> list[Step]:
         lag = f"block:brokers,port={port}" if port else "partition:replication"
         wait_s = claims.lag_s + RESUMING_S
     kind = KILL if _why_untried(claims, DESTRUCTION) else DESTRUCTION
-    loss = {"id": LEADER, "kind": kind.format(target.of_group("leader")), "during": LAG, "at": "0s"}
+    others_copy = claims.successor == "majority"
+    fault = _at_worst_moment(target, kind) if others_copy else kind.format(target.of_group("leader"))
+    loss = {"id": LEADER, "kind": fault, "during": LAG, "at": "0s"}
     loss["await_service"] = _duration(wait_s)
     return [_first(LAG, lag, until=LEADER), *_loss_of_leader(target, loss)]
 
@@ -129,9 +162,9 @@ def late_requests(target: Target) -> list[Step]:
     return [_first("hold", "hold:clients", until=SERVICE, **{"for": _duration(HOLD_S)})]
 
 
-def power_cut_of_all(_: Target) -> list[Step]:
+def power_cut_of_all(target: Target) -> list[Step]:
     """No node is left to react, so the power returns soon."""
-    return [_first("all", POWER.format("all"), **{"for": _duration(BRIEF_S)})]
+    return [_first("all", _with_window(target, POWER.format("all"), Stopped.FSYNC), **{"for": _duration(BRIEF_S)})]
 
 
 def killed_node(role: str, target: Target) -> list[Step]:

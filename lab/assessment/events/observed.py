@@ -7,6 +7,7 @@ import msgspec
 
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
+from checkers.facts.fault_sends import FaultSends
 from checkers.history.older_verdicts import handover_in
 from checkers.summary import RecoveryState
 from lab.stored.outcome import Outcome
@@ -41,6 +42,7 @@ class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
     roll: str | None = None  # the id of the roll of which it is a step
     handover: Handover = Handover.NONE
     backlog: int | None = None  # the messages in the queue at its beginning, if consuming removes them
+    sends: FaultSends | None = None  # None in the outcomes of earlier releases
     before: Service | None = None
     reaction: Reaction = Reaction()
     producers: str | None = None  # how their downtime ended
@@ -99,6 +101,7 @@ def _fault(stored: Mapping[str, Any]) -> ObservedFault:
         roll=injection.get("roll"),
         handover=Handover(injection.get("handover", Handover.NONE)),
         backlog=stored.get("backlog"),
+        sends=msgspec.convert(stored.get("sends"), FaultSends | None),
         before=msgspec.convert(injection.get("service"), Service | None),
         reaction=msgspec.convert(healing.get("reaction") or {}, Reaction),
         producers=of_producers.get("state"),

@@ -24,6 +24,7 @@ RESULTS: Final[dict[Result, tuple[Tone, str]]] = {
     Result.NOT_APPLICABLE: ("untried", "does not apply"),
     Result.UNDECIDED: ("unknown", "undecided"),
     Result.ENDLESS_DOWNTIME: ("unknown", "no loss, no recovery"),
+    Result.AT_RISK: ("unpromised", "no loss, but at risk"),
     Result.UNPROMISED: ("unpromised", "no loss, may be luck"),
     Result.PROMISED: ("valid", "no loss, as promised"),
 }
@@ -92,7 +93,7 @@ def shown_row(row: Row) -> ShownRow:
         standstill(row.producers_down_s, until_healed="producers" in row.waited_for_healing),
         standstill(row.consumers_down_s, until_healed="consumers" in row.waited_for_healing),
     )
-    remarks = [row.reason, row.promise, row.operator, *row.notes]
+    remarks = [row.reason, row.evidence.text if row.evidence else "", row.promise, row.operator, *row.notes]
     if row.exceeds_downtime:
         remarks.append("Producers or consumers stood still for longer than --downtime allows.")
     if row.redelivered:

@@ -15,7 +15,7 @@ from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_o
 from checkers.safe_files import read_regular
 from checkers.summary import RecoveryState, outage_text
 from lab.assessment.events import Event, Victim
-from lab.assessment.events.evidence import Proof, missing_proof
+from lab.assessment.events.evidence import Proof, evidence_of, missing_proof
 from lab.assessment.events.faults import OPERATOR
 from lab.assessment.events.observed import Observed, ObservedFault, observed_from, observed_in
 from lab.assessment.events.promises import Promised
@@ -38,7 +38,7 @@ from nemesis.restarting import Handover
 REASONS: Final = 3
 """So many sentences of a verdict are shown in its row."""
 NEARLY_ALL: Final = 0.9
-_ASIDES: Final = (SentenceKind.CONSEQUENCES, SentenceKind.REDELIVERIES, SentenceKind.CPU_WAIT)
+_ASIDES: Final = (SentenceKind.CONSEQUENCES, SentenceKind.REDELIVERIES, SentenceKind.CPU_WAIT, SentenceKind.WINDOW)
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
 _BESIDE_A_LOSS: Final = (SentenceKind.WEAKER_ANSWERS, SentenceKind.UNDECIDED_CHECKS)
 """The sentences that would only distract from a proven loss."""
@@ -47,6 +47,9 @@ _EMPTIED_BY_DELIVERY: Final = (
     "consumer, so the queue may have had nothing to lose."
 )
 """The history cannot tell a backlog in the queue from one in the buffer of a consumer's library."""
+_PROMISE_NOT_KEPT: Final = (
+    "By the settings, these acknowledgements should have waited, so do not rely on their promise."
+)
 _HANDOVERS: Final = {
     Handover.NONE: "Leaders came last.",
     Handover.DONE: (
@@ -116,6 +119,9 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
     faults, lasting = observed.faults, _lasting(event, observed.faults)
     waited = _waited_for_healing(lasting)
     promised = Promised(False, observed.unsupported) if observed.unsupported else event.promised(claims)
+    evidence = evidence_of(outcome, observed, claims)
+    if promised.holds and evidence is not None and evidence.is_risk:
+        promised = Promised(False, _PROMISE_NOT_KEPT)
     is_valid, lost = outcome.verdict == VALID, lost_in(outcome)
     ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s]
     row = Row(
@@ -146,6 +152,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         reaches_back=_reaches_back(outcome, faults),
         stalls=PRODUCERS in waited and event.victim is not Victim.ALL_BROKERS,
         handover=_handover(faults),
+        evidence=evidence,
         fault_s=max((fault.lasted_s for fault in lasting), default=0.0),
     )
     delivery_removes = claims.consuming_removes and claims.to_acknowledge_late

@@ -77,6 +77,14 @@ class PowerCuts:
                 await self.disarm(node)
             raise LeverError(f"the power cut of {node} cannot be prepared: {error}") from error
 
+    async def hold_syncs(self, node: str) -> None:
+        """See ``nemesis.disk_levers.SyncHoldingDisks``."""
+        try:
+            await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_SYNC)
+        except (DiskError, OSError) as error:
+            await self.disarm(node)
+            raise LeverError(f"the syncs of {node} cannot be held: {error}") from error
+
     async def disarm(self, node: str) -> None:
         """End `NO_SYNC`: leaving the context sends the disk the faults that it is meant to have."""
         async with self._supervisor.eased(node):
@@ -127,7 +135,7 @@ class PowerCuts:
     def _fuse_mount(self, node: str) -> FuseMount:
         layer = self._layer(node)
         if layer is None:
-            raise LeverError(f"the disk of {node} cannot delay syncs, so there are no unsynced bytes to damage")
+            raise LeverError(f"the disk of {node} cannot delay syncs, which this power cut needs")
         return layer
 
     def _disk(self, node: str) -> Disk:

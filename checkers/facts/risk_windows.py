@@ -1,0 +1,38 @@
+"""The window before a fault, in which its targets could not replicate or not fsync, as the history records it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Annotated, Any
+
+import msgspec
+
+_Instant = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
+
+
+class Stopped(StrEnum):
+    """What did not complete. `nemesis.risk_window.Stopped`, which the checkers may not import, has the same members."""
+
+    REPLICATION = "replication"
+    FSYNC = "fsync"
+
+
+class RiskWindow(msgspec.Struct, frozen=True):
+    """Times are nanoseconds since the run began; the fault follows at `end`."""
+
+    stopped: Stopped
+    begin: _Instant = msgspec.field(name="from")
+    end: _Instant = msgspec.field(name="to")
+    groups: tuple[str, ...] = ()  # those whose sends only the targets could acknowledge
+    earlier: tuple[tuple[_Instant, _Instant], ...] = ()  # the attempts that met no send, and were closed again
+
+
+def risk_window_in(evidence: Any) -> RiskWindow | None:
+    """Return the window in the evidence of an injection; None if it has none that this release can read."""
+    if not isinstance(evidence, Mapping) or "window" not in evidence:
+        return None
+    try:
+        return msgspec.convert(evidence["window"], RiskWindow)
+    except msgspec.ValidationError:
+        return None

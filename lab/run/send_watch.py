@@ -1,0 +1,62 @@
+"""Follows the sends of the load in the workers' journals. Their reports of progress come too late for a fault that
+waits for a few sends."""
+
+from collections.abc import Callable, Collection, Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from lab.plans.topology import Queue
+from lab.recording.event import Event
+from nemesis.watching import SendsSeen
+
+_SENDS: Final = ("send", "append")
+_decode: Final = msgspec.json.Decoder(Event).decode
+
+
+class JournalSends:
+    """Implements `nemesis.watching.Sends` with the journals at these paths."""
+
+    def __init__(self, journals: Sequence[Path]) -> None:
+        self._journals = journals
+
+    def watch(self, groups: Collection[str]) -> Callable[[], SendsSeen]:
+        """See `Sends`."""
+        return _Watch(self._journals, groups).look
+
+
+class _Watch:
+    def __init__(self, journals: Sequence[Path], groups: Collection[str]) -> None:
+        self._offsets = {path: path.stat().st_size for path in journals if path.exists()}
+        self._groups = groups
+        self._begun_ns: dict[str, int] = {}  # by the value of a send
+        self._acknowledged = 0
+
+    def look(self) -> SendsSeen:
+        for path in self._offsets:
+            for line in self._new_lines(path):
+                try:
+                    event = _decode(line)
+                except msgspec.DecodeError:  # the watch began while this line was being written
+                    continue
+                if event["f"] in _SENDS:
+                    self._take(event)
+        return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged)
+
+    def _new_lines(self, path: Path) -> list[bytes]:
+        with path.open("rb") as journal:
+            journal.seek(self._offsets[path])
+            *lines, incomplete = journal.read().split(b"\n")
+            self._offsets[path] = journal.tell() - len(incomplete)
+        return lines
+
+    def _take(self, event: Event) -> None:
+        """Count one event of a send. If the library chooses the queue, only the answer names it."""
+        value, queue = str(event["value"]), event.get("queue")
+        if self._groups and queue and Queue.parse(queue).group not in self._groups:
+            self._begun_ns.pop(value, None)
+        elif event["type"] == "invoke":
+            self._begun_ns[value] = event["time"]
+        elif event["type"] == "ok" and value in self._begun_ns:
+            self._acknowledged += 1

@@ -1,0 +1,182 @@
+"""The option ``window=``: just before a fault, the targets' replication or their fsyncs stop, while sends go on.
+
+On one machine a copy or an fsync takes a fraction of a millisecond. Without a window, a fault would hardly ever fall
+between an early acknowledgement and the step that makes its message safe.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from nemesis.disk_levers import SyncHoldingDisks
+from nemesis.fault import UnsupportedError
+from nemesis.targets import TargetError
+from nemesis.world import Matrix, NodeState, Pair, Part, Role, RoleReport, World
+
+LONGEST_S: Final = 0.5
+LONGEST_MAX_S: Final = 1.0
+"""The default and the limit of the option ``longest``."""
+SENDS: Final = 5
+"""A window ends when so many of its sends are acknowledged, or have waited for `ANSWER_SHARE` of its longest time."""
+ANSWER_SHARE: Final = 0.3
+ATTEMPTS: Final = 5
+"""So often a window is opened at most. It is closed again, without the fault, if it has met no send."""
+POLL_S: Final = 0.01
+_WITHOUT_REPLICAS: Final = (Role.CLIENT, Role.PROXY, Role.NAME_SERVER)
+
+
+class Stopped(StrEnum):
+    """What does not complete during a window; the values are the words of plans and histories."""
+
+    REPLICATION = "replication"
+    FSYNC = "fsync"
+
+
+@dataclass(frozen=True, slots=True)
+class WindowRequest:
+    """The options ``window`` and ``longest``."""
+
+    stopped: Stopped
+    longest_s: float = LONGEST_S
+
+
+class RiskWindow:
+    """The window of one fault on ``nodes``. Call `run` before the fault, and `end_cut` after it or at its healing."""
+
+    def __init__(
+        self, request: WindowRequest, world: World, fault_id: str, nodes: Sequence[str], roles: Mapping[str, RoleReport]
+    ) -> None:
+        self._request = request
+        self._world = world
+        self._cut_id = f"{fault_id}/window"
+        self._nodes = nodes
+        self._groups = _groups_led_by(nodes, roles)
+        self.pairs = _links_to_peers(nodes, roles) if request.stopped is Stopped.REPLICATION else frozenset()
+        self._is_cut = False
+        self._held: list[str] = []  # the nodes whose fsyncs wait
+        self._probing: asyncio.Future[Matrix] | None = None
+        self._spans: list[tuple[int, int]] = []  # of all attempts, on the clock of the history
+
+    async def run(self) -> None:
+        """Open the window, and return at the moment for the fault, with the window still open.
+
+        Raises FaultError and LeverError; call `abandon` then.
+        """
+        if self._request.stopped is Stopped.REPLICATION and not self.pairs:
+            raise TargetError(f"window=replication: no other node copies from {', '.join(self._nodes)}")
+        for attempt in range(1, ATTEMPTS + 1):
+            await self._open()
+            begin_ns = self._world.now_ns()
+            has_met_sends = await self._await_sends()
+            self._spans.append((begin_ns, self._world.now_ns()))
+            if has_met_sends or attempt == ATTEMPTS:
+                return
+            await self.abandon()
+            await asyncio.sleep(2 * self._request.longest_s)  # TCP retransmits, so the failure timers start anew
+
+    async def leaks(self) -> list[Pair]:
+        """Return the pairs of hosts between which a probe has passed the cut."""
+        if self._probing is None:
+            return []
+        matrix = await self._probing
+        return sorted(self.pairs & (matrix.datagrams | matrix.flows))
+
+    async def end_cut(self) -> None:
+        """Let the targets' packets pass again, once the probes have ended. A power cut itself ends the held fsyncs."""
+        if not self._is_cut:
+            return
+        if self._probing is not None:
+            await asyncio.wait([self._probing])
+        async with self._world.ledger.network_lock:
+            await self._world.network.restore(self._cut_id)
+            self._world.ledger.restore(self._cut_id)
+        self._is_cut = False
+
+    async def abandon(self) -> None:
+        """Close a window that no fault follows."""
+        await self.end_cut()
+        while self._held:
+            await self._disks().disarm(self._held.pop())
+
+    def text(self) -> str:
+        """Return the window in words, for the description of its fault."""
+        begin_ns, end_ns = self._spans[-1]
+        return f"after {(end_ns - begin_ns) / 1e6:.0f} ms without {self._request.stopped}"
+
+    def evidence(self) -> dict[str, object]:
+        """Return the window as the history records it."""
+        *earlier, (begin_ns, end_ns) = self._spans
+        return {
+            "stopped": self._request.stopped.value,
+            "from": begin_ns,
+            "to": end_ns,
+            "groups": self._groups,
+            "cut": sorted(self.pairs),
+            "earlier": earlier,
+        }
+
+    async def _open(self) -> None:
+        world = self._world
+        if self._request.stopped is Stopped.FSYNC:
+            disks = self._disks()
+            for node in self._nodes:
+                if world.processes.state(node) in (NodeState.RUNNING, NodeState.PAUSED):
+                    await disks.hold_syncs(node)
+                    self._held.append(node)
+            return
+        async with world.ledger.network_lock:
+            await world.network.cut(self._cut_id, self.pairs)
+            world.ledger.cut(self._cut_id, self.pairs)
+        self._is_cut = True
+        self._probing = asyncio.ensure_future(world.network.matrix(world.ledger.intended()))
+
+    async def _await_sends(self) -> bool:
+        """Wait for the end of the window. Return False if the lab's load is known to have had no send in it that was
+        acknowledged or had the time for that."""
+        world, longest_s = self._world, self._request.longest_s
+        if world.sends is None:
+            await asyncio.sleep(longest_s)
+            return True
+        look = world.sends.watch(self._groups)
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + longest_s
+        while True:
+            await asyncio.sleep(POLL_S)
+            seen = look()
+            due_ns = world.now_ns() - int(ANSWER_SHARE * longest_s * 1e9)
+            tested = max(seen.acknowledged, sum(begun_ns <= due_ns for begun_ns in seen.begun_ns))
+            if tested >= SENDS or loop.time() + POLL_S > deadline:
+                return tested > 0
+
+    def _disks(self) -> SyncHoldingDisks:
+        if not isinstance(self._world.disks, SyncHoldingDisks):
+            raise UnsupportedError("window=fsync: the disks of this cluster cannot hold fsyncs")
+        return self._world.disks
+
+
+def _groups_led_by(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> list[str]:
+    """Return the groups whose sends only these nodes can acknowledge."""
+    own: set[str] = set()
+    of_others: set[str] = set()
+    for report in roles.values():
+        parts = report.parts or (Part(report.group, report.role),)
+        if report.role is Role.MASTER and report.running:
+            (own if report.node in nodes else of_others).update(p.group for p in parts if p.role is Role.MASTER)
+    return sorted(own - of_others)
+
+
+def _links_to_peers(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> frozenset[Pair]:
+    """Return the links from each of these nodes to the other nodes of its kind. The way back stays open, so that the
+    followers can still confirm what they have."""
+    servers = [report for report in roles.values() if report.role not in _WITHOUT_REPLICAS]
+    targets = [report for report in servers if report.node in nodes]
+    return frozenset(
+        (target.host, peer.host)
+        for target in targets
+        for peer in servers
+        if peer.kind == target.kind and peer.host != target.host
+    )
