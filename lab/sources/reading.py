@@ -51,7 +51,7 @@ def configuration_of(
             raise PlanError(f"name your configuration files, a compose file or a plan; or --system: {names_text()}")
         return _of_options(options, Path(system).stem, topic)
     if source.is_dir() or (source.is_file() and source.suffix.lower() != ".toml" and not is_compose_file(source)):
-        if (configuration := configuration_of_files(source, options, topic)) is not None:
+        if (configuration := configuration_of_files(source, options, topic, builds=with_server)) is not None:
             configuration = _completed(configuration, options, Source(str(source)), None)
             return _checked(configuration) if with_server else configuration
         source = compose_file_in(source)

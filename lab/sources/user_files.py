@@ -22,7 +22,9 @@ NO_BREAK: Final = "\N{NO-BREAK SPACE}"
 UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
 
 
-def configuration_of_files(source: Path, options: RunOptions, topic: str | None) -> Configuration | None:
+def configuration_of_files(
+    source: Path, options: RunOptions, topic: str | None, *, builds: bool = True
+) -> Configuration | None:
     """Return the cluster of a configuration file or of a folder with such files, without the options laid over it.
     None if no system has such files. Raises PlanError with all mistakes."""
     paths = paths_below(source)
@@ -52,6 +54,7 @@ def configuration_of_files(source: Path, options: RunOptions, topic: str | None)
         overruled=parse_properties(options.settings),
         declared=product.declared_settings(),
         deployment=unwrapped.deployment,
+        builds=builds,
     )
     reading.used |= {*unwrapped.sources}
     reading.assumed += unwrapped.assumed
@@ -78,6 +81,7 @@ def configuration_of_files(source: Path, options: RunOptions, topic: str | None)
         value_origins=reading.value_origins,
         files=[printable(file.name) for file in files if file.name in reading.used],
         deployment=reading.deployment,
+        inventory=reading.inventory,
     )
 
 

@@ -2,23 +2,14 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import Any
 
 from lab.settings.assignments import Origins
 from lab.settings.deployment import Deployment
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import ShownSetting, shadowed_sentences, shown_settings
-
-
-@dataclass(frozen=True, slots=True)
-class Location:
-    """Where a setting of a plan stands in the user's files, or where it belongs if they do not have it."""
-
-    file: Path
-    line: int | None  # None if the file does not have the setting
-    key: str  # as that file spells it
-
+from lab.systems.inventory import Inventory
+from lab.systems.inventory import Location as Location
 
 Origin = Location  # its released name
 
@@ -52,6 +43,8 @@ class Configuration:
     """The files that were read, by their paths below the source."""
     deployment: Deployment = field(default_factory=Deployment)
     """What manifests, compose files and dumps tell beside the settings, at the size that the owner runs."""
+    inventory: Inventory = field(default_factory=Inventory, compare=False, repr=False)
+    """What the audit needs beyond the cluster that the lab builds."""
 
     @property
     def deciding_settings(self) -> list[ShownSetting]:

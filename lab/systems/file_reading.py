@@ -4,10 +4,12 @@ A reader parses files into entries and hands them to a `Reading`. There each ent
 refused, so that none is dropped without a word. Only values that were applied are ever shown.
 """
 
+import copy
 import difflib
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -29,7 +31,7 @@ from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
 from lab.settings.formats.text_files import TextFile, places_text, text_file
 from lab.settings.resolved import Context, Resolved
-from lab.systems.configuration import Location
+from lab.systems.inventory import Inventory, Location, TopicId, TopicReading
 from lab.systems.versions import version_numbers
 
 ADDRESSES: Final = "Addresses and ports"
@@ -67,6 +69,8 @@ class Rules:
     is_known: Callable[[str], bool] = lambda name: True
     unknown: str = ""  # why a setting is left out that is not known
     prefix: str = ""  # what the keys of these settings have in front of their names, such as "topic."
+    audited: str = ""  # the settings that the lab leaves out, and of which the claims know the effect
+    unjudged: str = ""  # those that it leaves out although they may decide a loss, and that the claims do not know
 
 
 class Reader(NamedTuple):
@@ -91,7 +95,11 @@ class Reading:
         overruled: Mapping[str, str],
         declared: Declarations,
         deployment: Deployment | None = None,
+        builds: bool = True,
     ) -> None:
+        self.builds = builds  # False for an audit, which also judges what the lab cannot build
+        places = (place for file in files for place in (file.place(), *file.places))
+        self.inventory = Inventory(paths={place.name: place.path for place in places})
         self.deployment = deployment or Deployment()
         self.declared = declared
         self.source, self.files = source, files
@@ -125,6 +133,19 @@ class Reading:
         """Note a mistake, or a shape that the lab cannot build."""
         self.mistakes.append(f"{where}: {words}")
 
+    def cannot_build(self, where: str, words: str) -> None:
+        """Note something that the lab cannot build, and that an audit can judge."""
+        self.inventory.unbuilt.is_buildable = False
+        if self.builds:
+            self.refuse(where, words)
+
+    def keep_for_audit(self, key: str, entry: Entry) -> None:
+        """Note a value that the user's cluster has and the lab's has not. Of a name or an address, only that it is
+        set."""
+        text = entry.value if _PLAIN.fullmatch(entry.value) else "set"
+        if not self.is_overruled(key):
+            self.inventory.unbuilt.left_out.append(Assignment(key, text, _origin_of(entry), slot=slot_of(key)))
+
     def replace(self, key: str, kind: str) -> None:
         """Note that the value of a key gives way to the lab's."""
         self._replaced.setdefault(kind, {})[key] = None
@@ -144,11 +165,7 @@ class Reading:
     def take(self, table: str, name: str, entry: Entry) -> None:
         """Give the plan the value of an entry, in place of any that the table has under this name."""
         self.tables.setdefault(table, {})[name] = entry.value
-        place = entry.file.place(entry.line)
-        if place.default_of:
-            self.value_origins[table, name] = Origin(Layer.FILE, f"the default of {place.default_of}")
-        else:
-            self.value_origins[table, name] = Origin(Layer.FILE, place.name, place.line)
+        self.value_origins[table, name] = _origin_of(entry)
 
     def keep_vendors_defaults(self) -> None:
         """Undo those of the lab's deviations that do not hold for a user's cluster. A reader calls this when it has
@@ -224,6 +241,10 @@ class Reading:
         # A line that is no setting may be the rest of a password, so its first word is not shown.
         is_key = is_known or reason or kind or entry.value.strip("=")
         key = entry.key if is_key and _KEY.fullmatch(entry.key) else f"line {entry.file.place(entry.line).line}"
+        if rules.audited and re.fullmatch(rules.audited, name):
+            self.keep_for_audit(rules.prefix + name, entry)
+        elif rules.unjudged and entry.value and re.fullmatch(rules.unjudged, name):
+            self.inventory.unbuilt.unjudged.append(Assignment(rules.prefix + name, "", _origin_of(entry)))
         if reason:
             self.leave_out(key, entry.where, reason)
         elif kind or is_secret(name):
@@ -274,13 +295,61 @@ class Reading:
                 told += "".join(
                     f"; in {keys[first.key]}, {why}" for why, keys in self._left_out.items() if first.key in keys
                 )
-                if self._matters(name, rules):
+                if not self.builds:
+                    self._note_disagreement((table, of_role + name), name, parts, default)
+                elif self._matters(name, rules):
                     choice = f"the lab gives all the same value, which --set {prefix}{name}=VALUE chooses"
                     self.refuse(first.where, f"the files differ in {first.key} ({told}); {choice}")
                 else:
                     self.assumed.append(f"The files differ in {first.key} ({told}); all get {first.value or 'none'}.")
             self.take(table, of_role + name, first)
             self.belongs(name if role else prefix + name, parts, name)
+
+    def _note_disagreement(self, slot: Slot, name: str, parts: Sequence[Part], default: str | None) -> None:
+        """Keep each value that the files give a setting, so that an audit can judge the weakest."""
+        origins: dict[str, Origin] = {}
+        for part in parts:
+            if (entry := part.entries.get(name)) is not None:
+                origins.setdefault(entry.value, _origin_of(entry))
+            elif default is not None:
+                origins.setdefault(default, Origin(Layer.DEFAULT, part.file.place().name))
+        values = [Assignment(key_of(slot), text, origin, slot=slot) for text, origin in origins.items()]
+        self.inventory.unbuilt.disagreements.append(values)
+
+    def apply_topic(
+        self, topics: Mapping[TopicId, Hashable], tried: TopicId | None, apply: "ApplyTopic", noun: str
+    ) -> None:
+        """Apply the topic that the lab tries, as the last step of a reader, and let an audit apply any other one to
+        what was read before. Topics with equal values in ``topics`` have equal settings."""
+        inventory = self.inventory
+        inventory.read_topic = partial(self._copy()._with_topic, apply)
+        inventory.noun, inventory.tried = noun, tried
+        is_only = self.topic and tried and not self.builds
+        inventory.topics = {one: alike for one, alike in topics.items() if not is_only or one.name == self.topic}
+        earlier = len(self.mistakes)
+        apply(self, tried)
+        if not self.builds and tried is not None:  # the audit reports them for this topic, and judges the others
+            del self.mistakes[earlier:]
+
+    def _with_topic(self, apply: "ApplyTopic", topic: TopicId) -> TopicReading:
+        own = self._copy()
+        own.builds = False
+        apply(own, topic)
+        settings = own.settings
+        assignments = [one for one in settings.assignments if not (own.overruled and settings.is_replaced(one))]
+        return TopicReading(own.tables["cluster"], assignments, own.origins, own.inventory.unbuilt, own.mistakes)
+
+    def _copy(self) -> "Reading":
+        """Return a reading that goes on from here without changing this one."""
+        other = copy.copy(self)
+        for name, value in vars(self).items():
+            if isinstance(value, dict):
+                inner = {key: one.copy() for key, one in value.items() if isinstance(one, dict | list)}
+                setattr(other, name, value | inner)
+            elif isinstance(value, list | set) and name != "files":
+                setattr(other, name, value.copy())
+        other.inventory = Inventory(unbuilt=self.inventory.unbuilt.copy())
+        return other
 
     def chosen(self, names: Sequence[str], noun: str) -> str | None:
         """Return the topic that --topic names, or else the first, and say so. None if there is no such topic."""
@@ -309,6 +378,17 @@ class Reading:
             self.refuse(str(self.source), f"the files describe {count} nodes, and the lab builds {NODES_MAX} at most")
         self.tables["cluster"]["replicas"] = count
         self.assumed.append(sentence)
+
+
+ApplyTopic = Callable[[Reading, TopicId | None], None]
+"""Puts the settings of one topic into a reading; without a topic, the defaults."""
+
+
+def _origin_of(entry: Entry) -> Origin:
+    place = entry.file.place(entry.line)
+    if place.default_of:
+        return Origin(Layer.FILE, f"the default of {place.default_of}")
+    return Origin(Layer.FILE, place.name, place.line)
 
 
 def candidates(files: Sequence[TextFile]) -> list[TextFile]:

@@ -4,7 +4,7 @@ JSON."""
 import contextlib
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from typing import Any, Final
 
 from checkers.explanation.formatting import many
@@ -27,11 +27,14 @@ from lab.systems.file_reading import (
     may_be_json,
     without,
 )
+from lab.systems.inventory import TopicId, node_values, signature
 from lab.systems.nats.compose.configuration import Block, Parser
 from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
 from lab.systems.nats.units import size_in_bytes
 
 USUAL_NODES: Final = 3
+STORE_KEYS: Final = ("jetstream.store_dir", "jetstream.storedir", "jetstream.store", "store_dir", "storedir")
+DEFAULT_STORE: Final = "/tmp/nats/jetstream"
 SERVER_MARK: Final = re.compile(
     r"""(?ims)^[ \t{]*"?(?:jetstream"?(?:\s*[:={]|[ \t]+(?:enable|true))|cluster"?\s*[:=]?\s*\{.{0,2000}?\broutes\b"""
     r"""|(?:server_name|http_port|max_payload)"?[ \t]*[:=]|(?:leafnodes|gateway)"?\s*[:=]?\s*\{)"""
@@ -100,6 +103,8 @@ CONSUMER: Final = Rules(
     prefix="client.",
     is_known=lambda name: name in CONSUMER_FIELDS,
     unknown="the lab's consumer is a durable pull consumer without this key",
+    audited=r"inactive_threshold|num_replicas|mem_storage",
+    unjudged=r"opt_start_(seq|time)|headers_only",
 )
 OPAQUE: Final = re.compile("|".join([*SERVER.replaced.values(), *SERVER.left_out.values()]))
 """The blocks that are not applied as a whole. Their keys may be names of users, and are not shown."""
@@ -135,9 +140,8 @@ def _read(reading: Reading) -> None:
     parts = [reading.applicable(without(server, ("jetstream",)), SERVER) for server in servers]
     reading.apply("broker", parts, SERVER)
     reading.belongs("sync_interval", parts, spelled="jetstream.sync_interval")
-    name = reading.chosen([stream.value("name", stream.file.path.stem) for stream in streams], "stream")
-    _apply_stream(reading, [stream for stream in streams if stream.value("name", stream.file.path.stem) == name])
-    _apply_consumers(reading, [consumer for stream, consumer in consumers if stream in ("", name)])
+    _note_nodes(reading, servers)
+    _read_streams(reading, streams, consumers)
 
 
 # --- servers
@@ -200,6 +204,19 @@ def _text(name: str, value: Any) -> str:
     return text.lower() if text.lower() in ("true", "false", "always") else text
 
 
+def _note_nodes(reading: Reading, servers: Sequence[Part]) -> None:
+    """Note the stores, addresses and zones of the servers for the audit. A zone is a tag such as az:1."""
+    inventory = reading.inventory
+    inventory.stores += node_values(servers, *STORE_KEYS, default=DEFAULT_STORE)
+    inventory.addresses["broker"] = [
+        routes._replace(value=route.rpartition("@")[2].rpartition("//")[2])
+        for routes in node_values(servers, "cluster.routes")
+        for route in routes.value.split()
+    ]
+    for tags in node_values(servers, "server_tags"):
+        inventory.zones += [tags._replace(value=zone) for zone in re.findall(r"\b(?:az|zone):\S+", tags.value)[:1]]
+
+
 def _set_nodes(reading: Reading, servers: Sequence[Part]) -> None:
     """Count the servers. A file may stand for all of them, and its routes may or may not name itself."""
     clustered = [server for server in servers if any(name.startswith("cluster.") for name in server.entries)]
@@ -253,12 +270,49 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
     return streams, consumers
 
 
+def _read_streams(reading: Reading, streams: Sequence[Part], consumers: Sequence[tuple[str, Part]]) -> None:
+    """Apply the chosen stream with its first consumer, and list each stream with each of its consumers."""
+    by_name: dict[str, list[Part]] = {}
+    for stream in streams:
+        by_name.setdefault(stream.value("name", stream.file.path.stem), []).append(stream)
+    consumers_of: dict[str, list[Part]] = {"": []}
+    for stream_name, consumer in consumers:
+        consumers_of.setdefault(stream_name, []).append(consumer)
+    parts: dict[TopicId | None, tuple[list[Part], list[Part]]] = {None: ([], consumers_of[""])}
+    topics: dict[TopicId, Hashable] = {}
+    for name, own in by_name.items():
+        readers = [*consumers_of.get(name, ()), *consumers_of[""]]
+        for number in range(max(1, len(readers))):
+            topic = TopicId(name, _consumer_name(readers[number]) if readers[1:] else "")
+            if topic in topics:
+                topic = TopicId(name, f"{topic.consumer}-{number + 1}")
+            parts[topic] = (own, [readers[number]] if number else readers)
+            topics[topic] = tuple(signature(part, _may_decide) for part in (*own, *readers[number : number + 1]))
+
+    def apply(into: Reading, topic: TopicId | None) -> None:
+        _apply_stream(into, parts[topic][0])
+        _apply_consumers(into, parts[topic][1])
+
+    chosen = reading.chosen([*by_name], "stream")
+    reading.apply_topic(topics, next((topic for topic in topics if topic.name == chosen), None), apply, "stream")
+
+
+def _consumer_name(consumer: Part) -> str:
+    return consumer.value("durable_name") or consumer.value("name", consumer.file.path.stem)
+
+
+def _may_decide(key: str) -> bool:
+    is_declared = f"topic.{key}" in DECLARED or key in CONSUMER_FIELDS
+    return is_declared or re.fullmatch(f"no_ack|{CONSUMER.audited}|{CONSUMER.unjudged}", key) is not None
+
+
 def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
     parts = []
     for stream in streams:
         for key, what in UNBUILT_STREAMS.items():
             if stream.value(key, "false") != "false":
-                reading.refuse(stream.where(key), f"the lab cannot assess {what}; --topic picks another stream")
+                reading.cannot_build(stream.where(key), f"the lab cannot assess {what}; --topic picks another stream")
+                reading.keep_for_audit(f"topic.{key}", stream.entries[key])
         for key, choices in KEYWORDS.items():
             if (
                 (word := stream.value(key)).isalpha()

@@ -21,6 +21,7 @@ from lab.systems.file_reading import (
     Rules,
     candidates,
 )
+from lab.systems.inventory import NodeValue, node_values
 from lab.systems.rabbitmq.queues import apply_queue, definitions_of, is_definitions
 from lab.systems.rabbitmq.server import is_in_schema, schema_keys
 from lab.systems.servers import server_folder
@@ -31,6 +32,7 @@ CONF_MARK: Final = re.compile(
     r"|user|pass|queue_type)|(management\.)?load_definitions|vm_memory_high_watermark\.\S+|disk_free_limit\.\S+"
     r"|net_ticktime|consumer_timeout|(quorum|classic)_queue\.\S+)[ \t]*="
 )
+STORE_VARIABLE: Final = re.compile(r"""\s*(?:export\s+)?((?:RABBITMQ_)?MNESIA_(?:BASE|DIR))=["']?([^\s"']+)""")
 ERLANG_MARK: Final = re.compile(r"\{\s*(rabbit|ra)\s*,\s*\[")
 ERLANG_SETTINGS: Final = re.compile(
     r"\{\s*(cluster_partition_handling|cluster_nodes|net_ticktime|ra|quorum_\w+|classic_queue_\w+|msg_store_\w+"
@@ -58,6 +60,7 @@ RULES: Final = Rules(
         r"|total_memory_available_override_value",
     },
     matters=r"(raft|quorum_queue|classic_queue)\..+",
+    audited=r"disk_free_limit\.(absolute|relative)",
 )
 
 
@@ -100,6 +103,7 @@ def _read(reading: Reading) -> None:
         parts.append(reading.applicable(Part(node.file, others), rules))
     reading.apply("broker", parts, rules)
     reading.belongs("cluster_partition_handling", parts)
+    _note_nodes(reading, nodes)
     apply_queue(reading, definitions, nodes)
     if not reading.settings.is_given("client.confirms"):
         reading.assumed.append("Most libraries use no confirms unless told to: --set client.confirms=false tries that.")
@@ -122,6 +126,18 @@ def _take_version(reading: Reading, exported: Entry | None) -> None:
             )
     else:
         reading.set_version(exported.value, f"The version is {exported.value}, as {exported.where} says.")
+
+
+def _note_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
+    """Note the stores and the names of the nodes for the audit. Only rabbitmq-env.conf can move the whole store."""
+    inventory = reading.inventory
+    inventory.stores += [*node_values(nodes, "raft.data_dir"), *node_values(nodes, "raft.wal_data_dir")]
+    for file in (file for file in reading.files if file.path.name == "rabbitmq-env.conf"):
+        for number, line in enumerate(file.lines, 1):
+            if found := STORE_VARIABLE.match(line):
+                inventory.stores.append(NodeValue(found[1], found[2], file.place(number)))
+    keys = dict.fromkeys(key for node in nodes for key in node.entries if ".classic_config.nodes." in key)
+    inventory.addresses["broker"] = [name for key in keys for name in node_values(nodes, key)]
 
 
 def _note_erlang_terms(reading: Reading, file: TextFile) -> None:

@@ -1,7 +1,7 @@
 """Takes the policies that match a queue's name from RabbitMQ's exported definitions into the plan's [topic]."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from lab.settings.assignments import slot_of
@@ -35,12 +35,46 @@ class Exported(NamedTuple):
         definition = self.body.get("definition")
         return definition.part(self.file).entries if isinstance(definition, JsonObject) else {}
 
+    def matches(self, queue: JsonObject) -> bool | None:
+        """Return whether its pattern matches a queue; None if the lab cannot read the pattern."""
+        if isinstance(queue, QueueOfPolicy):
+            return queue.policy is self.body
+        return policies.matches_name(str(self.body.get("pattern", "")), queue["name"])
+
+
+class QueueOfPolicy(JsonObject):
+    """Stands for the queues that applications declare, and that one policy matches."""
+
+    policy: JsonObject
+
+
+def queues_of_policies(objects: Objects) -> dict[str, tuple[JsonObject, TextFile]]:
+    """Return a queue for each policy, so that an audit sees the limits in definitions that have no queues."""
+    queues: dict[str, tuple[JsonObject, TextFile]] = {}
+    for policy in _exported(objects):
+        if (target := policy.body.get("apply-to", "all")) in policies.TARGETS:
+            host = "" if policy.virtual_host == "/" else f"{policy.virtual_host}/"
+            queue = QueueOfPolicy(name=f"({policy.kind} {host}{policy.name})", vhost=policy.virtual_host)
+            if target.endswith("_queues"):
+                queue["type"] = target.removesuffix("_queues")
+            queue.policy, queue.lines = policy.body, dict.fromkeys(queue, min(policy.body.lines.values(), default=1))
+            queues[queue["name"]] = (queue, policy.file)
+    return queues
+
+
+def policy_matcher(objects: Objects) -> Callable[[JsonObject], tuple[bool | None, ...]]:
+    """Return a function that tells for each policy of a queue's virtual host whether it matches the queue."""
+    by_host: dict[str, list[Exported]] = {}
+    for policy in _exported(objects):
+        by_host.setdefault(str(policy.virtual_host), []).append(policy)
+    return lambda queue: tuple(policy.matches(queue) for policy in by_host.get(str(queue.get("vhost", "/")), ()))
+
 
 def apply_policies(reading: Reading, objects: Objects, queue: JsonObject) -> None:
     """Put each policy whose pattern matches the queue into the plan, and say which ones apply. The patterns stay out,
     since the lab's queue has another name."""
     own = {(one.kind, one.name): one for one in _exported(objects) if one.virtual_host == queue.get("vhost", "/")}
-    matching = [one for one in own.values() if _matches(reading, one, queue["name"])]
+    matching = [one for one in own.values() if _matches(reading, one, queue)]
     if len(matching) > POLICIES_MAX:
         words = f"{len(matching):,} policies match the queue, and the lab reads {POLICIES_MAX} at most"
         reading.refuse(matching[0].file.where(), words)
@@ -78,10 +112,10 @@ def _exported(objects: Objects) -> Iterator[Exported]:
         yield Exported(kind, str(head.get("name") or number), head.get("vhost", "/"), body, file)
 
 
-def _matches(reading: Reading, policy: Exported, queue_name: str) -> bool:
+def _matches(reading: Reading, policy: Exported, queue: JsonObject) -> bool:
     if policy.body.get("apply-to", "all") not in policies.TARGETS:
         return False
-    matches = policies.matches_name(str(policy.body.get("pattern", "")), queue_name)
+    matches = policy.matches(queue)
     if matches is None:
         where = policy.file.where(policy.body.lines["pattern"])
         reading.refuse(where, "the lab cannot read the pattern of this policy")
@@ -99,6 +133,8 @@ def _take(reading: Reading, policy: Exported) -> None:
         unknown=f"the lab does not apply this key of a policy to RabbitMQ {reading.version}",
     )
     entries = _without_hosts(reading, policy.definition) | selectors
+    if (exchange := entries.get("dead-letter-exchange")) is not None:
+        reading.keep_for_audit(f"{prefix}dead-letter-exchange", exchange)
     kept = {key: entry for key, entry in entries.items() if not reading.is_overruled(prefix + key)}
     part = reading.applicable(Part(policy.file, kept), rules)
     for key, entry in part.entries.items():

@@ -1,6 +1,7 @@
 """Finds a queue in RabbitMQ's exported definitions, and puts its arguments and policies into the plan's [topic]."""
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
@@ -8,7 +9,14 @@ from checkers.explanation.formatting import many
 from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
-from lab.systems.rabbitmq.exported_policies import NO_SECOND_QUEUE, apply_policies, leave_out_policies
+from lab.systems.inventory import TopicId
+from lab.systems.rabbitmq.exported_policies import (
+    NO_SECOND_QUEUE,
+    apply_policies,
+    leave_out_policies,
+    policy_matcher,
+    queues_of_policies,
+)
 from lab.systems.rabbitmq.policies import is_number
 from lab.systems.rabbitmq.promise import ignores_overflow
 
@@ -16,6 +24,8 @@ DEFINITIONS_MARK: Final = re.compile(r'"(?:rabbit(?:mq)?_version"\s*:|(?:vhosts|
 TYPE: Final = "x-queue-type"
 DEFAULT_TYPE: Final = "default_queue_type"
 GROUP_SIZE: Final = "x-quorum-initial-group-size"
+DEAD_LETTERS: Final = "x-dead-letter-exchange"
+STREAM_ARGUMENTS: Final = ("x-max-age", "x-max-length-bytes", "x-initial-cluster-size")
 OF_ALL_TYPES: Final = (
     "x-max-length",
     "x-max-length-bytes",
@@ -78,13 +88,34 @@ def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part
     """Put the arguments of the chosen queue into the plan, and the policies that match it. Without a queue, RabbitMQ's
     defaults count."""
     queues = [pair for pair in definitions.objects.get("queues", ()) if isinstance(pair[0].get("name"), str)]
-    names = [queue["name"] for queue, _ in queues]
-    labels = [f"{queue.get('vhost', '/')}/{queue['name']}" if names.count(queue["name"]) > 1 else queue["name"]
-              for queue, _ in queues] if len(set(names)) < len(names) else names  # fmt: skip
+    counts = Counter(queue["name"] for queue, _ in queues)
+    labels = [f"{one.get('vhost', '/')}/{one['name']}" if counts[one["name"]] > 1 else one["name"] for one, _ in queues]
     by_label = dict(zip(labels, queues, strict=True))
     last = [label for label in labels if not _is_lasting(by_label[label][0]) or re.search(r"(?i)dlq|dead|dlx", label)]
     label = reading.chosen([*sorted(labels, key=set(last).__contains__)], "queue")
-    queue, file = by_label[label] if label is not None else (None, None)
+    by_label = by_label or queues_of_policies(definitions.objects)
+    matching = policy_matcher(definitions.objects)
+    topics = {TopicId(name): (_signature(queue), matching(queue)) for name, (queue, _) in by_label.items()}
+
+    def apply(into: Reading, topic: TopicId | None) -> None:
+        _apply_queue(into, definitions, nodes, *((None, None) if topic is None else by_label[topic.name]))
+
+    reading.apply_topic(topics, None if label is None else TopicId(label), apply, "queue")
+
+
+def _signature(queue: JsonObject) -> str:
+    """Return a text that is equal for queues which differ only in names."""
+    given = queue.get("arguments")
+    arguments = {**given} if isinstance(given, JsonObject) else {}
+    arguments.pop("x-dead-letter-routing-key", None)
+    has_dead_letters = arguments.pop(DEAD_LETTERS, None) is not None
+    members = [queue.get(key) for key in ("vhost", "type", "durable", "auto_delete")]
+    return repr((members, has_dead_letters, sorted(arguments.items())))
+
+
+def _apply_queue(
+    reading: Reading, definitions: Definitions, nodes: Sequence[Part], queue: JsonObject | None, file: TextFile | None
+) -> None:
     arguments = {} if queue is None or file is None else _members(queue.get("arguments"), file)
     vhost = "/" if queue is None else queue.get("vhost", "/")
     kind = _take_type(
@@ -96,7 +127,8 @@ def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part
     else:
         where = file.where(queue.lines["name"])
         if not _is_lasting(queue):
-            reading.refuse(where, f"the lab cannot build {label}, a transient or auto-delete queue")
+            reading.cannot_build(where, f"the lab cannot build {queue['name']}, a transient or auto-delete queue")
+        _keep_for_audit(reading, queue, file)
         is_known = ARGUMENTS.get(kind, ()).__contains__
         rules = Rules(left_out=LEFT_OUT, is_known=is_known, unknown=f"a {kind} queue ignores it")
         part = Part(file, arguments)
@@ -109,6 +141,18 @@ def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part
         _fit_group_size(reading)
     if ignores_overflow(reading.settings):
         reading.assumed.append("A quorum queue ignores reject-publish-dlx, and drops its oldest messages when full.")
+
+
+def _keep_for_audit(reading: Reading, queue: JsonObject, file: TextFile) -> None:
+    """Note what decides about the queue's messages, and what the lab's queue does not get."""
+    arguments = queue.get("arguments")
+    entries = _members(arguments, file) | ({} if _is_lasting(queue) else _members(queue, file))
+    if isinstance(arguments, JsonObject) and DEAD_LETTERS in arguments:  # an empty name is the default exchange
+        entries[DEAD_LETTERS] = Entry(DEAD_LETTERS, "set", file, arguments.lines[DEAD_LETTERS])
+    of_stream = STREAM_ARGUMENTS if reading.value(f"topic.{TYPE}") == "stream" else ()
+    for key in ("durable", "auto_delete", DEAD_LETTERS, *of_stream):
+        if key in entries:
+            reading.keep_for_audit(f"topic.{key}", entries[key])
 
 
 def _is_lasting(queue: JsonObject) -> bool:
@@ -143,7 +187,8 @@ def _take_type(
     kind = reading.value(f"topic.{TYPE}")
     if kind not in ARGUMENTS and entry is not None:
         what = "a stream" if kind == "stream" else "this type of queue"
-        reading.refuse(entry.where, f"the lab cannot build {what}, only classic and quorum queues")
+        refuse = reading.cannot_build if kind == "stream" else reading.refuse
+        refuse(entry.where, f"the lab cannot build {what}, only classic and quorum queues")
     return kind
 
 

@@ -25,6 +25,7 @@ from lab.systems.file_reading import (
     candidates,
     without,
 )
+from lab.systems.inventory import node_values
 from lab.systems.rocketmq.apache.property_keys import keys_of
 from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, TRIMS_SINCE
@@ -52,6 +53,7 @@ RULES: Final = Rules(
     },
     matters=r"brokerRole|.*([fF]lush|[sS]ync|[sS]lave|[eE]lect|[hH]eartbeat|Replica|transientStore|NotActive).*"
     r"|ha[A-Z]\w+|storeType|fileReservedTime|duplicationEnable",
+    unjudged="messageStorePlugIn",
 )
 NAME_SERVER_KEYS: Final = re.compile(
     r"(?m)^\s*(enableControllerInNamesrv|controllerDLeger\w+|jRaft\w+|kvConfigPath|scanNotActiveBrokerInterval"
@@ -154,7 +156,9 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
 def _apply_brokers(reading: Reading, brokers: Sequence[Broker], built: LabCluster) -> None:
     """Put what masters and slaves have in common into [broker], and the rest into [master] and [slave]."""
     rules = _rules(reading, "broker")
-    parts = [(broker, reading.applicable(_part(reading, broker), rules)) for broker in brokers]
+    whole = [_part(reading, broker) for broker in brokers]
+    reading.inventory.stores += [*node_values(whole, "storePathRootDir"), *node_values(whole, "storePathCommitLog")]
+    parts = [(broker, reading.applicable(part, rules)) for broker, part in zip(brokers, whole, strict=True)]
     for _, part in parts:
         if part.value("storeType", "default") != "default":
             reading.refuse(part.where("storeType"), "the lab cannot build a store with RocksDB")

@@ -27,6 +27,7 @@ from lab.systems.file_reading import (
     included_file,
     without,
 )
+from lab.systems.inventory import NodeValue, TopicId, node_values
 from lab.systems.servers import server_folder
 from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, usual_key
 
@@ -97,9 +98,23 @@ def _read(reading: Reading) -> None:
     servers = [_server(file, lines[file]) for file in tops if file not in watching]
     monitors = [line.words[2] for file in watching for line in lines[file] if _option(line) == "monitor"]
     master = reading.chosen(monitors, "master") if len(set(monitors)) > 1 else next(iter(monitors), None)
-    sentinels = [_sentinel(file, lines[file], master) for file in watching]
-    _set_nodes(reading, servers, sentinels, [line for file in watching for line in lines[file]], master)
-    _apply(reading, servers, sentinels)
+    reading.inventory.stores += node_values(servers, "dir")
+    reading.inventory.zones += node_values(servers, "availability-zone")
+    of_sentinels = [line for file in watching for line in lines[file]]
+    reading.inventory.addresses["broker"] = [
+        NodeValue(" ".join(line.words[:2]), ":".join(line.words[3:5]), line.file.place(line.number))
+        for line in of_sentinels
+        if _option(line) in ("monitor", "known-replica") and line.words[2] == master
+    ]
+
+    def apply(into: Reading, topic: TopicId | None) -> None:
+        name = master if topic is None else topic.name
+        sentinels = [_sentinel(file, lines[file], name) for file in watching]
+        _set_nodes(into, servers, sentinels, of_sentinels, name)
+        _apply(into, servers, sentinels)
+
+    masters = {TopicId(name): name for name in monitors} if len(set(monitors)) > 1 else {}
+    reading.apply_topic(masters, TopicId(master) if masters and master else None, apply, "master")
 
 
 def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: list[str]) -> Iterator[Line]:

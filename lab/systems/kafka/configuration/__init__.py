@@ -8,7 +8,7 @@ from lab.systems.file_reading import Reader, Reading, candidates
 from lab.systems.kafka.configuration.clients import read_clients
 from lab.systems.kafka.configuration.kinds import SPRING_NAME, Kind, kind_of
 from lab.systems.kafka.configuration.servers import read_servers
-from lab.systems.kafka.configuration.topics import apply_topic, chosen_topic
+from lab.systems.kafka.configuration.topics import read_topics, topics_in
 
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
@@ -21,13 +21,14 @@ def _read(reading: Reading) -> None:
     def files_of(*wanted: Kind | None) -> list[TextFile]:
         return [file for file, kind in kinds.items() if kind in wanted]
 
-    topic = chosen_topic(reading, files_of(Kind.TOPIC), files_of(Kind.DESCRIPTION))
-    read_servers(reading, files_of(Kind.SERVER), 0 if topic is None else topic.brokers)
-    apply_topic(reading, topic)
+    topics = topics_in(reading, files_of(Kind.TOPIC), files_of(Kind.DESCRIPTION))
+    brokers = max((topic.brokers for same in topics.values() for topic in same), default=0)
+    read_servers(reading, files_of(Kind.SERVER), brokers)
     applications = {file.path.parent for file in files_of(Kind.SPRING)}  # their other files may choose a profile
     beside = [file for file in files_of(None) if file.path.parent in applications]
     spring = [*(file for file in beside if SPRING_NAME.fullmatch(file.path.name)), *files_of(Kind.SPRING)]
     read_clients(reading, files_of(Kind.CLIENT), spring)
+    read_topics(reading, topics)
 
 
 READER: Final = Reader(_recognized, _read)

@@ -73,7 +73,9 @@ def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Seque
         )
     acks, commits = reading.value("acks"), is_on(reading.settings, "enable.auto.commit")
     if acks == "0":
-        reading.refuse(reading.where("client.acks"), "with acks=0 nothing is acknowledged, so no loss can be judged")
+        reading.cannot_build(
+            reading.where("client.acks"), "with acks=0 nothing is acknowledged, so no loss can be judged"
+        )
     how = "what they have polled, in the background" if commits else "after they have handled the messages"
     reading.assumed.append(f"The clients are Java's: producers wait for acks={acks}, and consumers commit {how}.")
 
@@ -95,7 +97,7 @@ def _apply(reading: Reading, side: str, parts: Sequence[Part]) -> None:
     for part in parts:
         entries = {name: entry for name, entry in part.entries.items() if not other.fullmatch(name)}
         if (transactional := entries.pop("transactional.id", None)) and transactional.value:
-            reading.refuse(transactional.where, "the lab cannot build a transactional producer")
+            reading.cannot_build(transactional.where, "the lab cannot build a transactional producer")
         if "acks" in entries:
             entries["acks"] = entries["acks"]._replace(value=entries["acks"].value.lower().replace("-1", "all"))
         kept = {

@@ -20,10 +20,12 @@ from lab.systems.file_reading import (
     Rules,
     without,
 )
+from lab.systems.inventory import NodeValue, node_values
 from lab.systems.kafka.configuration.kinds import known_by, properties_of
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, FEATURES, MIN_IN_SYNC
 
 USUAL_BROKERS: Final = 3
+DEFAULT_STORE: Final = "/tmp/kafka-logs"
 QUORUM_KEYS: Final = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")
 EXAMPLES: Final = ("server.properties", "broker.properties", "controller.properties", "reconfig-server.properties")
 RULES: Final = Rules(
@@ -73,6 +75,7 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
     if reading.settings.context.roles.get(CONTROLLER) and not controllers:
         reading.conditions.append(_assumed_controllers(reading.settings))
     _note_features(reading)
+    _note_nodes(reading, servers)
     _check_offsets_topic(reading)
     if len(racks := {server.value("broker.rack") for server in servers if "broker" in _roles(server)} - {""}) > 1:
         reading.conditions.append(
@@ -104,6 +107,27 @@ def _locate(reading: Reading, files: Mapping[str, Sequence[Part]]) -> None:
         if setting.role:
             reading.origins.pop(setting.name, None)
             reading.belongs(setting.name, files[values.deciding_role(setting.name) or BROKER])
+
+
+def _note_nodes(reading: Reading, servers: Sequence[Part]) -> None:
+    """Note the stores, racks and addresses of the servers for the audit."""
+    inventory, brokers = reading.inventory, [server for server in servers if BROKER in _roles(server)]
+    with_logs = [server for server in servers if server in brokers or not server.value("metadata.log.dir")]
+    folders = node_values(with_logs, "log.dirs", "log.dir", default=DEFAULT_STORE)
+    inventory.stores += _items([*folders, *node_values(servers, "metadata.log.dir")])
+    inventory.zones += node_values(brokers, "broker.rack")
+    voters = [one._replace(value=one.value.rpartition("@")[2]) for one in _items(node_values(servers, *QUORUM_KEYS))]
+    if any(CONTROLLER in _roles(server) for server in brokers):
+        inventory.addresses[BROKER] = voters
+        return
+    inventory.addresses[CONTROLLER] = voters
+    listeners = node_values(brokers, "advertised.listeners")
+    if not any("," in one.value for one in listeners):  # one of several may be that of a shared load balancer
+        inventory.addresses[BROKER] = [one._replace(value=one.value.rpartition("//")[2]) for one in listeners]
+
+
+def _items(lists: Sequence[NodeValue]) -> list[NodeValue]:
+    return [one._replace(value=item.strip()) for one in lists for item in one.value.split(",")]
 
 
 def _note_features(reading: Reading) -> None:

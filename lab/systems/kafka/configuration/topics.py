@@ -1,7 +1,7 @@
 """Reads a Kafka topic from properties, or from the output of kafka-topics --describe."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -9,6 +9,7 @@ from checkers.explanation.formatting import many
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Entry, Part, Reading, Rules, without
+from lab.systems.inventory import TopicId, signature
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_value, properties_of
 from lab.systems.kafka.settings import BROKER, DECLARED, FACTOR, MIN_IN_SYNC, PARTITIONS, REPLICAS, caps_min_in_sync
 
@@ -18,6 +19,10 @@ SPELLINGS: Final = {
     "topic": "name", "topic.name": "name",
 }  # fmt: skip
 """How people write what is no setting of a topic into its properties."""
+INTERNAL_FACTORS: Final = {
+    "__consumer_offsets": "offsets.topic.replication.factor",
+    "__transaction_state": "transaction.state.log.replication.factor",
+}
 RULES: Final = Rules(
     left_out={"it names brokers by their ids": r".*\.throttled\.replicas"},
     unknown="a topic of Kafka has no such setting",
@@ -33,21 +38,50 @@ class Topic(NamedTuple):
     brokers: int = 0  # how many hold its replicas, if that is known
 
 
-def chosen_topic(reading: Reading, properties: Sequence[TextFile], descriptions: Sequence[TextFile]) -> Topic | None:
-    """Return the topic to assess; None if the files describe none. Several files may describe one topic."""
+def topics_in(
+    reading: Reading, properties: Sequence[TextFile], descriptions: Sequence[TextFile]
+) -> dict[str, list[Topic]]:
+    """Return all topics by name. Several files may describe one topic."""
     topics = [_of_properties(reading, file) for file in properties]
     topics += [topic for file in descriptions for topic in _described(file)]
     reading.used |= {file.name for file in descriptions}
-    names = [topic.name for topic in topics if not topic.name.startswith("_") or topic.name == reading.topic]
-    name = reading.chosen(names, "topic")
-    same = [topic for topic in topics if topic.name == name]
-    if not same:
-        return None
+    by_name: dict[str, list[Topic]] = {}
+    for topic in topics:
+        by_name.setdefault(topic.name, []).append(topic)
+    return by_name
+
+
+def read_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None:
+    """Apply the chosen topic, and list all but Kafka's own. Those keep the replicas with which they were created,
+    whatever the servers' files say now."""
+    for name, key in INTERNAL_FACTORS.items():
+        for topic in topics.get(name, ()):
+            if OWN_REPLICAS in topic.settings.entries:
+                reading.keep_for_audit(key, topic.settings.entries[OWN_REPLICAS])
+    chosen = reading.chosen([name for name in topics if not name.startswith("_") or name == reading.topic], "topic")
+    signatures = {
+        TopicId(name): tuple(signature(topic.settings, _may_decide) for topic in same)
+        for name, same in topics.items()
+        if not name.startswith("__") or name == chosen
+    }
+
+    def apply(into: Reading, topic: TopicId | None) -> None:
+        apply_topic(into, None if topic is None else _merged(into, topics[topic.name]))
+
+    reading.apply_topic(signatures, None if chosen is None else TopicId(chosen), apply, "topic")
+
+
+def _may_decide(key: str) -> bool:
+    return f"topic.{key}" in DECLARED and key != "compression.type"
+
+
+def _merged(reading: Reading, same: Sequence[Topic]) -> Topic:
+    name = same[0].name
     entries: dict[str, Entry] = {}
     for key, entry in (pair for topic in same for pair in topic.settings.entries.items()):
         if (first := entries.setdefault(key, entry)).value != entry.value:
             reading.refuse(entry.where, f"{entry.key} of the topic {name} has another value in {first.where}")
-    return Topic(same[0].name, Part(same[0].settings.file, entries), max(topic.brokers for topic in same))
+    return Topic(name, Part(same[0].settings.file, entries))
 
 
 def apply_topic(reading: Reading, topic: Topic | None) -> None:
@@ -59,9 +93,11 @@ def apply_topic(reading: Reading, topic: Topic | None) -> None:
     _check_replicas(reading)
     _check_default_replicas(reading)
     if "compact" in reading.value(policy := "log.cleanup.policy"):
-        reading.refuse(reading.where(policy), "the lab cannot assess a compacted topic, which drops messages by design")
+        reading.cannot_build(
+            reading.where(policy), "the lab cannot assess a compacted topic, which drops messages by design"
+        )
     if reading.value("topic.remote.storage.enable") == "true":
-        reading.refuse(reading.where("topic.remote.storage.enable"), "the lab cannot build tiered storage")
+        reading.cannot_build(reading.where("topic.remote.storage.enable"), "the lab cannot build tiered storage")
     brokers, partitions = reading.tables["cluster"]["replicas"], _number(reading, PARTITIONS)
     reading.tables.setdefault("load", {})["queues"] = min(partitions, brokers)
     if partitions > brokers:

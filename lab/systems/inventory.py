@@ -1,0 +1,98 @@
+"""What a reader finds in a user's files beyond the one cluster and the one topic that the lab builds."""
+
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from lab.settings.assignments import Assignment
+from lab.settings.formats.entries import Part
+from lab.settings.formats.text_files import Place
+
+
+@dataclass(frozen=True, slots=True)
+class Location:
+    """Where a setting of a plan stands in the user's files, or where it belongs if they do not have it."""
+
+    file: Path
+    line: int | None  # None if the file does not have the setting
+    key: str  # as that file spells it
+
+
+class TopicId(NamedTuple):
+    """A topic, stream or queue. One that has several consumers with their own settings has an id for each."""
+
+    name: str
+    consumer: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name}/{self.consumer}" if self.consumer else self.name
+
+
+class NodeValue(NamedTuple):
+    """A value in which nodes may differ, such as a folder. If it is a default, the place has no line."""
+
+    key: str
+    value: str
+    place: Place
+
+
+@dataclass(slots=True)
+class Unbuilt:
+    """The user's values that the lab's cluster does not get."""
+
+    left_out: list[Assignment] = field(default_factory=list)  # the claims of the audit take them into account
+    unjudged: list[Assignment] = field(default_factory=list)  # they may decide, and no claim says how
+    disagreements: list[list[Assignment]] = field(default_factory=list)  # the values of files that differ in a setting
+    is_buildable: bool = True
+
+    def copy(self) -> "Unbuilt":
+        """Return lists that can grow apart from these."""
+        return Unbuilt([*self.left_out], [*self.unjudged], [*self.disagreements], self.is_buildable)
+
+
+class TopicReading(NamedTuple):
+    """The settings of a cluster together with those of one topic."""
+
+    cluster: Mapping[str, Any]  # the table of a plan
+    assignments: Sequence[Assignment]
+    origins: Mapping[str, Sequence[Location]]
+    unbuilt: Unbuilt
+    mistakes: Sequence[str]
+
+
+@dataclass(slots=True)
+class Inventory:
+    """All topics, and what the files say about single nodes."""
+
+    noun: str = "topic"
+    topics: Mapping[TopicId, Hashable] = field(default_factory=dict)  # equal values mean equal settings
+    tried: TopicId | None = None  # the one that the lab builds
+    read_topic: Callable[[TopicId], TopicReading] | None = None
+    unbuilt: Unbuilt = field(default_factory=Unbuilt)
+    stores: list[NodeValue] = field(default_factory=list)  # the folders of messages and metadata
+    zones: list[NodeValue] = field(default_factory=list)  # one for the file of each broker that names its zone
+    addresses: dict[str, list[NodeValue]] = field(default_factory=dict)  # by role; HOST:PORT or NAME@HOST
+    paths: dict[str, Path] = field(default_factory=dict)  # of the user's files, by their names in results
+
+    def without_reader(self) -> "Inventory":
+        """Return the inventory for a result, which must not keep the content of the files."""
+        return replace(self, read_topic=None, topics={})
+
+
+def node_values(parts: Sequence[Part], *names: str, default: str = "") -> list[NodeValue]:
+    """Return for each part the first of these settings that it has, or else the default, if there is one. A value in a
+    Secret is left out, since findings quote these values."""
+    values = []
+    for part in parts:
+        entry = next((part.entries[name] for name in names if name in part.entries), None)
+        if entry is not None:
+            values.append(NodeValue(entry.key, entry.value, entry.file.place(entry.line)))
+        elif default:
+            values.append(NodeValue(names[0], default, replace(part.file.place(), line=0)))
+    return [value for value in values if not value.place.is_secret]
+
+
+def signature(part: Part, is_relevant: Callable[[str], object]) -> Hashable:
+    """Return a value that is equal for parts that agree in all relevant settings."""
+    return frozenset((name, entry.value) for name, entry in part.entries.items() if is_relevant(name))
