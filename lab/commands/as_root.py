@@ -21,7 +21,7 @@ import click
 
 from lab.cluster.kernel.netns import is_machine_root
 from lab.cluster.privileges.sudo_user import COMMANDS, OPTION, sudo_user
-from lab.errors import ExitCode, SetupError
+from lab.errors import ExitCode, LabError, SetupError
 
 OUTPUT_OPTIONS: Final = ("out", "to", "folder")
 _CONTINUE: Final = """\
@@ -48,6 +48,9 @@ def _with_root(callback: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(callback)
     def carry_out(*arguments: Any, sudo: bool = False, **options: Any) -> Any:
         if sudo and not is_machine_root():
+            if fetch := getattr(callback, "fetch_first", None):
+                with contextlib.suppress(LabError):  # root may be able to read more, or else reports the same
+                    fetch(*arguments, **options)
             _start_as_root()
         if (user := sudo_user()) is None:
             return callback(*arguments, **options)

@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 
 from lab.cluster.privileges.abilities import IN_HOSTS, OF_NEEDS, REQUIRED, missing
-from lab.systems.rocketmq.apache.release import bringing
 from nemesis.effects import Need
 
 
@@ -35,8 +34,7 @@ def features() -> list[tuple[Feature, str]]:
         Feature("fault starve", "nodes short of processor time or memory", (OF_NEEDS[Need.RESOURCE_LIMITS],)),
         Feature('disk = "xfs"', "nodes that store on XFS", ("private-mounts", "loop-xfs")),
         Feature("--lever iptables", "cuts by the rule that an operator would type", ("iptables",)),
-        Feature("--system rocketmq", "Apache's releases, and its Java client", ("java",)),
-        Feature("Maven", f"brings them: {bringing('5.3.3')}", ("maven",)),
+        Feature("Java", "runs RocketMQ and Kafka; the lab fetches one if needed", ("java",), is_optional=True),
         Feature("compiled nodes", "our nodes and clients at full speed", ("compiled-nodes",), is_optional=True),
         Feature("syncs by the kernel", "our nodes' disks at full speed", ("kernel-sync",), is_optional=True),
         Feature("quick reconnection", "TCP goes on within a second of a cut's end", ("fast-heal",), is_optional=True),

@@ -14,7 +14,7 @@ from lab.errors import PlanError
 from lab.plans.spellings import plain_version
 from lab.plans.system_names import ENTRIES, system_named
 from lab.show import show_for
-from lab.systems.downloading import VERSION, cache_root, remove_abandoned_downloads, reporting_to
+from lab.systems.downloading import VERSION, cache_root, only_download, remove_abandoned_downloads, reporting_to
 from lab.systems.registry import product_named
 from lab.systems.servers import RELATIVES, ShippedDownload
 
@@ -31,7 +31,8 @@ Download a server and its client library: lab fetch nats 2.12.1. Without SYSTEM,
 {ORIGINS}
 
 Without VERSION it is the one that the shipped plans use. The cache is $XDG_CACHE_HOME/brokerlab; deleting a folder
-there removes a server. The client library is installed into the lab's own Python environment.
+there removes a server. The client library is installed into the lab's own Python environment. Java, Maven and Go come
+from conda-forge if the machine lacks them. `lab assess` and `lab run` fetch what they need by themselves.
 """
 
 
@@ -81,7 +82,7 @@ def _downloaded(system: str, version: str, parts: tuple[str, ...]) -> Path:
     """Download what is missing, with progress, and return the version's folder."""
     show = show_for()
     try:
-        with sigterm_as_interrupt(), reporting_to(show.progress):
+        with sigterm_as_interrupt(), reporting_to(show.progress), only_download():
             show.line(f"fetching {system} {version}".strip())
             return DOWNLOADS[system].fetch(version, parts)
     finally:

@@ -3,6 +3,7 @@
 They import the heavy modules themselves, so that `lab --help` is quick.
 """
 
+import contextlib
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -11,9 +12,20 @@ from typing import Any
 import click
 
 from lab.commands.console import BEGAN, RUNS, RunPath, end, enter_namespace, out_option, verbose_option, yes_option
+from lab.commands.fetch_first import fetching_with
 from lab.commands.pipeline_commands import simulated_option, times_option
 from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text
+
+
+def _fetch(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, **options: Any) -> None:
+    from lab.commands.run_and_judge import tables_to_run
+    from lab.plan_checks.checked_plan import plan_of_tables
+    from lab.plan_checks.options import RunOptions
+    from lab.systems.fetching import fetch_missing
+
+    with contextlib.suppress(PlanError):  # the command reports it, with the mistakes that only a server can tell
+        fetch_missing(plan_of_tables(*tables_to_run(plan, RunOptions(**options))))
 
 
 @click.command(epilog="Shipped plans run by name, as in `lab run demo`; `lab new --list` lists them.")
@@ -22,9 +34,7 @@ from lab.plans.system_names import names_text
     "--system",
     help=f"System under test: {names_text()}.",
 )
-@click.option(
-    "--version", metavar="VERSION|DIR", help="The system's release; of rocketmq also an unpacked one's folder."
-)
+@click.option("--version", metavar="VERSION|PATH", help="The system's release, or your own server or unpacked release.")
 @click.option("--upgrade-to", metavar="VERSION", help="Roll to this version, have a failover, and roll back.")
 @click.option("--mode", help="How brokers replicate: dledger, master-slave or (a 5.x release) controller.")
 @click.option("--replicas", type=int, metavar="N", help="Nodes of each broker group, the master included.")
@@ -63,6 +73,7 @@ from lab.plans.system_names import names_text
 @verbose_option
 @click.option("--json", "as_json", is_flag=True, help="The verdict as JSON on stdout.")
 @click.option("--dry-run", is_flag=True, help="Print the whole plan and the schedule of its faults; start nothing.")
+@fetching_with(_fetch)
 def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, **options: Any) -> None:
     """Run a plan (a TOML file, or the name of a shipped one) and judge it.
 

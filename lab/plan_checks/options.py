@@ -91,7 +91,18 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
     for setting in options.settings:
         ((key, value),) = parse_properties([setting]).items()
         set_value(merged, key, value)
-    return as_meant(merged)
+    merged = as_meant(merged)
+    if options.version:
+        cluster = merged["cluster"]
+        cluster["version"] = version_named(str(cluster.get("system", Cluster().system)), cluster["version"])
+    return merged
+
+
+def version_named(system: str, text: str) -> str:
+    """Return the version for the text of --version or --upgrade-to, which may be the path of the user's own server.
+    Raises PlanError."""
+    download = product_named(system).download() if "/" in text else None
+    return text if download is None else download.version_named(text)
 
 
 def option_origins(tables: Mapping[str, Any], options: RunOptions) -> dict[Slot, Origin]:

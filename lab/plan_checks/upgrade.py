@@ -10,11 +10,12 @@ from typing import Any, Final
 
 from lab.errors import NotSurveyedError, PlanError, SetupError
 from lab.plan_checks.checked_plan import plan_of_tables
-from lab.plan_checks.options import RunOptions, apply_options
+from lab.plan_checks.options import RunOptions, apply_options, version_named
 from lab.plan_checks.slow_consumers import BACKLOG_S, slow_handling
 from lab.plans.fault_tables import FAILOVER, SERVING
 from lab.plans.mistakes import Source
 from lab.plans.plan import MIN_TIME_LIMIT, Drain, Plan
+from lab.systems.fetching import fetch_missing
 from lab.systems.registry import product_of
 
 Step = dict[str, Any]
@@ -51,6 +52,8 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
     calm = {key: value for key, value in tables.items() if key not in ("fault", "nemesis")}
     calm["time_limit"] = given.get("time_limit", str(MIN_TIME_LIMIT))
     plan = plan_of_tables(calm, source)
+    version = version_named(plan.cluster.system, version)
+    fetch_missing(plan)  # the steps depend on the system file, which imports its client library
     product, first = product_of(plan), first_version(plan, version)
     load, failover_s, from_start = dict[str, Any](LOAD), None, {}
     try:

@@ -1,4 +1,4 @@
-"""The command that installs a client library where the lab finds it. A plain `pip` may belong to another environment,
+"""Installs a client library where the lab finds it. A plain `pip` may belong to another environment,
 as it does after an installation with pipx or uv."""
 
 import importlib.util
@@ -7,6 +7,17 @@ import site
 import sys
 import sysconfig
 from pathlib import Path
+
+from lab.systems.downloading import run_tool, scratch_folder
+
+
+def install_library(module: str, requirement: str) -> None:
+    """Install a library beside the lab, unless its module is there. Raises SetupError."""
+    importlib.invalidate_caches()  # another process may have installed it
+    if importlib.util.find_spec(module) is None:
+        with scratch_folder() as scratch:
+            run_tool([*installer(), requirement], "pip or uv", scratch, {"PIP_DISABLE_PIP_VERSION_CHECK": "1"})
+        importlib.invalidate_caches()
 
 
 def installer() -> list[str]:

@@ -3,6 +3,7 @@ system is made of these."""
 
 import contextlib
 import fcntl
+import importlib
 import os
 import re
 import shutil
@@ -11,7 +12,7 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Protocol
 
@@ -21,8 +22,28 @@ from lab.interrupts import interrupts_deferred
 
 VERSION: Final = re.compile(r"\d+(\.\d+)+")
 DOWNLOAD_S: Final = 1200.0
+REASON_MAX: Final = 800
 SCRATCH_PREFIX: Final = ".download-"
 _progress: Final[ContextVar[Callable[[str], None] | None]] = ContextVar("progress", default=None)
+
+
+@dataclass(frozen=True, slots=True)
+class Needed:
+    """Something to download, as the arguments of `lab fetch`."""
+
+    system: str
+    version: str
+    parts: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class UsersServer:
+    """A user's own server, and how a folder of the cache that stands for it is laid out."""
+
+    system: str
+    release: str
+    links: Mapping[str, Path]
+    files: Mapping[str, bytes] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +55,9 @@ class Server:
     module: str
     requirement: str  # as in the extra of pyproject.toml that has the system's name
     origin: str  # as `Download.origin`
+    recognize: Callable[[Path], UsersServer] | None = None  # gets the path that --version names; raises PlanError
+    oldest_java: Callable[[str], int] | None = None  # for a version, if the server needs Java
+    installed_programs: tuple[str, ...] = ()  # a plan without a version runs one of these if it is on PATH
 
 
 class Download(Protocol):
@@ -41,7 +65,7 @@ class Download(Protocol):
 
     default_version: str
     origin: str
-    """Where they come from and which tools that needs, for the help: "built from its Go module; needs Go"."""
+    """Where they come from, for the help: "built from its Go module"."""
     parts: tuple[str, ...]
     """What can be downloaded separately; empty if all comes together."""
 
@@ -49,12 +73,27 @@ class Download(Protocol):
         """Download what is missing, and return the version's folder. An empty version or no parts mean the default
         ones. Raises PlanError and SetupError."""
 
+    def is_complete(self, version: str, parts: Sequence[str]) -> bool:
+        """Return whether these parts can run without a download. Raises PlanError."""
+
+    def version_named(self, text: str) -> str:
+        """Return the version that plans have for the text of --version, which may be a path. Raises PlanError."""
+        return text
+
     def cached_parts(self, folder: Path) -> list[str]:
         """Return what this machine has of the version in this folder, such as its client and its server."""
 
 
 class ToolFailed(Exception):
     """A tool ended with an error; the text is all of its output."""
+
+    @property
+    def reason(self) -> str:
+        """The lines that are marked as errors, or else the end of the output. Maven's first line may lack the cause."""
+        errors = re.findall(r"\[ERROR\]\s(.*)", str(self).partition("-> [Help")[0])
+        text = " ".join(" ".join(dict.fromkeys(errors)).split()) or str(self).strip()[-REASON_MAX:]
+        text = re.sub(r"(?<=//)[^/@\s]+@", "", text)  # the login of a proxy or a mirror
+        return text if len(text) <= REASON_MAX else f"{text[: REASON_MAX // 2]} … {text[-REASON_MAX // 2 :]}"
 
 
 def cache_root() -> Path:
@@ -94,11 +133,31 @@ def remove_abandoned_downloads() -> None:
 
 
 @contextlib.contextmanager
-def _locked(folder: Path) -> Iterator[None]:
-    """Hold the lock of a folder. Raises BlockingIOError if another process has it."""
+def only_download() -> Iterator[None]:
+    """Wait until no other process downloads, since pip and Maven do not lock what they write. Raises SetupError if the
+    cache cannot be written."""
+    try:
+        make_folders(cache_root())
+        with contextlib.ExitStack() as held:
+            try:
+                held.enter_context(_locked(cache_root()))
+            except BlockingIOError:
+                _report("waiting for the download of another process")
+                held.enter_context(_locked(cache_root(), fcntl.LOCK_EX))
+            remove_abandoned_downloads()
+            yield
+    except OSError as error:
+        raise SetupError(
+            f"{error.filename or cache_root()}: {error.strerror}; XDG_CACHE_HOME moves the cache"
+        ) from None
+
+
+@contextlib.contextmanager
+def _locked(folder: Path, operation: int = fcntl.LOCK_EX | fcntl.LOCK_NB) -> Iterator[None]:
+    """Hold the lock of a folder. By default this raises BlockingIOError if another process has it."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(descriptor, operation)
         yield
     finally:
         os.close(descriptor)
@@ -114,11 +173,16 @@ def reporting_to(progress: Callable[[str], None]) -> Iterator[None]:
         _progress.reset(token)
 
 
-def fetch_from_conda_forge(package: str, version: str, scratch: Path) -> None:
-    """Install a package with all that it needs into the folder ``server`` in ``scratch``. Raises SetupError."""
-    tool = next((name for name in ("micromamba", "mamba", "conda") if shutil.which(name)), "micromamba")
-    source = ["--override-channels", "-c", "conda-forge", f"{package}={version}"]
-    run_tool([tool, "create", "-y", "-p", str(scratch / "server"), *source], "micromamba, mamba or conda", scratch)
+def _report(line: str) -> None:
+    if progress := _progress.get():
+        progress(line)
+
+
+def __getattr__(name: str) -> object:
+    """Keep the released path of a function that has moved."""
+    if name == "fetch_from_conda_forge":
+        return getattr(importlib.import_module("lab.systems.toolchains.conda"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def run_tool(argv: Sequence[str], needs: str, folder: Path, env: Mapping[str, str] | None = None) -> str:
@@ -128,12 +192,10 @@ def run_tool(argv: Sequence[str], needs: str, folder: Path, env: Mapping[str, st
     except FileNotFoundError:
         raise SetupError(f"{argv[0]} is not on this machine; the download needs {needs}") from None
     except ToolFailed as failure:
-        lines = str(failure).strip().splitlines()
-        reason = next((line for line in lines if line.startswith("[ERROR]")), "\n".join(lines)[-800:])  # Maven's
-        raise SetupError(f"{argv[0]} could not download it: {reason}") from None
+        raise SetupError(f"{Path(argv[0]).name} could not download it: {failure.reason}") from None
 
 
-def tool_output(argv: Sequence[str], folder: Path, env: Mapping[str, str] | None = None) -> str:
+def tool_output(argv: Sequence[str], folder: Path, env: Mapping[str, str] | None = None, *, name: str = "") -> str:
     """Run a command in a folder, and return its output. Raises ToolFailed and FileNotFoundError. An interrupt or the
     time limit ends the command with its children. Their temporary files are in the folder, too."""
     lines = []
@@ -150,8 +212,8 @@ def tool_output(argv: Sequence[str], folder: Path, env: Mapping[str, str] | None
         time_limit.start()
         for line in tool.stdout or ():
             lines.append(line)
-            if line.strip() and (progress := _progress.get()):
-                progress(f"{Path(argv[0]).name}: {line.strip()}")
+            if line.strip():
+                _report(f"{name or Path(argv[0]).name}: {line.strip()}")
         code = tool.wait()
     if code < 0:
         lines.append(f"[ERROR] it was killed, or did not finish within {DOWNLOAD_S:.0f} s")

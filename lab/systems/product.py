@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from lab.settings.resolved import Resolved
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
-    from lab.systems.downloading import Download
+    from lab.systems.downloading import Download, Needed
     from lab.systems.dump_commands import DumpCommand
     from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
@@ -83,6 +83,10 @@ class Servers(Protocol):
     def download(self) -> Download | None:
         """Return how `lab fetch` gets the servers; None if the lab downloads none."""
         return None
+
+    def needed_downloads(self, plan: Plan, version: str) -> list[Needed]:
+        """Return what must be in the cache for a plan whose servers have this version."""
+        return []
 
 
 class PlanMaking(Protocol):

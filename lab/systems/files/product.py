@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from lab.settings.declared import Declarations
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.contract import System
-    from lab.systems.downloading import Download
+    from lab.systems.downloading import Download, Needed
     from lab.systems.dump_commands import DumpCommand
     from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
@@ -120,6 +120,11 @@ class ShippedProduct(FileProduct):
         from lab.systems.servers import ShippedDownload
 
         return ShippedDownload(self._name)
+
+    def needed_downloads(self, plan: Plan, version: str) -> list[Needed]:
+        from lab.systems.downloading import Needed
+
+        return [Needed(self._name, version)]
 
     def declared_settings(self) -> Declarations:
         module = f"lab.systems.{self._name}.settings"

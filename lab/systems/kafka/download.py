@@ -1,11 +1,16 @@
-"""Fetches the jars of Apache Kafka with Maven."""
+"""Fetches the jars of Apache Kafka with Maven, or takes those of an unpacked release."""
 
+import io
+import re
+import zipfile
 from pathlib import Path
 from typing import Final
 
-from lab.systems.downloading import Server, run_tool
+from lab.errors import PlanError, SetupError
+from lab.systems.downloading import Server, ToolFailed, UsersServer
 from lab.systems.kafka.settings import DEFAULT_VERSION
-from lab.systems.rocketmq.apache.release import COPY_GOAL
+from lab.systems.toolchains.maven import copy_dependencies
+from lab.systems.versions import version_numbers
 
 KAFKA_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
@@ -18,15 +23,51 @@ KAFKA_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   </dependencies>
 </project>
 """
+LOG_SETTINGS: Final = {
+    "log4j.properties": (
+        "log4j.rootLogger=INFO,err log4j.appender.err=org.apache.log4j.ConsoleAppender "
+        "log4j.appender.err.Target=System.err log4j.appender.err.layout=org.apache.log4j.TTCCLayout"
+    ),
+    "log4j2.properties": (
+        "rootLogger.level=INFO rootLogger.appenderRef.err.ref=err appender.err.type=Console appender.err.name=err "
+        r"appender.err.target=SYSTEM_ERR appender.err.layout.type=PatternLayout "
+        r"appender.err.layout.pattern=[%t]\u0020%p\u0020%c\u0020-\u0020%m%n"
+    ),
+}
+"""An unpacked release logs through Log4j. With these files it writes to stderr, as the downloaded jars do."""
 
 
 def _fetch(version: str, scratch: Path) -> None:
-    (scratch / "pom.xml").write_text(KAFKA_POM.format(version=version), encoding="utf-8")
-    options = ["-DincludeScope=runtime", f"-DoutputDirectory={scratch / 'server'}"]
-    run_tool(["mvn", "-B", "--strict-checksums", COPY_GOAL, *options], "Maven and Java 17", scratch)
+    try:
+        copy_dependencies(KAFKA_POM.format(version=version), scratch)
+    except ToolFailed as failure:
+        raise SetupError(f"mvn could not download it: {failure.reason}") from None
 
 
-ORIGIN: Final = "from Maven Central; needs Java 17 and Maven"
+def _recognize(path: Path) -> UsersServer:
+    home = path.parent.parent if path.is_file() else path  # of bin/kafka-server-start.sh
+    jars = sorted(home.glob("libs/*.jar")) or sorted(home.glob("*.jar"))
+    releases = [found[1] for jar in jars if (found := re.match(r"kafka_2\.\d+-(\d+(?:\.\d+)+)", jar.name))]
+    if not releases:
+        raise PlanError(f"{path} is not an unpacked release of Kafka: it has no libs/kafka_2.13-VERSION.jar")
+    log_settings = io.BytesIO()
+    with zipfile.ZipFile(log_settings, "w") as archive:
+        for name, settings in LOG_SETTINGS.items():
+            archive.writestr(name, "\n".join(settings.split()))
+    return UsersServer("kafka", releases[0], {jar.name: jar for jar in jars}, {"logging.jar": log_settings.getvalue()})
+
+
+def _oldest_java(version: str) -> int:
+    return 17 if version_numbers(version) >= (4,) else 8
+
+
+ORIGIN: Final = "from Maven Central"
 SERVER: Final = Server(
-    ".".join(map(str, DEFAULT_VERSION)), _fetch, "confluent_kafka", "confluent-kafka>=2.6,<3", ORIGIN
+    ".".join(map(str, DEFAULT_VERSION)),
+    _fetch,
+    "confluent_kafka",
+    "confluent-kafka>=2.6,<3",
+    ORIGIN,
+    _recognize,
+    _oldest_java,
 )

@@ -2,9 +2,7 @@
 
 import difflib
 import functools
-import os
 import re
-import shutil
 import subprocess
 from dataclasses import replace
 from decimal import Decimal
@@ -15,6 +13,7 @@ from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.settings import DECLARED
 from lab.systems.rocketmq.apache.release import UNVERIFIED
 from lab.systems.servers import server_folder
+from lab.systems.toolchains.jdk import java_program
 
 JVM = ("-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", *UNVERIFIED)
 
@@ -64,7 +63,7 @@ def parsed(value: str) -> object:
 
 
 def jvm() -> list[str]:
-    return [shutil.which("java", path=f"{os.environ.get('JAVA_HOME', '/usr')}/bin") or "java", *JVM]
+    return [java_program() or "java", *JVM]
 
 
 def java(version: str) -> list[str]:

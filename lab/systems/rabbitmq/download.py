@@ -8,7 +8,9 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-from lab.systems.downloading import Server, fetch_from_conda_forge, run_tool
+from lab.errors import PlanError
+from lab.systems.downloading import Server, UsersServer, run_tool
+from lab.systems.toolchains.conda import fetch_from_conda_forge
 
 PACKAGE: Final = "rabbitmq-server"
 ONLY_DEPENDS: Final = tuple(
@@ -45,5 +47,20 @@ def _unpack_from_apt(version: str, scratch: Path) -> None:
     launcher.write_text(launcher.read_text().replace("ROOTDIR=/usr/lib/erlang", 'ROOTDIR="$ERL_ROOTDIR"'))
 
 
+def _recognize(path: Path) -> UsersServer:
+    """Find the release that has the start script or lies in the folder, and the Erlang beside it or on PATH."""
+    top = path.parent.parent if path.is_file() else path
+    layouts = ("", "lib/rabbitmq/", "lib/rabbitmq_server-*/", "lib/rabbitmq/lib/rabbitmq_server-*/")
+    plugin = next((plugin for layout in layouts for plugin in top.glob(f"{layout}plugins/rabbit-[0-9]*.*")), None)
+    if plugin is None or not (release := re.search(r"\d+(\.\d+)+", plugin.name)):
+        raise PlanError(f"{path} is not an unpacked release of RabbitMQ: it has no plugins/rabbit-VERSION")
+    home = plugin.parent.parent
+    launcher = shutil.which("erl", path=home.parent / "erlang/bin") or shutil.which("erl")
+    if launcher is None:
+        raise PlanError(f"the RabbitMQ in {home} needs its Erlang: PATH leads to no erl")
+    erlang = Path(launcher).resolve().parent.parent
+    return UsersServer("rabbitmq", release[0], {"lib/rabbitmq": home, "lib/erlang": erlang})
+
+
 ORIGIN: Final = "from apt if that has the version, else from conda-forge"
-SERVER: Final = Server("3.10.8", _fetch, "aio_pika", "aio-pika>=9.5,<11", ORIGIN)
+SERVER: Final = Server("3.10.8", _fetch, "aio_pika", "aio-pika>=9.5,<11", ORIGIN, _recognize)

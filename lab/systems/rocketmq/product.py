@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE, names_folder
+from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE, ROCKETMQ, names_folder
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 
 if TYPE_CHECKING:
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from lab.settings.assignments import Origins
     from lab.settings.resolved import Resolved
     from lab.systems.contract import System
+    from lab.systems.downloading import Needed
     from nemesis.catalogue import FaultSpec
 
 MASTER_SLAVE_KEYS: Final = ("brokerRole", "inSyncReplicas")
@@ -91,6 +92,16 @@ class RocketMQProduct(Product):
             versions["java-client"] = client_release(plan).version
             load = replace(load, client_version=load.client_version or JAVA_CLIENT)
         return replace(plan, versions=versions, load=load)
+
+    def needed_downloads(self, plan: Plan, version: str) -> list[Needed]:
+        from lab.systems.downloading import Needed
+
+        needed = []
+        if version and self.download() is not None:
+            needed.append(Needed(ROCKETMQ, version, ("server", "proxy") if plan.cluster.proxies else ("server",)))
+        if plan.load.client == "java":
+            needed.append(Needed(ROCKETMQ, plan.load.client_version or JAVA_CLIENT, ("client",)))
+        return needed
 
     def _release_versions(self, plan: Plan) -> dict[str, str]:
         """Return the version of the servers, unless they are part of the lab."""

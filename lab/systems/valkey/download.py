@@ -2,12 +2,33 @@
 
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Final
 
-from lab.systems.downloading import Server, fetch_from_conda_forge
+from lab.systems.downloading import Server, UsersServer
+from lab.systems.toolchains.conda import fetch_from_conda_forge
+from lab.systems.users_servers import printed_version, program_at
 
-ORIGIN: Final = "from conda-forge; needs micromamba, mamba or conda"
-SERVER: Final = Server("9.1.0", partial(fetch_from_conda_forge, "valkey-server"), "redis", "redis>=6,<9", ORIGIN)
+PROGRAMS: Final = ("valkey-server", "redis-server")
+
+
+def _recognize(path: Path) -> UsersServer:
+    program = program_at(path, PROGRAMS)
+    found = printed_version(program, r"(Redis )?[Ss]erver v=(\d+(?:\.\d+)+)", "a server of Valkey or Redis")
+    system = "redis" if found[1] else "valkey"
+    return UsersServer(system, found[2], {f"bin/{system}-server": program})
+
+
+ORIGIN: Final = "from conda-forge"
+SERVER: Final = Server(
+    "9.1.0",
+    partial(fetch_from_conda_forge, "valkey-server"),
+    "redis",
+    "redis>=6,<9",
+    ORIGIN,
+    _recognize,
+    installed_programs=PROGRAMS,
+)
 RELATIVES: Final = {
     "redis": replace(
         SERVER,

@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from lab.systems import servers
+from lab.systems import client_libraries, servers
 from lab.systems.downloading import cache_root, fill_cache, remove_abandoned_downloads, reporting_to, run_tool
 
 BUILDS = 'echo "go: downloading $3"; mkdir "$GOBIN"; head -c 2000000 /dev/zero > "$GOBIN/nats-server"'
@@ -137,7 +137,7 @@ def test_a_download_under_way_is_not_taken_for_abandoned():
 def test_a_missing_client_library_is_installed_beside_the_lab(go, monkeypatch, has_pip, words):
     (cache_root() / "nats/2.12.1").mkdir(parents=True)
     commands = []
-    monkeypatch.setattr(servers, "run_tool", lambda argv, *_: commands.append(" ".join(argv)))
+    monkeypatch.setattr(client_libraries, "run_tool", lambda argv, *_: commands.append(" ".join(argv)))
     monkeypatch.setattr(servers.importlib.util, "find_spec", lambda name: (name == "pip" and has_pip) or None)
     servers.download("nats")
     (command,) = commands

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import xml.etree.ElementTree as ET
 from pathlib import Path
 
@@ -75,12 +74,14 @@ def test_a_release_that_is_not_there_says_how_to_get_it(machine: Path) -> None:
 
 
 def test_missing_programs_are_named(machine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Maven first, then Java."""
+    """If conda-forge cannot bring them either: Maven first, then Java."""
+    (machine / "programs/conda").write_text("#!/bin/sh\nexit 1\n")
+    (machine / "programs/conda").chmod(0o755)
     with pytest.raises(ReleaseMissing) as caught:
         resolve("5.3.3", "server")
     assert caught.value.ability == "maven"
     assert not any((machine / "cache").rglob("*.jar"))
-    monkeypatch.setenv("PATH", os.devnull)
+    (machine / "programs/java").unlink()
     with pytest.raises(ReleaseMissing) as caught:
         resolve("5.3.3", "server")
     assert caught.value.ability == "java"

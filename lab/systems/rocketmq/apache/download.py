@@ -4,16 +4,18 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.errors import PlanError, SetupError
+from lab.plans.plan import names_folder
 from lab.systems.downloading import VERSION, Download
 from lab.systems.rocketmq.apache import release
 from lab.systems.rocketmq.settings import DEFAULT_VERSION
+from lab.systems.toolchains.jdk import java_program
 
 
 class ReleaseDownload(Download):
     """The jars of a release, in a folder for each part."""
 
     default_version = DEFAULT_VERSION
-    origin = "from Maven Central; needs Java and Maven"
+    origin = "from Maven Central"
     parts = tuple(release.PARTS)
 
     def fetch(self, version: str, parts: Sequence[str]) -> Path:
@@ -25,6 +27,11 @@ class ReleaseDownload(Download):
         except release.ReleaseMissing as missing:
             raise SetupError(missing.advice) from None
         return releases[0].lib.parent
+
+    def is_complete(self, version: str, parts: Sequence[str]) -> bool:
+        folder = release.cache_folder() / (version or self.default_version)
+        has_jars = all((folder / part).is_dir() for part in parts or release.USUAL_PARTS)
+        return java_program() is not None and (has_jars or bool(version and names_folder(version)))
 
     def cached_parts(self, folder: Path) -> list[str]:
         return [part for part in self.parts if (folder / part).is_dir()]

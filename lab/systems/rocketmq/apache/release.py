@@ -7,8 +7,6 @@ A release has three parts, because not every version publishes all: ``client`` (
 
 from __future__ import annotations
 
-import os
-import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -18,7 +16,10 @@ from xml.sax.saxutils import escape
 
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import Plan, names_folder
-from lab.systems.downloading import ToolFailed, cache_root, fill_cache, tool_output
+from lab.systems.downloading import ToolFailed, cache_root, fill_cache
+from lab.systems.toolchains.jdk import fetched_jdk, java_program
+from lab.systems.toolchains.maven import COPY_GOAL as COPY_GOAL
+from lab.systems.toolchains.maven import copy_dependencies
 
 PARTS: Final[Mapping[str, tuple[str, ...]]] = {
     "client": ("rocketmq-client", "rocketmq-tools"),
@@ -29,8 +30,6 @@ USUAL_PARTS: Final = ("client", "server")
 """The parts that are downloaded unless one is named. The proxy takes 90 MB more, and 4.x has none."""
 UNVERIFIED: Final = ("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
 """A JVM starts a quarter sooner if it does not verify the bytecode of a release, whose checksums Maven has checked."""
-COPY_GOAL: Final = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
-"""The plugin has a fixed version, so that the jars of a release do not change over time."""
 
 _POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
@@ -91,9 +90,7 @@ def cache_folder() -> Path:
 
 def program(name: str, package: str) -> str:
     """Return the path of java, javac or mvn. Raises ReleaseMissing if the machine lacks it."""
-    home = os.environ.get("JAVA_HOME")
-    search_path = [str(Path(home, "bin"))] if home and name != "mvn" else []
-    path = shutil.which(name, path=os.pathsep.join([*search_path, os.environ.get("PATH", os.defpath)]))
+    path = java_program(name)
     if path is None:
         ability = "maven" if name == "mvn" else name
         raise ReleaseMissing(ability, f"{name} is not on this machine; on Debian: apt-get install {package}")
@@ -136,8 +133,13 @@ def release_of(plan: Plan, part: str = "server") -> Release:
 
 
 def resolve(version: str, part: str) -> Release:
-    """Return a release, and download it into the cache with Maven if it is missing. Raises ReleaseMissing."""
-    java()
+    """Return a release, and download it into the cache with Maven if it is missing; likewise Java. Raises
+    ReleaseMissing."""
+    if java_program() is None:
+        try:
+            fetched_jdk()
+        except SetupError as error:
+            raise ReleaseMissing("java", str(error)) from None
     if names_folder(version):
         return _unpacked(Path(version))
     folder = cache_folder() / version / part
@@ -154,21 +156,18 @@ def pom(version: str, part: str) -> str:
 
 
 def _copy_jars(version: str, part: str, scratch: Path) -> None:
-    maven = program("mvn", "maven")
-    project = scratch / "pom.xml"
-    project.write_text(pom(version, part), encoding="utf-8")
-    argv = [maven, "-B", "-U", "--strict-checksums", "-f", str(project), COPY_GOAL, "-DincludeScope=runtime"]
     try:
-        tool_output([*argv, f"-DoutputDirectory={scratch / 'server'}"], scratch)
+        copy_dependencies(pom(version, part), scratch)
+    except SetupError as error:
+        raise ReleaseMissing("maven", str(error)) from None
     except ToolFailed as failure:
         raise refusal(version, part, str(failure)) from None
 
 
 def refusal(version: str, part: str, output: str) -> ReleaseMissing:
     """Return the error for Maven's output: the release is not published, or the registry is not reachable."""
-    errors = [line.split("[ERROR]", 1)[1].strip() for line in output.splitlines() if "[ERROR]" in line]
-    message = errors[0] if errors else output.strip()[-500:] or "Maven said nothing"
-    if "Could not find artifact" in message or "was not found in" in message:
+    message = ToolFailed(output).reason or "Maven said nothing"
+    if "Could not find artifact" in output or "was not found in" in output:
         advice = "name a version that is, or the folder of an unpacked release"
         return ReleaseMissing("published", f"RocketMQ {version} ({part}) is not published for Maven; {advice}")
     return ReleaseMissing("registry", f"Maven could not bring RocketMQ {version} ({part}): {message}")

@@ -1,0 +1,48 @@
+"""Finds Java, and downloads a JDK with Maven for a machine that lacks a suitable one."""
+
+import os
+import re
+import shutil
+from pathlib import Path
+from typing import Final
+
+from lab.systems.toolchains.conda import fetched_tool, tool_folder
+
+RELEASE: Final = 17  # the oldest that runs every supported version of Kafka
+TOOL: Final = f"java-{RELEASE}"
+HOME: Final = "lib/jvm"
+
+
+def fetched_jdk() -> Path:
+    """Return the folder with the lab's JDK and Maven, which is downloaded if it is missing. Raises SetupError."""
+    return fetched_tool(TOOL, [f"openjdk={RELEASE}", "maven=3.9"])
+
+
+def java_program(name: str = "java") -> str | None:
+    """Return the path of java or javac; None if there is none. Both are from the lab's JDK if that is in the cache and
+    the machine has no JDK as new."""
+    fetched = tool_folder(TOOL) / HOME / "bin" / name
+    if fetched.exists() and not (machines_program("javac") and _is_new_enough(machines_program("java"), RELEASE)):
+        return str(fetched)
+    return machines_program(name)
+
+
+def has_java(oldest_release: int) -> bool:
+    """Return whether `java_program` has at least this release."""
+    return _is_new_enough(java_program(), oldest_release)
+
+
+def machines_program(name: str) -> str | None:
+    """Return the path of a program in JAVA_HOME or else on PATH."""
+    home = os.environ.get("JAVA_HOME")
+    return (shutil.which(name, path=Path(home, "bin")) if home else None) or shutil.which(name)
+
+
+def _is_new_enough(java: str | None, oldest_release: int) -> bool:
+    """A Java that does not tell its release, such as a wrapper script, counts as new enough."""
+    if java is None:
+        return False
+    files = (home / "release" for home in Path(java).resolve().parents[1:3])  # Java 8 has jre/bin/java
+    text = next((file.read_text(errors="replace") for file in files if file.is_file()), "")
+    found = re.search(r'^JAVA_VERSION="(?:1\.)?(\d+)', text, re.MULTILINE)
+    return found is None or int(found[1]) >= oldest_release

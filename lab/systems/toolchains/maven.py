@@ -1,0 +1,66 @@
+"""Downloads jars with Maven, which by itself ignores the proxies and certificates that the environment names."""
+
+import os
+import shutil
+from pathlib import Path
+from typing import Final
+from urllib.parse import unquote, urlsplit
+from xml.sax.saxutils import escape
+
+from lab.systems.downloading import run_tool, tool_output
+from lab.systems.toolchains.conda import conda_settings, network_variables, tool_folder
+from lab.systems.toolchains.jdk import HOME, fetched_jdk, machines_program
+
+COPY_GOAL: Final = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+"""The plugin has a fixed version, so that the jars of a release do not change over time."""
+SYSTEM_BUNDLES: Final = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem")
+TRUST_STORE_WRITER: Final = Path(__file__).with_name("TrustStore.java")
+
+
+def copy_dependencies(project: str, scratch: Path) -> None:
+    """Put the jars that a project's XML needs at run time into the folder ``server`` in ``scratch``. Raises ToolFailed,
+    and SetupError if there is no Maven."""
+    (scratch / "pom.xml").write_text(project, encoding="utf-8")
+    has_maven = bool(shutil.which("mvn") and machines_program("java"))
+    maven, variables = (["mvn"], {}) if has_maven else _fetched_maven(scratch)
+    has_users_settings = Path.home().joinpath(".m2/settings.xml").exists()
+    if (proxy := proxy_settings()) and not (has_maven and has_users_settings):  # no file of the user is replaced
+        (scratch / "proxy.xml").write_text(proxy, encoding="utf-8")
+        maven += ["--settings" if has_maven else "--global-settings", "proxy.xml"]
+    options = ["-DincludeScope=runtime", f"-DoutputDirectory={scratch / 'server'}"]
+    tool_output([*maven, "-B", "-U", "--strict-checksums", COPY_GOAL, *options], scratch, variables)
+
+
+def proxy_settings() -> str:
+    """Return Maven's settings for the proxy in the variables https_proxy and no_proxy; empty without one."""
+    if not (address := _variable("https_proxy")):
+        return ""
+    proxy = urlsplit(address if "://" in address else f"http://{address}")
+    domains = [name.strip().lstrip(".") for name in _variable("no_proxy").split(",") if name.strip()]
+    fields = {
+        "protocol": proxy.scheme,
+        "host": proxy.hostname,
+        "port": str(proxy.port or (443 if proxy.scheme == "https" else 80)),
+        "username": unquote(proxy.username or ""),
+        "password": unquote(proxy.password or ""),
+        "nonProxyHosts": "|".join(f"{domain}|*.{domain}" for domain in domains),
+    }
+    elements = "".join(f"<{name}>{escape(value)}</{name}>" for name, value in fields.items() if value)
+    return f"<settings><proxies><proxy>{elements}</proxy></proxies></settings>\n"
+
+
+def _variable(name: str) -> str:
+    return os.environ.get(name) or os.environ.get(name.upper(), "")
+
+
+def _fetched_maven(scratch: Path) -> tuple[list[str], dict[str, str]]:
+    """Return the command and the variables of the lab's Maven. conda-forge's Java has its own certificates, so it gets
+    a trust store with the machine's."""
+    folder = fetched_jdk()
+    options = ["-XX:TieredStopAtLevel=1"]
+    named_bundle = network_variables(conda_settings()).get("SSL_CERT_FILE", "")
+    if bundles := [*filter(os.path.isfile, (named_bundle, *SYSTEM_BUNDLES))]:
+        run_tool([str(folder / HOME / "bin/java"), str(TRUST_STORE_WRITER), "trusted.jks", *bundles], "Java", scratch)
+        options.append("-Djavax.net.ssl.trustStore=trusted.jks")
+    variables = {"JAVA_HOME": str(folder / HOME), "MAVEN_OPTS": " ".join([*options, os.environ.get("MAVEN_OPTS", "")])}
+    return [str(folder / "bin/mvn"), f"-Dmaven.repo.local={tool_folder('maven-repository')}"], variables

@@ -1,0 +1,163 @@
+"""What a run downloads by itself, with scripts in the place of the tools; and users' own servers."""
+
+import os
+import threading
+import xml.etree.ElementTree as ET
+
+import pytest
+from click.testing import CliRunner
+
+from lab.commands import as_root
+from lab.commands.cli import main
+from lab.errors import PlanError, SetupError
+from lab.plan_checks.options import RunOptions, apply_options, version_named
+from lab.plans.planfile import build_plan
+from lab.show import Silent
+from lab.systems.downloading import ToolFailed, cache_root, only_download, reporting_to
+from lab.systems.fetching import OFFLINE, fetch_missing, fetching, obtain_server
+from lab.systems.servers import server_folder
+from lab.systems.toolchains import conda, jdk, maven
+from lab.systems.versions import version_numbers
+
+BUILDS = '/bin/mkdir "$GOBIN"; : > "$GOBIN/nats-server"'
+
+
+def script(path, text=""):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)
+    return path
+
+
+@pytest.fixture(autouse=True)
+def programs(tmp_path, monkeypatch):
+    """The only folder on PATH of a machine with an empty cache, whose conda has no packages."""
+    monkeypatch.setenv("PATH", str(script(tmp_path / "bin/conda", "echo nothing provides it; exit 1").parent))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setenv(OFFLINE, "0")
+    monkeypatch.delenv("JAVA_HOME", raising=False)
+    monkeypatch.chdir(tmp_path)
+    return tmp_path / "bin"
+
+
+def cached():
+    return sorted(folder.name for folder in cache_root().glob("nats/*"))
+
+
+@pytest.mark.parametrize("command", ["run", "assess"])
+@pytest.mark.parametrize(
+    ("options", "expected"), [([], ["2.10.22", "2.12.1"]), (["--offline"], []), (["--dry-run"], [])]
+)
+def test_a_command_fetches_both_versions_of_an_upgrade_before_sudo(programs, monkeypatch, command, options, expected):
+    script(programs / "go", BUILDS)
+    monkeypatch.setattr(as_root, "is_machine_root", lambda: False)
+    versions = ["--system", "nats", "--version", "2.10.22", "--upgrade-to", "2.12.1"]
+    assert "needs sudo" in CliRunner().invoke(main, [command, "--sudo", *versions, *options]).stderr
+    assert cached() == expected
+
+
+@pytest.mark.parametrize("has_old_go", [True, False])
+def test_a_missing_or_old_go_comes_from_conda_forge(programs, tmp_path, has_old_go):
+    script(tmp_path / "package/bin/go", BUILDS)
+    script(programs / "conda", f'/bin/cp -r {tmp_path}/package "$4"')
+    if has_old_go:
+        script(programs / "go", "echo requires go '>=' 1.24.0; exit 1")
+    assert not obtain_server("nats", "2.12.1"), "only a block of fetching allows a download"
+    with fetching(Silent()):
+        assert obtain_server("nats", "2.12.1")
+    assert cached() == ["2.12.1"]
+
+
+def test_a_failed_download_is_tried_once_and_tells_its_reason(programs):
+    with fetching(Silent()):
+        assert not obtain_server("nats", "2.12.1")
+        script(programs / "go", BUILDS)
+        with pytest.raises(SetupError, match="nothing provides it"):
+            fetch_missing(build_plan({"cluster": {"system": "nats", "version": "2.12.1"}}))
+
+
+def test_a_second_download_waits_for_the_first():
+    waits, order = threading.Event(), []
+
+    def second():
+        with reporting_to(lambda line: waits.set()), only_download():
+            order.append("second")
+
+    thread = threading.Thread(target=second)
+    with only_download():
+        thread.start()
+        assert waits.wait(30)
+        order.append("first")
+    thread.join()
+    assert order == ["first", "second"]
+
+
+@pytest.mark.parametrize(("release", "is_used"), [("1.8.0_392", False), ("11.0.2", False), ("21.0.1", True)])
+def test_the_machines_jdk_is_used_if_it_is_new_enough(programs, release, is_used):
+    own, _ = script(programs / "java"), script(programs / "javac")
+    (programs.parent / "release").write_text(f'JAVA_VERSION="{release}"\n')
+    assert (jdk.has_java(8), jdk.has_java(17)) == (True, is_used)
+    fetched = script(conda.tool_folder(jdk.TOOL) / jdk.HOME / "bin/java")
+    assert jdk.java_program() == str(own if is_used else fetched)
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"channel_alias": "https://mirror.test/"},
+        {"custom_channels": {"conda-forge": "https://mirror.test"}},
+        {"channels": ["defaults", "https://mirror.test/conda-forge"]},
+        {"mirrored_channels": {"conda-forge": ["https://mirror.test/conda-forge"]}},
+    ],
+)
+def test_condas_mirror_is_used(settings):
+    assert conda.channel_of(settings) == "https://mirror.test/conda-forge"
+
+
+def test_condas_certificates_are_used_and_verification_stays_on(tmp_path):
+    bundle = str(script(tmp_path / "authority.pem"))
+    assert conda.network_variables({"ssl_verify": bundle}) == {"SSL_CERT_FILE": bundle}
+    assert conda.network_variables({"ssl_verify": False}) == conda.network_variables({})
+
+
+def test_maven_gets_the_proxy_of_the_environment(monkeypatch):
+    monkeypatch.setenv("https_proxy", "http://me:a%3Cb@proxy.test:3128")
+    monkeypatch.setenv("no_proxy", ".corp")
+    values = [field.text for field in ET.fromstring(maven.proxy_settings()).find("proxies/proxy")]
+    assert values == ["http", "proxy.test", "3128", "me", "a<b", "corp|*.corp"]
+
+
+def test_mavens_reason_has_its_cause_and_no_login():
+    output = "[ERROR] Not resolved:\n[ERROR] \thttps://me:secret@mirror.test: PKIX -> [Help 1]\n[ERROR] Run with -X\n"
+    assert ToolFailed(output).reason == "Not resolved: https://mirror.test: PKIX"
+
+
+@pytest.mark.parametrize(
+    ("system", "file", "answer", "release", "linked"),
+    [
+        ("nats", "nats-server", "nats-server: v2.11.4-dev", "2.11.4", "nats-server"),
+        ("valkey", "src/valkey-server", "Valkey server v=8.1.1 sha=0", "8.1.1", "bin/valkey-server"),
+        ("valkey", "bin/redis-server", "Redis server v=6.2.7 sha=0", "redis-6.2.7", "bin/redis-server"),
+        ("kafka", "libs/kafka_2.13-3.8.1.jar", "", "3.8.1", "kafka_2.13-3.8.1.jar"),
+        ("rabbitmq", "plugins/rabbit-4.0.5", "", "4.0.5", "lib/rabbitmq/plugins/rabbit-4.0.5"),
+    ],
+)
+def test_a_path_names_the_users_own_server(programs, tmp_path, system, file, answer, release, linked):
+    script(programs / "erl")
+    with pytest.raises(PlanError):
+        version_named(system, str(programs))
+    own = script(tmp_path / "build 7" / file, f"echo {answer}")
+    version = apply_options({}, RunOptions(system=system, version="./build 7"))["cluster"]["version"]
+    assert version.startswith(f"{release}+own-")
+    assert version_numbers(version) == version_numbers(release)
+    folder = server_folder("redis" if "redis" in release else system, version.removeprefix("redis-"))
+    assert (folder / linked).samefile(own)
+
+
+def test_a_rebuilt_program_is_another_version(tmp_path):
+    program = str(script(tmp_path / "server", "echo nats-server: v2.12.1"))
+    first = version_named("nats", program)
+    assert version_named("nats", program) == first
+    os.utime(program, (1, 1))
+    assert version_named("nats", program) != first
+    assert version_named("mine.py", program) == program, "a user's system file gives paths its own meaning"
