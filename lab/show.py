@@ -110,16 +110,17 @@ class Live:
 
 def show_for(out: TextIO | None = None) -> Show:
     """Return a live display if `out` is a terminal that can replace a line, otherwise a plain one."""
-    return Live() if _moves(out or sys.stderr) else Plain(out)
+    return Live() if can_redraw(out or sys.stderr) else Plain(out)
 
 
 def colours(out: TextIO | None = None) -> bool:
     """Return whether text on `out` may be coloured: it is a terminal, and neither NO_COLOR (no-color.org) nor TERM=dumb
     is set."""
-    return _moves(out or sys.stdout) and not os.environ.get("NO_COLOR")
+    return can_redraw(out or sys.stdout) and not os.environ.get("NO_COLOR")
 
 
-def _moves(out: TextIO) -> bool:
+def can_redraw(out: TextIO) -> bool:
+    """Return whether `out` is a terminal that can replace what it shows."""
     return out.isatty() and os.environ.get("TERM") not in ("dumb", "unknown")
 
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from lab.assessment.result import Advice, Assessment, Candidate, Change, Exposure, Row, Worse, Worsening
+from lab.assessment.timeline import Timeline
 from lab.assessment.trials.latency_cost import LatencyCost
 from lab.stored.spread import Difference, Spread
 from lab.systems.configuration import Configuration, Location
@@ -53,6 +54,7 @@ LOSING = replace(
     is_promised=None,
     promise="",
     advice=Advice((ACKS,), is_confirmed=True),
+    timeline=Timeline(((0.0, 15.0),), ((0.0, 12.2),), ((0.0, 9.4),), ((-9.0, 0.0),)),
 )
 UNSYNCED = replace(
     LOSING,
@@ -82,7 +84,10 @@ def candidate(*rows: Row, **more) -> Candidate:
         replaced=("listeners, log.dirs and node.id in server.properties",),
         left_out=("metric.reporters in server.properties, line 31, since it loads a class.",),
     )
-    return replace(Candidate(configuration, "conf", "kafka", "Kafka", "4.1.0", "3 brokers", rows), **more)
+    return replace(
+        Candidate(configuration, "conf", "kafka", "Kafka", "4.1.0", "3 brokers", rows, replicas=3, roles={"broker": 3}),
+        **more,
+    )
 
 
 def exposure(system: str, run: str, **more) -> Exposure:

@@ -12,6 +12,7 @@ from typing import Any, Final, Literal
 from checkers.remedy import Remedy
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
 from lab.assessment.row_evidence import Evidence
+from lab.assessment.timeline import Timeline
 from lab.audit.finding import Finding
 from lab.audit.forecast import Forecast
 from lab.stored.spread import Spread
@@ -141,6 +142,8 @@ class Row:
         """Whether sends were acknowledged too early in the window before the fault, even if none was lost."""
         return self.evidence is not None and self.evidence.is_risk
 
+    timeline: Timeline | None = None
+
     def down_s(self, who: str) -> Interval | None:
         """Return the longest standstill of `PRODUCERS` or `CONSUMERS`."""
         return self.producers_down_s if who == PRODUCERS else self.consumers_down_s
@@ -262,6 +265,7 @@ class Candidate:
     exposures: tuple[Exposure, ...] = ()
     findings: tuple[Finding, ...] = ()  # of the audit, for all topics, the worst first
     topic_choice: str = ""  # which of several groups of topics was tried, and which ones are worse
+    roles: Mapping[str, int] = field(default_factory=dict)  # the nodes of each role, the brokers first
 
     @property
     def worse(self) -> dict[str, str]:

@@ -116,6 +116,11 @@ class Topology:
         of_namesrvs = [NAMESRV] * bool(self.namesrvs) + [CONTROLLER, plural(CONTROLLER)] * self.has_controllers
         return [*(group.name for group in self.groups), *self.sites, *roles, *of_namesrvs]
 
+    @property
+    def role_counts(self) -> dict[str, int]:
+        """How many nodes of each role start, the brokers first."""
+        return {self.broker_role: len(self.brokers)} | {role: len(nodes) for role, nodes in self.roles.items()}
+
     def role_of(self, node: str) -> str:
         """Return the role of a node."""
         return next((role for role, nodes in self.roles.items() if node in nodes), self.broker_role)

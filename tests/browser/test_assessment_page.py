@@ -15,13 +15,22 @@ SECRET = "hunter2"
 
 @pytest.mark.parametrize(("width", "media"), [(1280, "screen"), (400, "screen"), (720, "print")])
 def test_losses_and_advice_can_be_read_without_scrolling_sideways(open_page, tmp_path, width, media):
-    file = write_page(assessment(advised()), tmp_path / "assessment.html")
+    one = advised()
+    one = replace(one, configuration=replace(one.configuration, conditions=[f"{n} is assumed." for n in range(30)]))
+    file = write_page(assessment(one), tmp_path / "assessment.html")
     page = open_page(file, viewport={"width": width, "height": 800}, java_script_enabled=False)
     page.emulate_media(media=media)
-    expect(page.locator(".answers dd").first).to_be_in_viewport()
+    expect(page.locator(".cluster")).to_be_in_viewport()
+    expect(page.locator(".events .result").first).to_be_in_viewport()
+    expect(page.locator(".events .result").first).to_contain_text("loses 1,630")
+    assert len(page.locator("header").inner_text().split()) <= 60
     losing = page.locator(".events tbody", has_text=LOSING.title)
+    expect(losing.locator(".lane-lost")).to_be_visible()
+    if media == "screen":
+        expect(losing.get_by_text(LOSING.reason)).to_be_hidden()
+    losing.locator("summary").click()
     for text in ("loses 412 of 4,020", "8.9–9.0 s", "12.2–12.4 s", LOSING.command):
-        expect(losing.get_by_text(text)).to_be_visible()
+        expect(losing.get_by_text(text).first).to_be_visible()
     expect(page.get_by_text("conf/application.yml, line 14")).to_be_visible()
     assert page.evaluate("document.documentElement.scrollWidth") <= width
 
@@ -35,6 +44,8 @@ def test_names_in_the_files_stay_text_and_passwords_reach_no_page(open_page, tmp
     result = assessment(candidate(row, configuration=configuration_of(folder)), command=f"lab --set password={SECRET}")
     file = write_page(result, tmp_path / "assessment.html")
     page = open_page(file, java_script_enabled=False)
+    for summary in page.locator("summary").all():
+        summary.click()
     expect(page.get_by_text(f"Files that were not read: {MARKUP}.txt")).to_be_visible()
     expect(page.get_by_text(f"answered {MARKUP}")).to_be_visible()
     assert page.locator("img, script").count() == 0

@@ -47,6 +47,9 @@ class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
     reaction: Reaction = Reaction()
     producers: str | None = None  # how their downtime ended
     consumers: str | None = None
+    span: tuple[float, float] | None = None  # of the fault and of the certain downtimes, in seconds of the run
+    producers_span: tuple[float, float] | None = None
+    consumers_span: tuple[float, float] | None = None
     processor_wait: dict[str, Any] | None = None
 
     @property
@@ -106,5 +109,8 @@ def _fault(stored: Mapping[str, Any]) -> ObservedFault:
         reaction=msgspec.convert(healing.get("reaction") or {}, Reaction),
         producers=of_producers.get("state"),
         consumers=of_consumers.get("state"),
+        span=(stored["from"][1], max(stored["from"][1], stored["to"][0])),
+        producers_span=of_producers.get("certain"),
+        consumers_span=of_consumers.get("certain"),
         processor_wait=of_producers.get("processor_wait"),
     )

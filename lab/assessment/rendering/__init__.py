@@ -6,11 +6,11 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from checkers.explanation.formatting import sentence
+from checkers.explanation.formatting import many, sentence
 from checkers.report.escaping import template_text
 from checkers.safe_files import replace_file
-from lab.assessment.rendering import known_losses, phrases, summary, tradeoffs
-from lab.assessment.rendering.comparison import comparisons
+from lab.assessment.rendering import differences, drawings, first_screen, known_losses, phrases, summary, tradeoffs
+from lab.assessment.rendering.comparison import CHOICE, comparisons
 from lab.assessment.rendering.markdown import markdown_text
 from lab.assessment.rendering.privacy import forwardable
 from lab.assessment.rendering.screen import render_row, render_text
@@ -47,6 +47,11 @@ def render_html(assessment: Assessment, folder: Path = Path()) -> bytes:
         assessment=forwardable(assessment),
         links=_links(assessment, folder),
         phrases=phrases,
+        first_screen=first_screen,
+        drawings=drawings,
+        differences=differences,
+        recommendation=CHOICE,
+        many=many,
         summary=summary,
         comparisons=comparisons,
         costs=tradeoffs,

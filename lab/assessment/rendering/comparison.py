@@ -138,7 +138,7 @@ def _with_advice(candidate: Candidate) -> Iterator[str]:
         return
     if table.has_survived:
         lucky = named_events(table.lucky)
-        doubt = lucky and f" That may have been luck {lucky}."
+        doubt = lucky and f" That is not guaranteed {lucky}."
         yield f"With {_changes(candidate)}, it lost nothing in any event that was tried, one run each.{doubt}"
     elif table.failures:
         yield f"Setting {_changes(candidate)} did not make it safe in every event."

@@ -9,6 +9,8 @@ from checkers.report.text_tables import render_markdown
 from lab.assessment.rendering import phrases, summary
 from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import comparisons
+from lab.assessment.rendering.differences import differing_settings
+from lab.assessment.rendering.first_screen import worst_first
 from lab.assessment.rendering.known_losses import known_losses
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING
@@ -25,6 +27,8 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
         f"**{markdown_cell(summary.headline(assessment))}**",
         _prose(summary.incompleteness(assessment)),
     ]
+    if not is_alone and (differing := differing_settings(candidates)):
+        blocks.append(_table(("what differs", *(each.name for each in candidates)), differing))
     for title, texts in comparisons(assessment).items():
         blocks += [f"**{markdown_cell(title)}**", _items(texts)]
     if not is_alone and (tradeoffs := costs.tradeoffs(candidates)):
@@ -76,6 +80,10 @@ def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
         figures = [(each.label, str(each.first), str(each.second), each.finding_text) for each in cost.differences]
         head = ("time to acknowledge", "your settings", "with the advice", "difference")
         yield from (f"{level} Cost in latency", _table(head, figures), cost.method)
+    if findings := [f"{each.level} `{each.kind}`: {each.sentence}" for each in candidate.findings]:
+        yield from (f"{level} Audit of the settings (not measured)", _items(findings))
+    if files := candidate.configuration.files:
+        yield from (f"{level} Files that were read", _items(files))
     if settings := candidate.configuration.deciding_settings:
         yield from (f"{level} Settings that decide", _items([*map(str, settings)]))
     for title, lines in phrases.differences_from_files(candidate).items():
@@ -87,7 +95,7 @@ def _rows(rows: Sequence[Row], links: Links) -> Iterator[str]:
     cells, remarks = [], []
     if shared := phrases.shared_promise(rows):
         yield f"**{phrases.PROMISE}** {_prose(shared)}"
-    for shown in map(phrases.shown_row, rows):
+    for shown in map(phrases.shown_row, worst_first(rows)):
         row = shown.row
         result = f"**{shown.marked}**" if shown.tone == "invalid" else shown.marked
         run = [f"[report]({quote(links[row.report], errors='surrogateescape')})"] if row.report in links else []

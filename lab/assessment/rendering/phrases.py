@@ -10,6 +10,7 @@ from checkers.summary import Interval
 from lab.assessment.conclusions.downtime import downtime_of
 from lab.assessment.conclusions.table import Result, Table, excludes_loss, result_of
 from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Assessment, Candidate, Change, Row
+from lab.audit.forecast import SERVICE_TEXT, Forecast
 from lab.stored.formatting import NOTHING, cell, count
 
 Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]
@@ -19,7 +20,7 @@ RESULTS: Final[dict[Result, tuple[Tone, str]]] = {
     Result.LOSS: ("invalid", "loses messages"),
     Result.NO_RECOVERY: ("invalid", "does not recover"),
     Result.FAILED_CHECK: ("invalid", "fails a check"),
-    Result.LONG_DOWNTIME: ("invalid", "stands still too long"),
+    Result.LONG_DOWNTIME: ("invalid", "down for too long"),
     Result.NOT_TRIED: ("untried", "not tried"),
     Result.NOT_APPLICABLE: ("untried", "does not apply"),
     Result.UNDECIDED: ("unknown", "undecided"),
@@ -28,14 +29,14 @@ RESULTS: Final[dict[Result, tuple[Tone, str]]] = {
     Result.UNPROMISED: ("unpromised", "no loss, may be luck"),
     Result.PROMISED: ("valid", "no loss, as promised"),
 }
-FIGURES: Final = ("lost", "oldest lost", "second copies", "producers stood still", "consumers stood still")
+FIGURES: Final = ("lost", "oldest lost", "duplicates", "producers down", "consumers down")
 NAMED: Final = 3
 """The most events or settings that one sentence names."""
 PROMISE: Final = "What the settings promise:"
 LEGEND: Final = (
     "Lost messages had been acknowledged to their producer; the age of the oldest is the time from its "
-    "acknowledgement to the event. Second copies are messages that are stored twice. Consumers stand still only while "
-    "messages wait for them. A standstill “until healed” ended only after the lab had ended the fault. "
+    "acknowledgement to the event. Duplicates are messages that are stored twice. Consumers are down only while "
+    "messages wait for them. A downtime “until healed” ended only after the lab had ended the fault. "
     "Each figure is that of one run, and the times in a cause "
     "count from the beginning of that run. A range or “≤” gives the bounds that the recording of the run allows. "
     "Runs differ in length, so compare how many messages they lost, and not which share."
@@ -86,6 +87,8 @@ class ShownRow:
 def shown_row(row: Row) -> ShownRow:
     """Return a row in words."""
     tone, result = RESULTS[result_of(row)]
+    if result_of(row) is Result.UNPROMISED and row.contradicted_by:
+        result = "no loss, but see the audit"
     figures = (
         _lost(row),
         NOTHING if not row.lost else "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s"),
@@ -99,6 +102,21 @@ def shown_row(row: Row) -> ShownRow:
     if row.redelivered:
         remarks.append(f"{many(row.redelivered, 'delivery')} to consumers repeated an earlier one.")
     return ShownRow(row, tone, result, figures, tuple(dict.fromkeys(sentence(text) for text in remarks if text)))
+
+
+def leading_remark(row: Row) -> str:
+    """Return the one of a row's remarks that a page shows without unfolding: what was at risk, or why there is no
+    result. It may be empty."""
+    if result_of(row) in (Result.NOT_TRIED, Result.NOT_APPLICABLE, Result.UNDECIDED):
+        return sentence(row.reason)
+    if row.contradicted_by and row.promise:
+        return sentence(row.promise)
+    return row.evidence.text if row.evidence else ""
+
+
+def forecast_text(forecast: Forecast) -> str:
+    """Return a sentence with what the audit expected of an event."""
+    return f"Forecast, not measured. Possible loss: {forecast.loss_text}. Service: {SERVICE_TEXT[forecast.service]}."
 
 
 def shared_promise(rows: Sequence[Row]) -> str:
@@ -131,6 +149,15 @@ def standstill(interval: Interval | None, *, until_healed: bool = False) -> str:
 def heading(candidate: Candidate) -> str:
     """Return the system with its version and its shape: "Kafka 4.1.0, 3 brokers"."""
     return ", ".join(filter(None, (f"{candidate.title} {candidate.version}".strip(), candidate.shape)))
+
+
+def subject(candidates: Sequence[Candidate]) -> str:
+    """Return in a few words what was assessed: "conf: Kafka 4.1.0"."""
+    if len(candidates) > 1:
+        return f"{len(candidates)} clusters side by side"
+    (only,) = candidates
+    system = ", ".join(filter(None, (f"{only.title} {only.version}".strip(), only.mode)))
+    return system if only.name == only.system else f"{only.name}: {system}"
 
 
 def page_title(candidates: Sequence[Candidate]) -> str:

@@ -1,23 +1,26 @@
-"""Renders an assessment for a terminal."""
+"""Renders an assessment for a terminal. The table, the advice and the page's path come last, to stay visible."""
 
-import textwrap
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
+from checkers.explanation.formatting import joined
 from checkers.report.escaping import visible_line
-from checkers.report.text_tables import render_columns
-from lab.assessment.conclusions.table import result_of
-from lab.assessment.rendering import phrases, summary
+from lab.assessment.conclusions.table import Table, result_of
+from lab.assessment.rendering import first_screen, phrases, summary
 from lab.assessment.rendering import tradeoffs as costs
-from lab.assessment.rendering.comparison import comparisons
+from lab.assessment.rendering.comparison import CHOICE, comparisons
+from lab.assessment.rendering.differences import differing_settings, hunks_of
 from lab.assessment.rendering.known_losses import known_losses
-from lab.assessment.result import Assessment, Candidate, Row
-from lab.stored.formatting import NOTHING
+from lab.assessment.rendering.terminal_text import INDENT, screen_width, table_lines, titled_items, wrapped
+from lab.assessment.result import CONSUMERS, PRODUCERS, Assessment, Candidate, Row
+from lab.stored.formatting import NOTHING, cell
 
-WIDTH: Final = 120
-HEAD: Final = ("event", "result", "oldest lost", "second copies", "producers down", "consumers down")
-INDENT: Final = "    "
+HEAD: Final = ("event", "result", "producers down", "consumers down")
+UNTIL_HEALED: Final = "*"
+FILES_NAMED: Final = 6
+
+Block = list[str]
 
 
 def render_row(row: Row) -> str:
@@ -27,100 +30,110 @@ def render_row(row: Row) -> str:
     return visible_line("; ".join(filter(None, (f"{row.title}: {shown.headline}", *details))))
 
 
-def render_text(assessment: Assessment, width: int | None = None) -> str:
-    """Return the whole assessment. Sentences are wrapped at `width`; tables and commands never are."""
-    width = min(width or WIDTH, WIDTH)
-    candidates = assessment.candidates
-    is_alone = len(candidates) == 1
-    blocks = [_wrapped(summary.incompleteness(assessment), width)]
+def render_text(assessment: Assessment, width: int | None = None, *, verbose: bool = True) -> str:
+    """Return the assessment in lines that fit `width`, apart from commands and paths. With `verbose`, all that the page
+    says stands before the table."""
+    width, candidates = screen_width(width), assessment.candidates
+    blocks = [*_background(assessment, width)] if verbose else []
+    if len(candidates) > 1 and (differing := differing_settings(candidates)):
+        blocks.append(table_lines(("what differs", *(each.name for each in candidates)), differing, width))
+    blocks.append(titled_items("Note", first_screen.cautions(assessment), width))
     for candidate in candidates:
-        answers = summary.three_answers(candidate, is_interrupted=assessment.is_interrupted)
-        texts = (*answers, *summary.open_questions(candidate), *summary.own_notes(assessment, candidate))
-        blocks.append([f"{candidate.name}: {phrases.heading(candidate)}", *_items(texts, width)])
-    blocks += [[f"{title}:", *_items(lines, width)] for title, lines in summary.closing_lists(assessment).items()]
-    if not is_alone:
-        blocks += [[f"{title}:", *_items(lines, width)] for title, lines in comparisons(assessment).items()]
-        blocks.append(_side_by_side(candidates))
-        if tradeoffs := costs.tradeoffs(candidates):
-            blocks.append(
-                [*render_columns([costs.head(candidates), *tradeoffs]), *_wrapped(costs.method(candidates), width)]
-            )
-    for candidate in candidates:
-        blocks.append([] if is_alone else [f"== {candidate.name}: {phrases.heading(candidate)}"])
-        blocks += [_table(candidate.rows, width), [line for row in candidate.rows for line in _details(row, width)]]
-        blocks += _advice(candidate, width)
-        if settings := candidate.configuration.deciding_settings:
-            blocks.append(["Settings that decide:", *_items([*map(str, settings)], width)])
-        blocks += [
-            [f"{title}:", *_items(lines, width)] for title, lines in phrases.differences_from_files(candidate).items()
-        ]
-    for name, losses, text in known_losses(assessment):
-        items = [f"{loss.what.rstrip('.')} ({loss.versions}); avoided by: {loss.avoided_by}" for loss in losses]
-        blocks.append([*_wrapped(f"Known losses of {name}. {text}", width), *_items(items, width)])
-    last = [*_wrapped(phrases.conditions(assessment), width), summary.verdict_text(assessment)]
-    blocks.append([*last, *([f"page: {_near(assessment.page)}"] if assessment.page else [])])
+        blocks += [_heading(candidate, width), _table(candidate.rows, width), [*_advice(candidate, assessment, width)]]
+    blocks.append(titled_items(CHOICE, comparisons(assessment).get(CHOICE, ()), width))
+    page = [f"page: {_near(assessment.page)}"] if assessment.page else []
+    blocks.append([*wrapped(summary.verdict_text(assessment), width), *page])
     return "\n\n".join("\n".join(map(visible_line, block)) for block in blocks if block)
 
 
-def _table(rows: Sequence[Row], width: int) -> list[str]:
-    """Return the rows with their events in plain words, or by their names where the words do not fit."""
-    shown = [phrases.shown_row(row) for row in rows]
-    lines = render_columns([HEAD, *((each.row.title, each.headline, *each.figures[1:]) for each in shown)])
-    if max(map(len, lines)) <= width:
-        return lines
-    return render_columns([HEAD, *((each.row.event, each.headline, *each.figures[1:]) for each in shown)])
+def row_cells(row: Row) -> tuple[str, str, str]:
+    """Return the result and the two downtimes of a row, as short as a table of 80 columns needs them."""
+    return phrases.shown_row(row).headline, _downtime(row, PRODUCERS), _downtime(row, CONSUMERS)
 
 
-def _side_by_side(candidates: Sequence[Candidate]) -> list[str]:
-    rows = [
-        (event, *(f"{each.headline}; {each.figures[3]}" if each else NOTHING for each in shown))
-        for event, _, shown in phrases.side_by_side([candidate.rows for candidate in candidates])
-    ]
-    return render_columns([("event (result; producers down)", *(candidate.name for candidate in candidates)), *rows])
+def _downtime(row: Row, who: str) -> str:
+    if (interval := row.down_s(who)) is None:
+        return NOTHING
+    return cell(interval, " s") + (f" {UNTIL_HEALED}" if who in row.waited_for_healing else "")
+
+
+def _heading(candidate: Candidate, width: int) -> Block:
+    files = candidate.configuration.files
+    read = f"; read from {joined([*files], FILES_NAMED)}" if files else ""
+    return wrapped(f"{candidate.name}: {phrases.heading(candidate)}{read}", width)
+
+
+def _table(rows: Sequence[Row], width: int) -> Block:
+    """Return the table, and below it the reasons of the rows that neither passed nor lost messages."""
+    lines = table_lines(HEAD, [(row.event, *row_cells(row)) for row in first_screen.worst_first(rows)], width)
+    if any(row.waited_for_healing for row in rows):
+        lines.append(f"{UNTIL_HEALED} until the lab ended the fault")
+    events_by_reason: dict[str, list[str]] = {}
+    for row in Table(rows).applicable:
+        if row.reason and not row.lost:
+            events_by_reason.setdefault(row.reason, []).append(row.event)
+    for reason, events in events_by_reason.items():
+        lines += wrapped(f"{', '.join(events)}: {reason}", width, INDENT, first="")
+    return lines
+
+
+def _advice(candidate: Candidate, assessment: Assessment, width: int) -> Iterator[str]:
+    if candidate.changes:
+        yield "What to change:"
+    for change in candidate.changes:
+        for hunk in hunks_of(change):
+            yield from wrapped(hunk.where, width, "  ")
+            yield from [f"  - {hunk.removed}"] if hunk.removed else []
+            yield f"  + {hunk.added}"
+        yield from wrapped(change.edit, width, INDENT)
+    yield from wrapped(summary.what_to_do(candidate, is_interrupted=assessment.is_interrupted), width)
+
+
+def _background(assessment: Assessment, width: int) -> Iterator[Block]:
+    """Yield what only --verbose shows."""
+    candidates = assessment.candidates
+    for candidate in candidates:
+        losses, downtime, _ = summary.three_answers(candidate)
+        texts = (losses, downtime, *summary.missing_results(candidate), *summary.own_notes(assessment, candidate))
+        yield titled_items(candidate.name, texts, width)
+        yield from _of_candidate(candidate, width)
+    for title, lines in (summary.closing_lists(assessment) | comparisons(assessment)).items():
+        yield titled_items(title, () if title == CHOICE else lines, width)
+    if len(candidates) > 1 and (tradeoffs := costs.tradeoffs(candidates)):
+        for name, *values in tradeoffs:
+            yield titled_items(name, map(": ".join, zip(costs.HEAD[1:], values, strict=False)), width)
+        yield wrapped(costs.method(candidates), width)
+    for name, known, text in known_losses(assessment):
+        items = [f"{loss.what.rstrip('.')} ({loss.versions}); avoided by: {loss.avoided_by}" for loss in known]
+        yield [*titled_items(f"Known losses of {name}", items, width), *wrapped(text, width)]
+    yield wrapped(phrases.conditions(assessment), width)
+
+
+def _of_candidate(candidate: Candidate, width: int) -> Iterator[Block]:
+    yield titled_items("Audit", (f"{each.level} {each.kind}: {each.sentence}" for each in candidate.findings), width)
+    yield [line for row in candidate.rows for line in _details(row, width)]
+    if candidate.advised_rows:
+        yield ["With all the advice:", *_table(candidate.advised_rows, width)]
+    for title, rows in phrases.CAUTIONS.items():
+        yield titled_items(title, (f"{event}: {text}" for event, text in rows(candidate)), width)
+    if (cost := candidate.latency_cost) is not None:
+        figures = [(each.label, str(each.first), str(each.second), each.finding_text) for each in cost.differences]
+        head = ("time to acknowledge", "your settings", "with the advice", "difference")
+        yield [*table_lines(head, figures, width), *wrapped(cost.method, width)]
+    yield titled_items("Settings that decide", map(str, candidate.configuration.deciding_settings), width)
+    for title, lines in phrases.differences_from_files(candidate).items():
+        yield titled_items(title, lines, width)
 
 
 def _details(row: Row, width: int) -> Iterator[str]:
-    yield f"{row.event}: {row.title}"
-    yield from _wrapped(" ".join(phrases.shown_row(row).remarks), width, INDENT)
-    yield from _wrapped(phrases.advice_text(row), width, INDENT)
+    shown = phrases.shown_row(row)
+    yield from wrapped(f"{row.event}: {row.title}", width)
+    for text in ("; ".join(shown.other_figures), " ".join(shown.remarks), phrases.advice_text(row)):
+        yield from wrapped(text, width, INDENT)
     if row.report:
         yield f"{INDENT}report: {_near(row.report)}"
     if row.command:
         yield f"{INDENT}again:  {row.command}"
-
-
-def _advice(candidate: Candidate, width: int) -> Iterator[list[str]]:
-    lines = []
-    for change in candidate.changes:
-        lines.append(f"  {change}  (instead of {'the default' if change.current is None else change.current})")
-        for text in (*phrases.places(change), change.edit, change.vendor):
-            lines += _wrapped(text, width, INDENT + "  ")
-    if lines:
-        yield ["What to change:", *lines]
-    if candidate.advised_rows:
-        yield ["With all the advice:", *_table(candidate.advised_rows, width)]
-    for title, rows in phrases.CAUTIONS.items():
-        if texts := [f"{event}: {text}" for event, text in rows(candidate)]:
-            yield [f"{title}:", *_items(texts, width)]
-    if (cost := candidate.latency_cost) is not None:
-        figures = [(each.label, str(each.first), str(each.second), each.finding_text) for each in cost.differences]
-        head = ("time to acknowledge", "your settings", "with the advice", "difference")
-        yield [*render_columns([head, *figures]), *_wrapped(cost.method, width)]
-
-
-def _items(texts: Sequence[str], width: int) -> list[str]:
-    return [line for text in texts for line in _wrapped(text, width, INDENT, first="  - ")]
-
-
-def _wrapped(text: str, width: int, indent: str = "", first: str | None = None) -> list[str]:
-    return textwrap.wrap(
-        text,
-        max(width, 40),
-        initial_indent=indent if first is None else first,
-        subsequent_indent=indent,
-        break_long_words=False,
-        break_on_hyphens=False,
-    )
 
 
 def _near(path: Path) -> Path:

@@ -37,7 +37,7 @@ _WITHOUT_ADVICE: Final = {
 _STANDINGS: Final = {
     Standing.FAILS: "failed a check",
     Standing.SAFE: "lost none",
-    Standing.LUCKY: "lost none, which may have been luck",
+    Standing.LUCKY: "lost none, without a guarantee",
 }
 
 
@@ -57,6 +57,11 @@ def headline(assessment: Assessment) -> str:
         limit = f"; {many(omitted, 'event was', 'events were')} not tried" if omitted else ""
         return f"In these runs, only {cured} with changed settings was safe throughout{limit}. {verdict}"
     return verdict
+
+
+def reason_text(assessment: Assessment) -> str:
+    """Return the reason of the verdict alone, as a clause."""
+    return _reason(assessment, headline_of(assessment))
 
 
 def _reason(assessment: Assessment, found: Headline) -> str:
@@ -94,11 +99,20 @@ def _where_lost(candidates: Sequence[Candidate]) -> str:
 
 def three_answers(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:
     """Return what was lost, how long the service stood still, and what to do."""
-    return _losses(Table(candidate.rows)), _standstills(candidate.rows), _what_to_do(candidate, is_interrupted)
+    return (
+        _losses(Table(candidate.rows)),
+        _standstills(candidate.rows),
+        what_to_do(candidate, is_interrupted=is_interrupted),
+    )
 
 
 def open_questions(candidate: Candidate) -> list[str]:
     """Return sentences that name what the table says nothing about, what it depends on, and if it was simulated."""
+    return [*missing_results(candidate), *conditions_of(candidate)]
+
+
+def missing_results(candidate: Candidate) -> list[str]:
+    """Return sentences about the events that were not tried, or are undecided."""
     by_reason: dict[str, list[str]] = {}
     table = Table(candidate.rows)
     for row in table.untried:
@@ -106,8 +120,13 @@ def open_questions(candidate: Candidate) -> list[str]:
     lines = [f"Not tried: what happens {listed(events)}. {sentence(why)}".strip() for why, events in by_reason.items()]
     if undecided := [when(row) for row in table.undecided]:
         lines.append(f"Undecided: what happens {listed(undecided)}. The lab could neither prove nor exclude a loss.")
-    lines += upgrade_texts(candidate)
-    lines += [*candidate.configuration.without_effect, *candidate.configuration.conditions]
+    return lines
+
+
+def conditions_of(candidate: Candidate) -> list[str]:
+    """Return sentences about what decides whether the table holds for the user."""
+    lines = [*upgrade_texts(candidate), *candidate.configuration.conditions, *candidate.configuration.without_effect]
+    lines += filter(None, [candidate.topic_choice])
     if candidate.configuration.tables.get("simulated"):
         lines.append("These runs were simulated in virtual time; no real server, disk or network took part.")
     return lines
@@ -158,6 +177,8 @@ def _losses(table: Table) -> str:
     text = f"No acknowledged message was lost in the {events}"
     if not table.lucky:
         return f"{text}, as the settings promise."
+    if table.at_risk:
+        return f"{text}, but sends were acknowledged too early {named_events(table.at_risk)}, and so were at risk."
     where = "" if len(table.lucky) == decided else f" {named_events(table.lucky)}"
     return f"{text}, but that may have been luck{where}: the settings do not promise it."
 
@@ -207,7 +228,8 @@ def _fault_length(row: Row) -> str:
     return f" for a fault of {row.fault_s:.0f} s" if row.fault_s else ""
 
 
-def _what_to_do(candidate: Candidate, is_interrupted: bool) -> str:
+def what_to_do(candidate: Candidate, *, is_interrupted: bool = False) -> str:
+    """Return what the advice has achieved, or why there is none."""
     state = advice_state(candidate, is_interrupted=is_interrupted)
     if state is AdviceState.FOUND:
         return _effect_of_advice(candidate)

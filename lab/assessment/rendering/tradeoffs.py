@@ -27,6 +27,7 @@ _RESULTS: Final = {
     Result.NOT_TRIED: "no result",
     Result.UNDECIDED: "no result",
     Result.ENDLESS_DOWNTIME: "no loss but no recovery",
+    Result.AT_RISK: "no loss but a risk",
     Result.UNPROMISED: "no loss but no promise",
     Result.PROMISED: "no loss",
 }

@@ -171,6 +171,7 @@ class CandidateRuns:
             is_deprecated=product_of(plan).is_deprecated(plan),
             advice_needs_all_replicas=self.advised is not None and self.advised.needs_all_replicas,
             replicas=users.claims.replicas,
+            roles=users.checked.topology.role_counts,
             exposures=exposures_of(self._as_given, changes, self._upgrade_to),
         )
 

@@ -30,6 +30,7 @@ from lab.assessment.result import (
     Row,
     RowVerdict,
 )
+from lab.assessment.timeline import timeline_of
 from lab.plans.planfile import read_plan
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import Outcome
@@ -152,6 +153,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         reaches_back=_reaches_back(outcome, faults),
         stalls=PRODUCERS in waited and event.victim is not Victim.ALL_BROKERS,
         handover=_handover(faults),
+        timeline=timeline_of(outcome),
         evidence=evidence,
         fault_s=max((fault.lasted_s for fault in lasting), default=0.0),
     )

@@ -173,7 +173,8 @@ class SystemFile:
 
     def __init__(self, path: Path, source: bytes) -> None:
         self.path = path
-        self.name = f"{path.parent.name}/{path.name}" if path.parent.parent == SHIPPED else path.name
+        self._is_shipped = path.parent.parent == SHIPPED
+        self.name = f"the lab's {path.parent.name} driver" if self._is_shipped else path.name
         self.source = source
         self.digest = digest_of(source)
         self._secrets: set[str] = set()  # in the settings that the file has got
@@ -365,7 +366,8 @@ class SystemFile:
         return CallFailedError(text, is_mistake=True)
 
     def error_text(self, error: BaseException, method: str = "", place: str = "") -> str:
-        """Return an exception as one line, with the last line of this file in its traceback, or else ``place``."""
+        """Return an exception as one line, with the last line of this file in its traceback, or else ``place``.
+        Of the lab's own code it has only the message, unless the exception looks like a bug."""
         lines = [
             frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(self.path)
         ]
@@ -375,6 +377,9 @@ class SystemFile:
             text = ""
         if isinstance(error, SyntaxError) and error.filename == str(self.path):
             lines, text = [error.lineno], error.msg
+        is_labs_code = self._is_shipped or not self.source  # a compose file's driver has no source
+        if is_labs_code and not isinstance(error, (*PROGRAMMING_ERRORS, KeyError, IndexError)):
+            return visible_line(self.masked(_message_of(error, text, method))[:TEXT_MAX])
         place = f"{self.name}:{lines[-1]}" if lines else place or self.name
         kind = TimeoutError if isinstance(error, NoReturnError) else type(error)
         parts = (place, f"{method}()" if method else "", kind.__name__, self.masked(text)[:TEXT_MAX])
@@ -383,7 +388,7 @@ class SystemFile:
     def place(self, function: object) -> str:
         """Return the file's name, with the line on which a function begins if the file defines it."""
         code = getattr(function, "__code__", None)
-        is_own = code is not None and code.co_filename == str(self.path)
+        is_own = code is not None and code.co_filename == str(self.path) and not self._is_shipped
         return f"{self.name}:{code.co_firstlineno}" if code is not None and is_own else self.name
 
     def method_mistakes(
@@ -486,6 +491,13 @@ def _role_mistakes(roles: list[Role]) -> list[str]:
     except graphlib.CycleError:
         mistakes.append("roles that do not wait for each other in a circle")
     return mistakes
+
+
+def _message_of(error: BaseException, text: str, method: str) -> str:
+    """Return what an exception with this text means to a user. Some libraries say it only by the name of its class."""
+    if isinstance(error, TimeoutError):
+        return f"the request {method!r} timed out" + (f": {text}" if text else "")
+    return text or re.sub(r"(?<=[a-z])(?=[A-Z])", " ", type(error).__name__).lower()
 
 
 def short(value: object) -> str:

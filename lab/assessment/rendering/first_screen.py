@@ -1,0 +1,84 @@
+"""What a reader sees first, on the page and in the terminal: one sentence, what it depends on, and the worst rows."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from checkers.explanation.formatting import capitalized, listed, many, sentence
+from lab.assessment.conclusions.table import Result, Table, result_of
+from lab.assessment.conclusions.verdict import Ground, headline_of
+from lab.assessment.rendering import summary
+from lab.assessment.result import Assessment, Candidate, Row
+
+WORDS_ABOVE_TABLE: Final = 34
+"""For the sentence and the cautions. With the title and the audit's line, a page has at most 60 before its table."""
+_MILDEST_LAST: Final = (
+    Result.ENDLESS_DOWNTIME, Result.AT_RISK, Result.UNDECIDED, Result.NOT_TRIED, Result.UNPROMISED, Result.PROMISED,
+    Result.NOT_APPLICABLE,
+)  # fmt: skip
+
+
+def one_sentence(assessment: Assessment) -> str:
+    """Return the verdict. It names no event, since the table follows."""
+    ground, table = headline_of(assessment).ground, Table(assessment.rows)
+    if ground is Ground.LOSS:
+        return f"Messages were lost {_share_of_losses(assessment.candidates)}."
+    text = summary.headline(assessment) if len(assessment.candidates) == 1 else summary.reason_text(assessment)
+    if ground in (Ground.VALID, Ground.VALID_BUT_INAPPLICABLE) and table.lucky:
+        text += f", but {many(len(table.lucky), 'result is', 'results are')} not guaranteed"
+    return sentence(capitalized(text))
+
+
+def _share_of_losses(candidates: Sequence[Candidate]) -> str:
+    tables = {candidate.name: Table(candidate.rows) for candidate in candidates}
+    if len(candidates) > 1:
+        return "by " + listed(f"“{name}”" for name, table in tables.items() if table.losing)
+    (table,) = tables.values()
+    tried = len(table.rows) - len(table.untried)
+    return f"in {len(table.losing)} of the {tried} events tried" if tried > 1 else "in the one event tried"
+
+
+def cautions(assessment: Assessment) -> list[str]:
+    """Return the sentences without which the table could mislead, those about the cluster itself first."""
+    owners: dict[str, list[str]] = {}
+    for candidate in assessment.candidates:
+        surprises = [f"`{row.event}`: {row.against_forecast}" for row in candidate.rows if row.against_forecast]
+        for text in filter(None, (*summary.conditions_of(candidate), *surprises)):
+            owners.setdefault(text, []).append(candidate.name)
+    everyone = len(assessment.candidates)
+    texts = [text if len(names) >= everyone else f"{listed(names)}: {text}" for text, names in owners.items()]
+    return [*texts, *filter(None, [summary.incompleteness(assessment)])]
+
+
+def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:
+    """Return the `cautions` for which there is room above the table, and those that go below it."""
+    room = WORDS_ABOVE_TABLE - len(one_sentence(assessment).split())
+    above, below = [], cautions(assessment)
+    while below and (room := room - len(below[0].split())) >= 0:
+        above.append(below.pop(0))
+    return above, below
+
+
+def audit_counts(assessment: Assessment) -> str:
+    """Return how many findings of each level the audit has: "1 error, 2 notes"; empty without any."""
+    levels = [finding.level for candidate in assessment.candidates for finding in candidate.findings]
+    return ", ".join(many(levels.count(level), level) for level in ("error", "warning", "note") if level in levels)
+
+
+def worst_first(rows: Sequence[Row]) -> list[Row]:
+    """Return the failures by the number of lost messages, then the doubtful rows, then the others by their downtime."""
+
+    def mildness(row: Row) -> tuple[int, bool, int, float]:
+        result = result_of(row)
+        rank = _MILDEST_LAST.index(result) if result in _MILDEST_LAST else -1
+        return rank, row.is_accepted, -(row.lost or 0), -(row.producers_down_s or (0.0,))[0]
+
+    return sorted(rows, key=mildness)
+
+
+def rows_by_event(columns: Sequence[Sequence[Row]]) -> list[tuple[Row, list[Row | None]]]:
+    """Return the worst row of each event with the event's row in each column, in the order of `worst_first`."""
+    worst: dict[str, Row] = {}
+    for row in worst_first([row for rows in columns for row in rows]):
+        worst.setdefault(row.event, row)
+    by_event = [{row.event: row for row in rows} for rows in columns]
+    return [(row, [column.get(event) for column in by_event]) for event, row in worst.items()]

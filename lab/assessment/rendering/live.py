@@ -1,0 +1,103 @@
+"""Shows a running assessment on stderr: a live table on a terminal, and elsewhere a line for each row that ends."""
+
+import contextlib
+import math
+import sys
+import time
+from typing import Final
+
+import click
+from rich.console import Console
+from rich.live import Live
+from rich.text import Text
+
+from checkers.report.escaping import visible_line
+from lab.assessment.progress import Progress, RowProgress, Stage
+from lab.assessment.rendering.phrases import MARKS
+from lab.assessment.rendering.screen import HEAD, render_row, row_cells
+from lab.assessment.rendering.terminal_text import screen_width, table_lines, wrapped
+from lab.show import can_redraw
+from nodes.terminal import unprotected
+
+QUIET_S: Final = 30.0  # without a terminal, the time left is printed at least so often
+COLOURS: Final = {MARKS["valid"]: "green", MARKS["invalid"]: "bold red", MARKS["unknown"]: "yellow"}
+
+
+class LiveTable:
+    """A `Show` whose method `update` takes the progress of an assessment."""
+
+    def __init__(self, *, verbose: bool) -> None:
+        self._verbose = verbose
+        self._console = Console(file=unprotected(sys.stderr), highlight=False)
+        self._live = Live(console=self._console, auto_refresh=False, transient=True) if can_redraw(sys.stderr) else None
+        self._ended: set[str] = set()
+        self._printed_at = -math.inf
+
+    def line(self, text: str) -> None:
+        """Print a message that stays."""
+        for line in wrapped(visible_line(text), screen_width(), "  | ", first=""):
+            with contextlib.suppress(OSError):  # the reader has closed the pipe; the assessment goes on
+                if self._live is None:
+                    click.echo(line, err=True)
+                else:
+                    self._console.print(Text(line), soft_wrap=True)
+
+    def progress(self, text: str) -> None:
+        """The table says more than this text."""
+
+    def close(self) -> None:
+        """Remove the live table."""
+        if self._live is not None:
+            self._live.stop()
+
+    def update(self, progress: Progress) -> None:
+        """Show the present state."""
+        if self._live is None or self._verbose:
+            self._print_ended_rows(progress)
+        if self._live is not None:
+            text = Text("\n".join(progress_lines(progress, screen_width(self._console.width), self._console.height)))
+            for mark, colour in COLOURS.items():
+                text.highlight_regex(rf"[{mark}]( \S+)+", colour)
+            self._live.start()
+            self._live.update(text, refresh=True)
+        elif time.monotonic() - self._printed_at >= QUIET_S:
+            self._printed_at = time.monotonic()
+            self.line(status_text(progress))
+
+    def _print_ended_rows(self, progress: Progress) -> None:
+        for each in progress.rows:
+            if each.stage is Stage.DONE and each.row is not None and not each.row.is_skipped:
+                result = render_row(each.row) if self._verbose else row_cells(each.row)[0]
+                if (text := f"{_label(each, progress)}: {result}") not in self._ended:
+                    self._ended.add(text)
+                    self.line(text)
+
+
+def progress_lines(progress: Progress, width: int, height: int) -> list[str]:
+    """Return the live table with the time left below it. On a short screen, running rows are the last to be omitted."""
+    rows = [*progress.rows]
+    omitted_first = sorted(rows, key=lambda each: (Stage.WAITING, Stage.DONE, Stage.RUNNING).index(each.stage))
+    while True:
+        lines = table_lines(HEAD[:3], [(_label(each, progress), *_state(each)) for each in rows], width)
+        if len(lines) + 2 < height or not rows:
+            return [*lines, "", status_text(progress)]
+        for _ in range(max(1, len(rows) - height)):
+            rows.remove(omitted_first.pop(0))
+
+
+def status_text(progress: Progress) -> str:
+    """Return how many rows are done, and the time left."""
+    done, seconds = sum(each.stage is Stage.DONE for each in progress.rows), progress.left_s
+    left = f"{round(seconds / 60)} min" if seconds > 90 else f"{max(1, math.ceil(seconds / 10)) * 10} s"
+    return f"{done} of {len(progress.rows)} rows done; about {left} left"
+
+
+def _label(each: RowProgress, progress: Progress) -> str:
+    has_several = len({row.candidate for row in progress.rows}) > 1
+    return f"{f'{each.candidate} ' if has_several else ''}{each.event}{' with advice' if each.with_advice else ''}"
+
+
+def _state(each: RowProgress) -> tuple[str, ...]:
+    if each.stage is Stage.DONE and each.row is not None:
+        return row_cells(each.row)[:2]
+    return each.stage.name.lower() + ("" if each.row is None else " again"), ""
