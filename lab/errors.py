@@ -14,7 +14,6 @@ class LabError(Exception):
     exit_code: ExitCode = ExitCode.SETUP_FAILED
 
 
-@final
 class PlanError(LabError):
     """A plan or an option makes no sense. It is refused before anything is started."""
 

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from lab.assessment.rendering import PAGE, render_row, write_page
 from lab.assessment.result import Assessment
@@ -20,7 +20,8 @@ from lab.plans.plan import Plan
 from lab.plans.synonyms import nearest
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Show, Silent
-from lab.sources.reading import configuration_of, configuration_text
+from lab.sources.preview import configuration_json, configuration_text
+from lab.sources.reading import configuration_of
 from lab.stored.outcome import Outcome
 from lab.systems.configuration import Configuration
 
@@ -60,6 +61,8 @@ def assess(
     fresh: bool = False,
     out: str | Path = "runs",
     upgrade_to: str | None = None,
+    cluster: str | None = None,
+    replicas: int | None = None,
 ) -> Assessment:
     """Do what `lab assess` does, with its arguments and options; `downtime` is in seconds.
 
@@ -67,7 +70,9 @@ def assess(
     SetupError if a server is not on this machine. After Ctrl-C the same call continues the assessment.
     """
     assignments = [f"{key}={value}" for key, value in (settings or {}).items()]
-    configurations = read_candidates([*map(Path, sources)], system, version, assignments, topic)
+    configurations = read_candidates(
+        [*map(Path, sources)], system, version, assignments, topic, cluster=cluster, replicas=replicas, for_run=True
+    )
     gate, execution = Gate(downtime, event_names(accept)), Execution(jobs, scheduler, fresh)
     request = Request(event_names(only), gate, advice, latency, execution, Path(out), upgrade_to=upgrade_to)
     assessment = carry_out_assessment(configurations, request, Silent())
@@ -83,17 +88,30 @@ def event_names(words: str | Iterable[str]) -> tuple[str, ...]:
 
 
 def read_candidates(
-    sources: Sequence[Path], system: str | None, version: str | None, settings: Sequence[str], topic: str | None
+    sources: Sequence[Path],
+    system: str | None,
+    version: str | None,
+    settings: Sequence[str],
+    topic: str | None,
+    *,
+    cluster: str | None = None,
+    replicas: int | None = None,
+    for_run: bool = False,
 ) -> list[Configuration]:
     """Return the cluster of each source; without one, that of `system`. Raises PlanError with the mistakes of all."""
     if len(sources) > MOST_CANDIDATES:
         raise PlanError(f"{len(sources)} candidates: at most {MOST_CANDIDATES} fit side by side")
     candidates: list[Path | None] = [*sources] or [None]
     configurations, mistakes = [], []
-    for source, own in zip(candidates, _version_of_each(version, len(candidates)), strict=True):
+    read = partial(configuration_of, system=system, topic=topic, replicas=replicas, for_run=for_run)
+    versions, clusters = (
+        _version_of_each(version, len(candidates)),
+        _version_of_each(cluster, len(candidates), "--cluster"),
+    )
+    for source, own, chosen in zip(candidates, versions, clusters, strict=True):
         changed = _settings_of(source, sources, settings)
         try:
-            configurations.append(configuration_of(source, system=system, version=own, settings=changed, topic=topic))
+            configurations.append(read(source, version=own, settings=changed, cluster=chosen))
         except PlanError as error:
             mistakes.append(str(error))
     if mistakes and settings and configurations:
@@ -124,7 +142,7 @@ def _version_of_each(text: str | None, count: int, option: str = "--version") ->
     """Return the version of each candidate from "4.9.7,5.3.3" or from one for all; None leaves a candidate its own."""
     versions = [version.strip() or None for version in (text or "").split(",")]
     if len(versions) not in (1, count):
-        raise PlanError(f"{option} {text}: name one version, or one for each candidate; you have {count}")
+        raise PlanError(f"{option} {text}: name one for all, or one for each candidate; you have {count}")
     return versions * (count // len(versions))
 
 
@@ -137,6 +155,19 @@ def preview_text(configurations: Sequence[Configuration], request: Request) -> s
     lines += [] if request.gate.downtime_s is None else [f"Allowed downtime: {request.gate.downtime_s:g} s"]
     lines.append(f"Page: {_folder_of(_distinct_names(configurations), request) / PAGE}")
     return "\n\n".join([*map(configuration_text, configurations), "\n".join(lines)])
+
+
+def preview_json(configurations: Sequence[Configuration], request: Request) -> dict[str, Any]:
+    """Return what --dry-run --json prints."""
+    return {
+        "dry_run": True,
+        "candidates": [*map(configuration_json, configurations)],
+        "load": _load_text(common_load(configurations)),
+        "only": list(request.only),
+        "upgrade_to": request.upgrade_to,
+        "downtime_s": request.gate.downtime_s,
+        "page": str(_folder_of(_distinct_names(configurations), request) / PAGE),
+    }
 
 
 def _folder_of(names: Sequence[str], request: Request) -> Path:

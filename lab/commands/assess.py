@@ -35,6 +35,8 @@ class _WithEvents(click.Command):
     metavar="KEY=VALUE",
     help="Overrule a setting; repeatable. CANDIDATE:KEY=VALUE does so in one candidate.",
 )
+@click.option("--cluster", metavar="NAME,…", help="The cluster or environment, if the files have several.")
+@click.option("--replicas", type=int, metavar="N", help="The number of nodes that hold messages; RocketMQ: per group.")
 @click.option("--topic", metavar="NAME", help="The topic, stream or queue, if the files have several.")
 @click.option("--only", multiple=True, metavar="EVENT,…", help="Only these events; repeatable.")
 @click.option("--accept", multiple=True, metavar="EVENT,…", help="These rows do not count for the exit code.")
@@ -51,8 +53,9 @@ class _WithEvents(click.Command):
 def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: bool, **asked: Any) -> None:
     """Say what can lose the messages of your cluster, and what to change.
 
-    A CANDIDATE is a folder or file of settings, a compose file or a plan; several stand side by side. Each event is
-    tried by itself on a new cluster. The result is a table and one page.
+    A CANDIDATE is a folder or file with settings, Kubernetes manifests or dumps, - for standard input, a compose file
+    or a plan; several stand side by side. Each event is tried by itself on a new cluster.
+    The result is a table and one page.
 
     Exits with 1 if a row with your settings is invalid or exceeds --downtime; else with 3 if one is unknown or this
     machine could not try it; else with 0. Continues an interrupted call.
@@ -60,15 +63,22 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     import msgspec
 
     from checkers.report.passwords import masked_command
-    from lab.assessment.assess import Request, carry_out_assessment, event_names, preview_text, read_candidates
+    from lab.assessment.assess import (
+        Request,
+        carry_out_assessment,
+        event_names,
+        preview_json,
+        preview_text,
+        read_candidates,
+    )
     from lab.assessment.rendering import render_markdown, render_text
     from lab.assessment.trials.candidate_runs import Gate
     from lab.batch.suite import Execution
     from lab.batch.termination import sigterm_as_interrupt
     from lab.show import show_for
 
-    if as_json and (as_markdown or asked["dry_run"]):
-        raise PlanError(f"--json and {'--markdown' if as_markdown else '--dry-run'} exclude each other")
+    if as_json and as_markdown:
+        raise PlanError("--json and --markdown exclude each other")
     request = Request(
         event_names(asked["only"]),
         Gate(_seconds(asked["downtime"]), event_names(asked["accept"])),
@@ -79,7 +89,18 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         masked_command(lab_command(*sys.argv[1:])),
         asked["upgrade_to"],
     )
-    configurations = read_candidates(sources, asked["system"], asked["version"], asked["settings"], asked["topic"])
+    configurations = read_candidates(
+        sources,
+        asked["system"],
+        asked["version"],
+        asked["settings"],
+        asked["topic"],
+        cluster=asked["cluster"],
+        replicas=asked["replicas"],
+        for_run=not asked["dry_run"],
+    )
+    if asked["dry_run"] and as_json:
+        end(ExitCode.VALID, msgspec.json.encode(preview_json(configurations, request)).decode())
     if asked["dry_run"]:
         end(ExitCode.VALID, preview_text(configurations, request))
     if not all(configuration.tables.get("simulated") for configuration in configurations):

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, fields, replace
 from enum import StrEnum
-from typing import Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from lab.settings.formats.text_files import Place
 
@@ -83,6 +83,11 @@ class Deployment:
             return None
         return replace(counts[0], value=sum(count.value for count in counts))
 
+    def to_json(self) -> dict[str, Any]:
+        """Return the facts as plain JSON values, each with its source."""
+        nodes = [{field.name: _plain(getattr(one, field.name)) for field in fields(one)} for one in self.nodes]
+        return {"version": _plain(self.version), "nodes": nodes}
+
     def completed_by(self, other: "Deployment") -> "Deployment":
         """Return the facts of a running cluster, with what only its manifests tell, such as the storage. Start scripts
         no longer count for the roles that were dumped, since a dump shows what they did."""
@@ -99,3 +104,11 @@ class Deployment:
                 nodes.append(replace(one, roles=roles))
         versioned = self if self.version else other
         return Deployment(versioned.version, versioned.server, tuple(nodes))
+
+
+def _plain(value: object) -> object:
+    if isinstance(value, Fact):
+        return {"value": _plain(value.value), "source": str(value.place), "default_of": value.default_of or None}
+    if isinstance(value, tuple):
+        return [*map(_plain, value)]
+    return str(value) if isinstance(value, Place | StrEnum) else value

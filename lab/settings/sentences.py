@@ -21,6 +21,7 @@ class ShownSetting:
     origin: Origin
     role: str  # empty if the value is not that of a single role
     is_deciding: bool
+    is_assumed: bool = False  # the user's files do not give it, or a start script may change it
 
     @property
     def assignment(self) -> str:
@@ -29,7 +30,7 @@ class ShownSetting:
 
     def __str__(self) -> str:
         whose = f" on each {self.role}" if self.role else ""
-        return f"{self.assignment}{whose} ({self.origin})"
+        return f"{self.assignment}{whose} ({self.origin}){', assumed' if self.is_assumed else ''}"
 
     def to_json(self) -> dict[str, Any]:
         """Return the setting as plain JSON values."""
@@ -38,6 +39,7 @@ class ShownSetting:
             "value": self.value,
             "role": self.role or None,
             "deciding": self.is_deciding,
+            "assumed": self.is_assumed,
             "origin": self.origin.layer.name.lower(),
             "source": str(self.origin),
             "file": self.origin.file or None,

@@ -1,17 +1,18 @@
 """Turns what a user names (configuration files, a compose file, a plan, or options alone) into a `Configuration`."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.passwords import declare_secrets, masked_tables
+from checkers.claims import Claims
+from checkers.report.passwords import declare_secrets
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options, default_tables, option_origins, parse_properties
 from lab.plans.mistakes import OPTIONS, Source
-from lab.plans.plan import Cluster, Plan
-from lab.plans.planfile import stands_for_default_plan, tables_text
+from lab.plans.plan import Plan
+from lab.plans.planfile import stands_for_default_plan
 from lab.plans.shipped_plans import find_plan
 from lab.plans.spellings import as_meant
 from lab.plans.system_names import names_text
@@ -20,9 +21,14 @@ from lab.settings.assignments import Layer, Origin, Origins, key_of, slots_in
 from lab.settings.declared import Declarations
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import deviation_sentences
-from lab.sources.user_files import compose_file_in, configuration_of_files, is_compose_file
+from lab.sources.choice import Choice
+from lab.sources.listing import is_stream
+from lab.sources.preview import configuration_text as configuration_text
+from lab.sources.user_files import UnappliedFiles, UsersCluster, compose_file_in, is_compose_file, users_cluster
+from lab.sources.versions import current_release, nearest_releases
 from lab.systems.configuration import Configuration, Location
-from lab.systems.file_reading import printable
+from lab.systems.fetching import may_fetch, obtain_server
+from lab.systems.file_reading import NODES_MAX
 from lab.systems.plan_settings import origins_in
 from lab.systems.registry import product_named
 from lab.systems.secret_settings import secret_keys
@@ -38,52 +44,99 @@ def configuration_of(
     version: str | None = None,
     settings: Sequence[str] = (),
     topic: str | None = None,
+    cluster: str | None = None,
+    replicas: int | None = None,
     with_server: bool = True,
+    for_run: bool = False,
 ) -> Configuration:
     """Return the cluster that ``source`` describes; without one, the default cluster of ``system``.
 
-    ``settings`` are texts KEY=VALUE that overrule the source, as ``version`` does. Nothing is started and no file is
-    changed. Without ``with_server``, nothing is checked that needs the server. Raises PlanError with all mistakes.
+    ``settings`` are texts KEY=VALUE that overrule the source, as ``version`` and ``replicas`` do. ``cluster`` picks one
+    of several. Without ``with_server``, nothing is checked that needs the server, and a compose file is read like any
+    other. ``for_run`` replaces a version that cannot be had. Nothing is started and no file is changed. Raises
+    PlanError with all mistakes.
     """
-    options = RunOptions(system=system, version=version, settings=tuple(settings))
+    if replicas is not None and not 1 <= replicas <= NODES_MAX:
+        raise PlanError(f"--replicas {replicas}: the lab builds 1 to {NODES_MAX} nodes")
+    options = RunOptions(system=system, version=version, replicas=replicas, settings=tuple(settings))
+    if source is not None and _has_users_files(source, runs_containers=with_server):
+        if (users := users_cluster(source, Choice(system, cluster), builds=with_server)) is not None:
+            return _of_users_cluster(users, options, topic, for_run=for_run)
+        source = compose_file_in(source, system, "lab assess" if with_server else "lab audit")
+    if cluster:
+        raise PlanError("--cluster picks one of the clusters in a folder or in manifests; leave it out")
     if source is None:
         if not system:
             raise PlanError(f"name your configuration files, a compose file or a plan; or --system: {names_text()}")
-        return _of_options(options, Path(system).stem, topic)
-    if source.is_dir() or (source.is_file() and source.suffix.lower() != ".toml" and not is_compose_file(source)):
-        if (configuration := configuration_of_files(source, options, topic, builds=with_server)) is not None:
-            configuration = _completed(configuration, options, Source(str(source)), None)
-            return _checked(configuration) if with_server else configuration
-        source = compose_file_in(source)
+        return _of_options(Configuration(Path(system).stem, {}), options, topic)
     if stands_for_default_plan(source):
-        if system:
-            raise PlanError(f"{source} is a compose file, and so the system; leave out --system")
-        if not source.is_file():
-            raise PlanError(f"{source} does not exist")
-        name = source.absolute().parent.name if source.stem in ("compose", "docker-compose") else source.stem
-        return _of_options(replace(options, system=str(source)), name, topic)
+        return _of_containers(source, options, topic)
     return _of_plan(find_plan(source), options, topic)
 
 
-def configuration_text(configuration: Configuration) -> str:
-    """Return what --dry-run prints: what was assumed, replaced and left out, and the tables that every event gets."""
-    lists = {
-        "Files that were read": configuration.files,
-        "Settings that decide": [*map(str, configuration.deciding_settings)],
-        "Settings without effect": configuration.without_effect,
-        "Assumed": configuration.assumed,
-        "Replaced by the lab's values": configuration.replaced,
-        "Left out": configuration.left_out,
-        "Missing on this machine": [*filter(None, [configuration.missing])],
-    }
-    parts = [f"{configuration.name}: {Path(configuration.tables['cluster'].get('system', Cluster().system)).name}"]
-    parts += [
-        "\n".join([f"{title}:", *(f"  - {printable(line)}" for line in lines)])
-        for title, lines in lists.items()
-        if lines
-    ]
-    tables = tables_text(masked_tables(configuration.tables))
-    return "\n\n".join([*parts, f"The cluster in the lab:\n\n{tables}"]).rstrip()
+def _has_users_files(source: Path, *, runs_containers: bool) -> bool:
+    if is_stream(source) or source.is_dir():
+        return True
+    return source.is_file() and source.suffix.lower() != ".toml" and not (runs_containers and is_compose_file(source))
+
+
+def _of_users_cluster(users: UsersCluster, options: RunOptions, topic: str | None, *, for_run: bool) -> Configuration:
+    def read(version: str | None) -> Configuration:
+        own = replace(options, version=version)
+        return _completed(users.configuration(own, topic), own, Source(str(users.listing.source)), None)
+
+    if (count := parse_properties(options.settings).get("replicas")) is not None:
+        raise PlanError(f"--set replicas is no setting of a server; --replicas {count} sets the number of nodes")
+    try:
+        configuration = read(options.version)
+    except UnappliedFiles as error:
+        if options != RunOptions() or (compose := users.runnable_compose_file()) is None:
+            raise
+        condition = f"The containers of {compose.name} run, since the lab's own servers cannot stand in for them."
+        return replace(_of_containers(compose, options, topic), conditions=[condition, *error.mistakes[:1]])
+    if for_run and not options.version:
+        configuration = _obtainable(configuration, read)
+    return _checked(configuration) if users.builds else configuration
+
+
+def _obtainable(wanted: Configuration, read: Callable[[str], Configuration]) -> Configuration:
+    """Return a configuration whose server can be had: this one, or the same files with the nearest release that claims
+    the same. Without such a release, the run says what is missing."""
+    system, version = wanted.tables["cluster"]["system"], wanted.tables["cluster"]["version"]
+    if obtain_server(system, version) or wanted.deployment.version is None:
+        return wanted
+    for release in nearest_releases(system, version):
+        try:
+            other = read(release)
+            is_alike = _claimed(other) == _claimed(wanted)
+        except (PlanError, ValueError):
+            continue
+        if is_alike and obtain_server(system, release):
+            why = "cannot be downloaded" if may_fetch() else "is not on this machine"
+            sentence = (
+                f"Version {release} runs in place of your {version} ({wanted.deployment.version.place}), which {why}. "
+                "With your settings both make the same claims, but their defects may differ."
+            )
+            return replace(other, conditions=[sentence, *other.conditions])
+    return wanted
+
+
+def _claimed(configuration: Configuration) -> tuple[Claims, list[str], list[bool]]:
+    """Return what two releases must share to stand for each other: claims, deciding values and known losses."""
+    plan = plan_of_tables(configuration.tables, _source_of(configuration))
+    product = product_named(plan.cluster.system)
+    claims = product.stated_claims(plan, product.resolved_settings(plan))
+    losses = [plan.cluster.version in loss.affects for loss in product.known_losses()]
+    return claims, [setting.assignment for setting in configuration.deciding_settings], losses
+
+
+def _of_containers(compose: Path, options: RunOptions, topic: str | None) -> Configuration:
+    if options.system:
+        raise PlanError(f"{compose} is a compose file, and so the system; leave out --system")
+    if not compose.is_file():
+        raise PlanError(f"{compose} does not exist")
+    name = compose.absolute().parent.name if compose.stem in ("compose", "docker-compose") else compose.stem
+    return _of_options(Configuration(name, {}, files=[compose.name]), replace(options, system=str(compose)), topic)
 
 
 def _checked(configuration: Configuration) -> Configuration:
@@ -100,8 +153,8 @@ def _source_of(configuration: Configuration) -> Source:
     return Source(configuration.name, tables, what="files", origins=configuration.value_origins)
 
 
-def _of_options(options: RunOptions, name: str, topic: str | None) -> Configuration:
-    return _completed(Configuration(name, default_tables(options)), options, Source(OPTIONS), topic)
+def _of_options(named: Configuration, options: RunOptions, topic: str | None) -> Configuration:
+    return _completed(replace(named, tables=default_tables(options)), options, Source(OPTIONS), topic)
 
 
 def _of_plan(path: Path, options: RunOptions, topic: str | None) -> Configuration:
@@ -113,7 +166,7 @@ def _of_plan(path: Path, options: RunOptions, topic: str | None) -> Configuratio
     has_faults = source.tables.get("fault") or source.tables.get("nemesis")
     left_out = ["The plan's faults: an assessment tries its own events."] if has_faults else []
     configuration = Configuration(
-        path.stem, source.tables, left_out=left_out, origins=origins, value_origins=value_origins
+        path.stem, source.tables, left_out=left_out, origins=origins, value_origins=value_origins, files=[path.name]
     )
     return _completed(configuration, options, source, topic)
 
@@ -121,7 +174,7 @@ def _of_plan(path: Path, options: RunOptions, topic: str | None) -> Configuratio
 def _completed(configuration: Configuration, options: RunOptions, source: Source, topic: str | None) -> Configuration:
     """Lay the options over a configuration, check it, and say which defaults of the lab it relies on."""
     tables = apply_options({key: part for key, part in configuration.tables.items() if key not in _OF_ONE_RUN}, options)
-    assumed = [*_with_version(tables), *configuration.assumed]
+    assumed = [*_with_version(tables, is_plan=bool(source.tables)), *configuration.assumed]
     if topic and isinstance(tables.setdefault("load", {}), dict):
         tables["load"]["topic"] = topic
     plan = plan_of_tables(tables, source)
@@ -151,13 +204,14 @@ def _resolved(plan: Plan, origins: Origins) -> Resolved:
     return Resolved(Declarations()) if product.survey is not None else product.resolved_settings(plan, origins)
 
 
-def _with_version(tables: dict[str, Any]) -> list[str]:
-    """Give the tables the default version of their system unless they have one, and return the sentence about it."""
+def _with_version(tables: dict[str, Any], *, is_plan: bool) -> list[str]:
+    """Give the tables a current release unless they have a version, and return the sentence about it. A plan gets
+    the one that `lab run` gives it."""
     cluster = tables.get("cluster")
     if not isinstance(cluster, dict) or cluster.get("version"):
         return []
     download = product_named(str(cluster.get("system"))).download()
     if download is None:
         return []
-    cluster["version"] = download.default_version
-    return [f"The version is {download.default_version}; --version names another."]
+    cluster["version"] = download.default_version if is_plan else current_release(cluster["system"])
+    return [f"The version is {cluster['version']}; --version names another."]

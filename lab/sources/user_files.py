@@ -1,129 +1,234 @@
-"""Recognizes the system of a folder with configuration files, and lets the reader of that system read them."""
+"""Finds the user's cluster in a folder, a file or standard input, and lets the reader of its system read it."""
 
 import re
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
-from lab.plan_checks.options import RunOptions, parse_properties
-from lab.plans.mistakes import Mistake, Source, refusal
+from lab.plan_checks.options import RunOptions, parse_properties, version_named
+from lab.plans.mistakes import Mistake, Source, refusal, without_tokens
 from lab.plans.planfile import stands_for_default_plan
+from lab.settings.deployment import Deployment, NodeSet
 from lab.settings.formats.entries import FormatError
-from lab.settings.formats.text_files import TextFile, name_below, paths_below, places_text, text_file, text_files
-from lab.sources.clusters import Found, clusters_in
+from lab.settings.formats.text_files import Place, TextFile, places_text, text_file
+from lab.sources.choice import ALL, Choice, NoSingleCluster, chosen_cluster, dump_lines
+from lab.sources.clusters import Found, survey_of
+from lab.sources.layout import is_development
+from lab.sources.listing import Listing, is_compose, is_stream, listing_of
+from lab.sources.unread import named_systems, plain_text, quoted
+from lab.sources.unread_forms import SCRIPT
+from lab.sources.versions import current_release, version_in_names
 from lab.systems.configuration import Configuration
-from lab.systems.file_reading import Reading, printable
-from lab.systems.registry import product_named
+from lab.systems.file_reading import NODES_MAX, Reading, printable
+from lab.systems.registry import product_named, readers
+from lab.systems.unwrapping import Form
 
 COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 NO_BREAK: Final = "\N{NO-BREAK SPACE}"
 UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
+UNSCALED_MAX: Final = 7
+SCALED_NODES: Final = 5
+"""A majority of them outlasts two failures, and a topic with three replicas leaves some of them without one."""
 
 
-def configuration_of_files(
-    source: Path, options: RunOptions, topic: str | None, *, builds: bool = True
-) -> Configuration | None:
-    """Return the cluster of a configuration file or of a folder with such files, without the options laid over it.
-    None if no system has such files. Raises PlanError with all mistakes."""
-    paths = paths_below(source)
-    files = [*text_files(source, paths)]
-    wrong_spaces = {file.path: lines for file in files if (lines := _lines_with_wrong_spaces(file))}
-    files = [
-        replace(file, text=file.text.replace(NO_BREAK, " ")) if file.path in wrong_spaces else file for file in files
+class UnappliedFiles(PlanError):
+    """The files of the chosen cluster have mistakes, or describe what the lab cannot build."""
+
+    def __init__(self, mistakes: Sequence[str], advice: str) -> None:
+        super().__init__(str(refusal([*map(Mistake, mistakes)], Source("", what="files", advice=advice))))
+        self.mistakes = [printable(without_tokens(mistake)) for mistake in mistakes]
+
+
+@dataclass(frozen=True, slots=True)
+class UsersCluster:
+    """The chosen cluster of a source. Without ``builds`` it is read for an audit, at its real size."""
+
+    listing: Listing
+    found: Found
+    builds: bool
+    wrong_spaces: dict[str, list[int]]  # the lines with a no-break space beside the key, by file
+
+    def configuration(self, options: RunOptions, topic: str | None) -> Configuration:
+        """Return the cluster without the options laid over it. Raises PlanError with all mistakes."""
+        self._refuse(self.found.unwrapped.mistakes)
+        reading = self._read(options, topic)
+        nodes = reading.tables["cluster"]["replicas"]
+        if options.replicas is None and nodes > (UNSCALED_MAX if self.builds else NODES_MAX):
+            fewer = min(nodes, max([SCALED_NODES, *_wanted_copies(reading)]))
+            reading = self._read(options, topic, scaled_to=fewer)
+        read = self._names_read(reading)
+        left_out = [*self.found.unwrapped.left_out, *reading.left_out, *self._unread_sentences(read)]
+        return Configuration(
+            self.listing.title,
+            {name: table for name, table in reading.tables.items() if table},
+            [*map(printable, dict.fromkeys(reading.assumed))],
+            [*map(printable, reading.replaced)],
+            [*map(printable, left_out)],
+            reading.origins,
+            conditions=[*map(printable, dict.fromkeys(reading.conditions))],
+            value_origins=reading.value_origins,
+            files=[*map(printable, read)],
+            form=self.found.unwrapped.form,
+            deployment=reading.deployment,
+            scaled_from=nodes if nodes > reading.tables["cluster"]["replicas"] else None,
+            inventory=reading.inventory,
+        )
+
+    def runnable_compose_file(self) -> Path | None:
+        """Return the file that `docker compose up` would start in the source, if that is what defines the cluster."""
+        names = [name for name in COMPOSE_NAMES if name in self.found.names]
+        return self.listing.source / names[0] if names and self.builds and self.listing.source.is_dir() else None
+
+    def _read(self, options: RunOptions, topic: str | None, scaled_to: int | None = None) -> Reading:
+        system, unwrapped = self.found.system, self.found.unwrapped
+        reader, files = readers()[system], [*dict.fromkeys((*unwrapped.servers, *unwrapped.topics, *self.found.beside))]
+        reading = Reading(
+            self.listing.source,
+            sorted(files, key=lambda file: file.path.parts) if unwrapped.form is Form.NATIVE else files,
+            version=version_named(system, options.version or ""),
+            default_version=current_release(system),
+            topic=topic or "",
+            overruled=parse_properties(options.settings),
+            declared=product_named(system).declared_settings(),
+            deployment=self._deployment(),
+            builds=self.builds,
+            replicas=options.replicas,
+            scaled_to=scaled_to,
+        )
+        reading.tables["cluster"]["system"] = system
+        reading.assumed += unwrapped.assumed
+        reading.conditions += unwrapped.conditions
+        if version := reading.deployment.version:
+            reading.take_version(version, reader.signs.releases)
+        reader.read(reading)
+        if scripts := [str(place) for nodes in reading.deployment.nodes for place in nodes.start_scripts]:
+            reading.conditions.append(
+                f"The settings of the servers are assumed, since a start script may change them "
+                f"({places_text(scripts, 2)}). A dump of the running cluster shows the real ones."
+            )
+        for name in sorted(self.wrong_spaces.keys() & reading.used):
+            where = places_text(f"{name}:{line}" for line in self.wrong_spaces[name])
+            reading.refuse(where, "a no-break space stands beside the key, as in text from a web page; write a space")
+        self._refuse(reading.mistakes)
+        return reading
+
+    def _deployment(self) -> Deployment:
+        """Return the facts of the unwrappers, or what lies around native files: archives, Dockerfiles and scripts."""
+        found, deployment = self.found, self.found.unwrapped.deployment
+        if found.unwrapped.form is not Form.NATIVE:
+            return deployment
+        scripts = [file for file in found.beside if SCRIPT.search(file.name)]
+        version = deployment.version or version_in_names(found, self.listing, [*found.unwrapped.servers, *scripts])
+        changing = tuple(place for script in scripts for place in _changes_in(script, found))
+        return replace(deployment, version=version, nodes=(NodeSet("", start_scripts=changing),) if changing else ())
+
+    def _refuse(self, mistakes: Sequence[str]) -> None:
+        if not mistakes:
+            return
+        advice = ""
+        if self.found.unwrapped.form is Form.COMPOSE and self.builds and self.listing.source.is_dir():
+            advice = f"`lab assess {quoted(self.listing.source / self.found.names[0])}` runs the containers themselves."
+        raise UnappliedFiles(mistakes, printable(advice))
+
+    def _names_read(self, reading: Reading) -> list[str]:
+        """An included file may lie outside of the source."""
+        made = {file.name for file in reading.files if file.origin is not None}
+        return sorted({*self.found.unwrapped.sources, *(reading.used - made)} - {""})
+
+    def _unread_sentences(self, read: Sequence[str]) -> list[str]:
+        """Name the files in the folders of the cluster first, since those are the ones that a user may miss."""
+        empty = {file.name: f"{file.name} (empty)" for file in self.listing.files if not file.text.strip()}
+        folders = {name.rpartition("/")[0] for name in read}
+        names = sorted({*self.listing.names} - {*read}, key=lambda name: (name.rpartition("/")[0] not in folders, name))
+        listed = places_text((empty.get(name, name) for name in names), UNREAD_MAX)
+        return [f"Files that were not read: {listed}."] if names else []
+
+
+def users_cluster(source: Path, wanted: Choice, *, builds: bool = True) -> UsersCluster | None:
+    """Return the cluster that the user means; None if no file is about a broker. Raises PlanError, which is a
+    `NoSingleCluster` if there are several or one must be rendered first."""
+    listing = listing_of(source)
+    wrong_spaces = {file.name: lines for file in listing.files if (lines := _lines_with_wrong_spaces(file))}
+    listing.files = [
+        replace(file, text=file.text.replace(NO_BREAK, " ")) if file.name in wrong_spaces else file
+        for file in listing.files
     ]
     try:
-        found = _chosen(source, [*clusters_in(files)], options.system)
+        survey = survey_of(listing, as_one=wanted.cluster == ALL)
     except FormatError as error:
         raise PlanError(printable(f"{error.where}: {error}")) from None
-    if found is None:
-        return None
-    system, unwrapped = found.system, found.unwrapped
-    if unwrapped.mistakes:
-        raise refusal([*map(Mistake, unwrapped.mistakes)], Source("", what="files"))
-    product = product_named(system)
-    reader, download = product.reader(), product.download()
-    assert reader is not None
-    reading = Reading(
-        source,
-        [*unwrapped.servers, *unwrapped.topics, *found.beside],
-        version=options.version or "",
-        default_version="" if download is None else download.default_version,
-        topic=topic or "",
-        overruled=parse_properties(options.settings),
-        declared=product.declared_settings(),
-        deployment=unwrapped.deployment,
-        builds=builds,
-    )
-    reading.used |= {*unwrapped.sources}
-    reading.assumed += unwrapped.assumed
-    reading.conditions += unwrapped.conditions
-    if (version := unwrapped.deployment.version) and not options.version:
-        reading.set_version(version.value, f"The version is {version.value}, as {version.place} says.")
-    reading.tables["cluster"]["system"] = system
-    reader.read(reading)
-    for file in (file for file in files if file.path in wrong_spaces and file.name in reading.used):
-        where = places_text(f"{file.name}:{line}" for line in wrong_spaces[file.path])
-        reading.refuse(where, "a no-break space stands beside the key, as in text from a web page; write a space")
-    if reading.mistakes:
-        raise refusal([*map(Mistake, reading.mistakes)], Source("", what="files"))
-    empty = {file.name: f"{file.name} (empty)" for file in files if not file.text.strip()}
-    unread = [empty.get(name, name) for path in paths if (name := name_below(source, path)) not in reading.used]
-    return Configuration(
-        source.resolve().name if source.is_dir() else source.stem,
-        {name: table for name, table in reading.tables.items() if table},
-        [*map(printable, dict.fromkeys(reading.assumed))],
-        [*map(printable, reading.replaced)],
-        [*map(printable, [*unwrapped.left_out, *reading.left_out, *_unread_sentences(unread)])],
-        reading.origins,
-        conditions=reading.conditions,
-        value_origins=reading.value_origins,
-        files=[printable(file.name) for file in files if file.name in reading.used],
-        deployment=reading.deployment,
-        inventory=reading.inventory,
-    )
+    found = chosen_cluster(survey, source, wanted, "lab assess" if builds else "lab audit")
+    lacking = [
+        Mistake(f"{name}: {why}")
+        for name, why in listing.unloaded.items()
+        if found is None or found.is_for_development or not is_development(survey.environments[name])
+    ]
+    if lacking:
+        raise refusal(lacking, Source("", what="files"))
+    return None if found is None else UsersCluster(listing, found, builds, wrong_spaces)
+
+
+def configuration_of_files(source: Path, options: RunOptions, topic: str | None) -> Configuration | None:
+    """Return the `UsersCluster.configuration` of a source with one cluster; None if it has none."""
+    cluster = users_cluster(source, Choice(options.system))
+    return None if cluster is None else cluster.configuration(options, topic)
 
 
 def is_compose_file(path: Path) -> bool:
     """Return whether a file has the ending of a compose file and services, unlike Spring's or Kubernetes' YAML."""
     file = text_file(path, path.name) if stands_for_default_plan(path) else None
-    return file is not None and any(re.match(r"""["']?(services|include)["']?\s*:""", line) for line in file.lines)
+    return file is not None and is_compose(file)
 
 
-def compose_file_in(source: Path) -> Path:
-    """Return the compose file of a source in which no system has files of its own. Raises PlanError without one."""
-    for name in COMPOSE_NAMES:
-        if (source / name).is_file():
-            return source / name
-    raise PlanError(
-        f"{source} {'has' if source.is_dir() else 'is'} no file that the lab recognizes: Kafka's server.properties, "
-        "the file of a RocketMQ broker, that of a NATS server or stream, redis.conf or sentinel.conf, rabbitmq.conf "
-        "or definitions, a compose file, or a plan (NAME.toml)"
+def compose_file_in(source: Path, system: str | None = None, program: str = "lab assess") -> Path:
+    """Return the one compose file of a source in which no broker was recognized. Raises PlanError."""
+    composed = [path for path in sorted(source.glob("*compose*.y*ml")) if ".override." not in path.name]
+    if len(composed) == 1 and composed[0].name in COMPOSE_NAMES:
+        return composed[0]
+    if composed:
+        lines = [f"{source} has compose files, whose brokers only a start tells; choose one"]
+        lines += [f"lab assess {quoted(path)}" for path in composed]
+    else:
+        lines = [*_nothing_recognized(source, system, program)]
+    raise NoSingleCluster("\n  ".join(map(printable, lines)))
+
+
+def _nothing_recognized(source: Path, system: str | None, program: str) -> Iterator[str]:
+    subject = "standard input" if is_stream(source) else source
+    yield (
+        f"{subject} {'has' if source.is_dir() else 'is'} no file that the lab recognizes: the files of a broker, "
+        "manifests or a compose file that run one, a dump, or a plan (NAME.toml)"
     )
+    yield f"On Kubernetes: kubectl get statefulsets,deployments,configmaps,secrets -o yaml | {program} -"
+    if likely := [system] if system in readers() else named_systems(source, 1):
+        yield "Elsewhere, dump the running cluster into an empty folder:"
+        yield from (f"  {line}" for line in dump_lines(likely[0], program))
+    else:
+        yield f"Elsewhere, `{program} {quoted(source)} --system NAME` prints the commands that dump a running cluster."
+
+
+def _wanted_copies(reading: Reading) -> Iterator[int]:
+    """Yield how many nodes the settings ask for, each with one more that may fail."""
+    copies = readers()[reading.tables["cluster"]["system"]].signs.copies
+    for one in reading.settings.assignments:
+        if one.is_given and re.fullmatch(copies, one.key.lower()) and re.fullmatch(r"\d{1,4}", one.text):
+            yield int(one.text) + 1
+
+
+def _changes_in(script: TextFile, found: Found) -> Iterator[Place]:
+    """Yield the lines of a script that give a server options, or edit its file."""
+    patterns = [readers()[found.system].signs.options]
+    names = {re.escape(file.path.name.lower()) for file in found.unwrapped.servers}
+    patterns += [rf"(?:\bsed\b|\benvsubst\b|>>).*{name}" for name in sorted(names)]
+    changes = re.compile("|".join(patterns))
+    for number, line in enumerate(plain_text(script).split("\n"), 1):
+        if changes.search(line):
+            yield script.place(number)
 
 
 def _lines_with_wrong_spaces(file: TextFile) -> list[int]:
     """Return the numbers of the lines whose key a server would not recognize, because of a no-break space."""
     lines = file.lines if NO_BREAK in file.text else ()
     return [number for number, line in enumerate(lines, 1) if re.match(rf'[ \t]*(?:[\w."-]+ ?[:=]?)?{NO_BREAK}', line)]
-
-
-def _chosen(source: Path, clusters: Sequence[Found], system: str | None) -> Found | None:
-    found = "; ".join(f"{one.system}: {one.unwrapped.name}" for one in clusters)
-    wanted = [one for one in clusters if system in (None, one.system)]
-    if clusters and not wanted:
-        raise PlanError(printable(f"{source} has no files of {system}, but of {found}"))
-    if len(wanted) > 1:
-        raise PlanError(printable(f"{source} has files of several systems ({found}); choose one with --system"))
-    return next(iter(wanted), None)
-
-
-def _unread_sentences(names: Sequence[str]) -> list[str]:
-    composed = [name for name in names if re.search(r"compose[^/]*\.ya?ml$", name)]
-    others = [name for name in names if name not in composed]
-    why = "its options and variables may overrule the files; name the compose file itself to assess its containers"
-    return [
-        *([f"{places_text(composed)}: {why}."] if composed else []),
-        *([f"Files that were not read: {places_text(others, UNREAD_MAX)}."] if others else []),
-    ]

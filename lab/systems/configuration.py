@@ -4,12 +4,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from lab.settings.assignments import Origins
+from lab.settings.assignments import Layer, Origins
+from lab.settings.declared import Scope
 from lab.settings.deployment import Deployment
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import ShownSetting, shadowed_sentences, shown_settings
 from lab.systems.inventory import Inventory
 from lab.systems.inventory import Location as Location
+from lab.systems.unwrapping import Form
 
 Origin = Location  # its released name
 
@@ -41,6 +43,8 @@ class Configuration:
     """The user's values that others override, each with the reason."""
     files: Sequence[str] = ()
     """The files that were read, by their paths below the source."""
+    form: Form | None = None  # None for a plan, options, and a compose file whose containers run
+    scaled_from: int | None = None  # how many nodes hold the user's messages, if the lab builds fewer
     deployment: Deployment = field(default_factory=Deployment)
     """What manifests, compose files and dumps tell beside the settings, at the size that the owner runs."""
     inventory: Inventory = field(default_factory=Inventory, compare=False, repr=False)
@@ -53,4 +57,28 @@ class Configuration:
 
     def with_settings(self, settings: Resolved) -> "Configuration":
         """Return the configuration with what results say about these values."""
-        return replace(self, settings=shown_settings(settings), without_effect=shadowed_sentences(settings))
+        shown = tuple(replace(one, is_assumed=self._is_assumed(one, settings)) for one in shown_settings(settings))
+        return replace(self, settings=shown, without_effect=shadowed_sentences(settings))
+
+    def _is_assumed(self, setting: ShownSetting, settings: Resolved) -> bool:
+        if self.form is None or setting.origin.layer > Layer.FILE:
+            return False
+        if setting.origin.layer < Layer.FILE or not setting.origin.line:
+            return True
+        has_scripts = any(nodes.start_scripts for nodes in self.deployment.nodes)
+        return has_scripts and settings.declared.scope_of(setting.name) is Scope.SERVER
+
+    def to_json(self) -> dict[str, Any]:
+        """Return what a result and a dry run both say about the user's files, as plain JSON values."""
+        return {
+            "files": list(self.files),
+            "form": None if self.form is None else self.form.name.lower(),
+            "deployment": self.deployment.to_json(),
+            "scaled_from": self.scaled_from,
+            "conditions": list(self.conditions),
+            "settings": [setting.to_json() for setting in self.settings],
+            "without_effect": list(self.without_effect),
+            "assumed": list(self.assumed),
+            "replaced": list(self.replaced),
+            "left_out": list(self.left_out),
+        }

@@ -26,13 +26,14 @@ from lab.settings.assignments import (
     slot_of,
 )
 from lab.settings.declared import Declarations
-from lab.settings.deployment import Deployment
+from lab.settings.deployment import Deployment, Fact
 from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
 from lab.settings.formats.text_files import TextFile, places_text, text_file
 from lab.settings.resolved import Context, Resolved
 from lab.systems.inventory import Inventory, Location, TopicId, TopicReading
-from lab.systems.versions import version_numbers
+from lab.systems.signs import Signs
+from lab.systems.versions import release_for, version_numbers
 
 ADDRESSES: Final = "Addresses and ports"
 NAMES: Final = "Names and ids"
@@ -44,6 +45,7 @@ OTHER_HOSTS: Final = "the lab connects to nothing outside of its cluster"
 KEYS_MAX: Final = 5000
 """Of one file. The lab looks for the likeliest spelling of each unknown key, which takes time."""
 NODES_MAX: Final = 64
+NOT_TOLD: Final = "since the files do not tell their number"
 
 _KEY: Final = re.compile(r"[\w.\[\] -]{1,120}", re.ASCII)
 _WORD: Final = r"(?:[-+]?\d+\.\d+(?:[eE][-+]?\d+)?[a-zA-Z]{0,3}|[-+]?\w[\w-]{0,39})"
@@ -79,6 +81,9 @@ class Reader(NamedTuple):
     recognized: Callable[[Sequence[TextFile]], list[TextFile]]
     """Returns those files of a folder that only this system has."""
     read: Callable[["Reading"], None]
+    signs: Signs = Signs()
+    is_server: Callable[[TextFile], bool] = lambda file: True
+    """Returns whether a recognized file is that of a server, and not of a topic or a client."""
 
 
 class Reading:
@@ -96,7 +101,10 @@ class Reading:
         declared: Declarations,
         deployment: Deployment | None = None,
         builds: bool = True,
+        replicas: int | None = None,
+        scaled_to: int | None = None,
     ) -> None:
+        self.replicas, self._scaled_to = replicas, scaled_to  # what --replicas says, and the size for a large cluster
         self.builds = builds  # False for an audit, which also judges what the lab cannot build
         places = (place for file in files for place in (file.place(), *file.places))
         self.inventory = Inventory(paths={place.name: place.path for place in places})
@@ -365,17 +373,43 @@ class Reading:
         self.assumed.append(f"The {noun} is {name}" + (f"; --topic picks another: {others}." if others else "."))
         return name
 
-    def set_version(self, version: str, sentence: str) -> None:
-        """Take the version that the files name, with the sentence that says where."""
-        self.version = self.tables["cluster"]["version"] = version
-        self.assumed.append(sentence)
+    def take_version(self, named: Fact[str], releases: Sequence[str]) -> None:
+        """Take the version that the files name, unless --version or another file has. A tag such as 4.1 stands for one
+        of the ``releases``."""
+        self.deployment = replace(self.deployment, version=self.deployment.version or named)
+        if self.has_version:
+            return
+        tag = f"{self.deployment.server}-{named.value}".lstrip("-")
+        self.version = self.tables["cluster"]["version"] = release_for(tag, [*releases, self.version])
+        self.has_version = True
+        if named.default_of:
+            why = f"which is taken for the default of {named.default_of}; --version names another"
+        elif self.version != tag:
+            why = f"since {named.place} says only {named.value}; --version names another"
+        else:
+            why = f"as {named.place} says"
+        self.assumed.append(f"The version is {self.version}, {why}.")
+
+    def node_count(self, count: int, why: str, *, is_guess: bool = False) -> tuple[int, str]:
+        """Return how many nodes hold messages, and a clause that says why. The arguments are what the native files
+        suggest, which --replicas and the deployment overrule."""
+        if self.replicas is not None:
+            return self.replicas, "as --replicas says"
+        if told := self.deployment.count():
+            count = told.value
+            why = f"as is the default of {told.default_of}" if told.default_of else f"as {told.place} says"
+        elif is_guess:
+            why += "; --replicas N sets the number"
+        if self._scaled_to is None or count <= self._scaled_to:
+            return count, why
+        self.conditions.append(
+            f"The cluster is scaled down from {count} to {self._scaled_to} nodes that hold messages, with the same "
+            f"settings. A failed node is thus a larger share of it; `--replicas {min(count, NODES_MAX)}` builds more."
+        )
+        return self._scaled_to, f"in place of {count} {why}"
 
     def set_nodes(self, count: int, sentence: str) -> None:
-        """Give the plan the number of nodes that hold messages, with the sentence that says how it was found."""
-        if (told := self.deployment.count()) and not self.roles:
-            count, sentence = told.value, f"{told.value} nodes hold the messages, as {told.place} says."
-        if count > NODES_MAX:
-            self.refuse(str(self.source), f"the files describe {count} nodes, and the lab builds {NODES_MAX} at most")
+        """Give the plan the `node_count`, with the sentence that says how it was found."""
         self.tables["cluster"]["replicas"] = count
         self.assumed.append(sentence)
 
@@ -394,7 +428,12 @@ def _origin_of(entry: Entry) -> Origin:
 def candidates(files: Sequence[TextFile]) -> list[TextFile]:
     """Return the files that may be configuration files: no documents, programs, scripts and templates. A file that
     stands alone was named by the user, and counts whatever it is called."""
-    return [file for file in files if len(files) == 1 or not _NO_CONFIGURATION.search(file.name)]
+    return [file for file in files if len(files) == 1 or may_be_configuration(file)]
+
+
+def may_be_configuration(file: TextFile) -> bool:
+    """Return whether the name of a file is not that of a document, a program, a script or a template."""
+    return _NO_CONFIGURATION.search(file.path.name or file.name) is None
 
 
 def included_file(reading: Reading, including: TextFile, target: str) -> TextFile | None:

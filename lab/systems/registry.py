@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import functools
 from importlib import import_module
 from typing import TYPE_CHECKING
 
 from lab.plans.system_names import ENTRIES, OWN_NODES, is_compose_file, is_system_file, system_named
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from lab.plans.plan import Plan
     from lab.settings.formats.text_files import TextFile
+    from lab.systems.file_reading import Reader
     from lab.systems.product import Product
 
 
@@ -36,7 +38,12 @@ def product_named(system: str) -> Product:
     return product
 
 
+@functools.cache
+def readers() -> Mapping[str, Reader]:
+    """Return the reader of each system that has one."""
+    return {name: reader for name in ENTRIES if (reader := product_named(name).reader()) is not None}
+
+
 def recognized_systems(files: Sequence[TextFile]) -> dict[str, list[TextFile]]:
     """Return the names of the systems that have configuration files among these, each with its files."""
-    readers = {name: reader for name in ENTRIES if (reader := product_named(name).reader()) is not None}
-    return {name: own for name, reader in readers.items() if (own := reader.recognized(files))}
+    return {name: own for name, reader in readers().items() if (own := reader.recognized(files))}

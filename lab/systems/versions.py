@@ -1,8 +1,16 @@
 """Makes the versions of servers comparable."""
 
 import re
+from collections.abc import Sequence
 
 
 def version_numbers(version: str) -> tuple[int, ...]:
     """Return all numbers in a version, so that "2.9.25" sorts before "2.10.1"; none for an empty text."""
     return tuple(map(int, re.findall(r"\d+", version)))
+
+
+def release_for(tag: str, releases: Sequence[str]) -> str:
+    """Return the version that a tag such as "4.1" stands for: the last of the releases that begins so, or else the
+    first of its line."""
+    missing = 3 - len(version_numbers(tag))
+    return next((one for one in reversed(releases) if one.startswith(f"{tag}.")), tag + ".0" * missing)

@@ -12,6 +12,7 @@ from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_documents import entries_of
 from nodes.config.properties import parse_properties
 
+FILE_NAME: Final = re.compile(r"(application|bootstrap)(-.+)?\.(ya?ml|properties)")
 PLACEHOLDER: Final = re.compile(r"\$\{([\w.-]+)(?::([^{}]*))?\}")
 ON_PROFILE: Final = "spring.config.activate.onprofile"
 OLD_ON_PROFILE: Final = "spring.profiles"  # up to Spring Boot 2.3

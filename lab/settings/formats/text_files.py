@@ -60,7 +60,7 @@ class TextFile:
     @property
     def lines(self) -> list[str]:
         """The lines, whichever line endings the file has."""
-        return re.split(r"\r\n|\r|\n", self.text)
+        return self.text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
 
 
 def unwrapped_file(name: str, origin: Place, lines: Iterable[tuple[str, Place]]) -> TextFile:
@@ -112,15 +112,21 @@ def text_file(path: Path, name: str) -> TextFile | None:
     """Read a text file. The result is None for another file and for one that is too large for a configuration."""
     limit = JSON_MAX if path.suffix.lower() == ".json" else FILE_MAX
     try:
-        with path.open("rb") as file:
-            raw = file.read(limit + 1)
+        with path.open("rb") as stream:
+            raw = stream.read(limit + 1)
     except OSError as error:
         raise PlanError(f"cannot read {path}: {error.strerror}") from None
+    file = decoded_file(raw, name, path)
+    return None if len(raw) > limit or "\0" in file.text else file
+
+
+def decoded_file(raw: bytes, name: str, path: Path) -> TextFile:
+    """Return bytes as a text, in which a zero remains only if they are none."""
     try:
         text, encoding = _decoded(raw)
     except UnicodeDecodeError:
         text, encoding = raw.removeprefix(codecs.BOM_UTF8).decode("latin-1"), "utf-8-sig"
-    return None if len(raw) > limit or "\0" in text else TextFile(name, text, encoding, path)
+    return TextFile(name, text, encoding, path)
 
 
 def _decoded(raw: bytes) -> tuple[str, str]:

@@ -14,6 +14,7 @@ from lab.systems.file_reading import (
     ADDRESSES,
     LOGGING,
     NAMES,
+    NOT_TOLD,
     OTHER_HOSTS,
     PATHS,
     SECURITY,
@@ -30,6 +31,7 @@ from lab.systems.file_reading import (
 from lab.systems.inventory import TopicId, node_values, signature
 from lab.systems.nats.compose.configuration import Block, Parser
 from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
+from lab.systems.nats.signs import SIGNS
 from lab.systems.nats.units import size_in_bytes
 
 USUAL_NODES: Final = 3
@@ -222,12 +224,12 @@ def _set_nodes(reading: Reading, servers: Sequence[Part]) -> None:
     clustered = [server for server in servers if any(name.startswith("cluster.") for name in server.entries)]
     names = {server.value("cluster.name") for server in clustered if "$" not in server.value("cluster.name")} - {""}
     if len(names) > 1 or (len(servers) > 1 and len(clustered) < len(servers)):
-        files = places_text(server.file.name for server in servers)
+        files = places_text(server.file.where() for server in servers)
         reading.refuse(files, "these servers are not one cluster, and the lab builds one: name a folder with its files")
     routes = {
         route.rpartition("@")[2].rpartition("//")[2]
         for server in servers
-        for route in server.value("cluster.routes").split()
+        for route in re.sub(r"\$\{[^}]*\}", "", server.value("cluster.routes")).split()
     }
     if servers and not clustered:
         count, why = 1, "since the file has no block cluster"
@@ -237,7 +239,11 @@ def _set_nodes(reading: Reading, servers: Sequence[Part]) -> None:
         names_itself = any(route.startswith(f"{clustered[0].value('server_name')}:") for route in routes)
         count, why = len(routes) if names_itself else len(routes) | 1, "as the routes suggest"
     else:
-        count, why = USUAL_NODES, "since the files do not tell their number"
+        count, why = USUAL_NODES, NOT_TOLD
+    count, why = reading.node_count(count, why, is_guess=len(clustered) < 2)
+    if servers and not clustered and count > 1 and reading.replicas is None:
+        words = f"the {count} servers have no block cluster, so each stands alone; --replicas 1 assesses one of them"
+        reading.refuse(servers[0].file.where(), words)
     reading.set_nodes(count, f"The cluster has {many(count, 'server')}, {why}.")
 
 
@@ -334,6 +340,7 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
     with contextlib.suppress(ValueError):
         if (replicas := int(reading.value("topic.num_replicas"))) > nodes:
             words = f"the stream has {replicas} replicas, and the files describe {many(nodes, 'server')}"
+            words += "; --replicas sets their number"
             reading.refuse(reading.where("topic.num_replicas"), words)
 
 
@@ -346,10 +353,12 @@ def _apply_consumers(reading: Reading, consumers: Sequence[Part]) -> None:
     for name in ("ack_policy", "max_deliver", "deliver_policy"):
         reading.belongs(f"client.{name}", parts[:1], name)
     for other in parts[1:]:
-        reading.leave_out("another consumer", other.file.name, "the lab builds only the first consumer of the stream")
+        reading.leave_out(
+            "another consumer", other.file.where(), "the lab builds only the first consumer of the stream"
+        )
     policy = reading.value("client.ack_policy")
     how = "acknowledge nothing" if policy == "none" else "acknowledge a message after they have handled it"
     reading.assumed.append(f"Producers wait for JetStream's acknowledgement and do not send again; consumers {how}.")
 
 
-READER: Final = Reader(_recognized, _read)
+READER: Final = Reader(_recognized, _read, SIGNS, _is_server)

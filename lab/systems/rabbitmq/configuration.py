@@ -7,6 +7,7 @@ from typing import Final
 
 from checkers.explanation.formatting import many
 from lab.errors import SetupError
+from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import (
     ADDRESSES,
@@ -24,6 +25,8 @@ from lab.systems.file_reading import (
 from lab.systems.inventory import NodeValue, node_values
 from lab.systems.rabbitmq.queues import apply_queue, definitions_of, is_definitions
 from lab.systems.rabbitmq.server import is_in_schema, schema_keys
+from lab.systems.rabbitmq.signs import SIGNS
+from lab.systems.rabbitmq.spring import read_clients
 from lab.systems.servers import server_folder
 
 USUAL_NODES: Final = 3
@@ -104,6 +107,7 @@ def _read(reading: Reading) -> None:
     reading.apply("broker", parts, rules)
     reading.belongs("cluster_partition_handling", parts)
     _note_nodes(reading, nodes)
+    read_clients(reading, files)
     apply_queue(reading, definitions, nodes)
     if not reading.settings.is_given("client.confirms"):
         reading.assumed.append("Most libraries use no confirms unless told to: --set client.confirms=false tries that.")
@@ -113,19 +117,9 @@ def _read(reading: Reading) -> None:
 
 
 def _take_version(reading: Reading, exported: Entry | None) -> None:
-    """Take the version that exported the definitions if it is on this machine, and else say how to get it."""
-    if exported is None or reading.has_version or not re.fullmatch(r"\d{1,2}\.\d{1,2}\.\d{1,3}", exported.value):
-        return
-    try:
-        server_folder("rabbitmq", exported.value)
-    except SetupError:
-        if exported.value != reading.version:
-            reading.assumed.append(
-                f"The definitions come from {exported.value} ({exported.where}), which is not on this machine and may "
-                f"sync and fail over in another way; after `lab fetch rabbitmq {exported.value}` that version runs."
-            )
-    else:
-        reading.set_version(exported.value, f"The version is {exported.value}, as {exported.where} says.")
+    """Take the version that exported the definitions, unless an image or a dump has told it."""
+    if exported is not None and re.fullmatch(r"\d{1,2}\.\d{1,2}\.\d{1,3}", exported.value):
+        reading.take_version(Fact(exported.value, exported.file.place(exported.line)), SIGNS.releases)
 
 
 def _note_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
@@ -142,7 +136,7 @@ def _note_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
 
 def _note_erlang_terms(reading: Reading, file: TextFile) -> None:
     reading.used.add(file.name)
-    reading.leave_out("Erlang terms", file.name, "the lab reads the format of rabbitmq.conf only")
+    reading.leave_out("Erlang terms", file.where(), "the lab reads the format of rabbitmq.conf only")
     for number, line in enumerate(file.lines, 1):
         for key in ERLANG_SETTINGS.findall(line.partition("%")[0]):
             words = f"{key} bears on the result, and the lab reads no Erlang terms; write it as in rabbitmq.conf"
@@ -197,6 +191,11 @@ def _set_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
         count, why = USUAL_NODES, "since the files are those of a cluster and do not tell its size"
     else:
         count, why = 1, "since no file names other nodes"
+    count, why = reading.node_count(count, why, is_guess=told <= 1 and len(nodes) <= 1)
+    if count == 1 and not (told or reading.replicas or reading.deployment.count()):
+        reading.conditions.append(
+            "Your files do not tell the size of the cluster, so one node is assumed (`--replicas`)."
+        )
     reading.set_nodes(count, f"The cluster has {many(count, 'node')}, {why}.")
 
 
@@ -209,4 +208,4 @@ def _known_by(version: str) -> Callable[[str], bool]:
     return lambda name: bool(APPLIED.fullmatch(name)) and (not keys or is_in_schema(name, keys))
 
 
-READER: Final = Reader(_recognized, _read)
+READER: Final = Reader(_recognized, _read, SIGNS, lambda file: not is_definitions(file))

@@ -9,7 +9,8 @@ from checkers.explanation.formatting import many
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.plan import Cluster as PlannedCluster
-from lab.settings.formats.text_files import TextFile, places_text
+from lab.settings.deployment import Fact
+from lab.settings.formats.text_files import Place, TextFile, places_text
 from lab.systems.file_reading import (
     ADDRESSES,
     NAMES,
@@ -31,8 +32,9 @@ from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, TRIMS_SINCE
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import broker_texts, cluster_of_files, refuse_examples
-from lab.systems.rocketmq.deployment.lab_clusters import LabCluster, lab_clusters, unbuildable_groups
+from lab.systems.rocketmq.deployment.lab_clusters import NAME_SERVERS_MAX, LabCluster, lab_clusters, unbuildable_groups
 from lab.systems.rocketmq.setting_values import roles_of
+from lab.systems.rocketmq.signs import SIGNS
 from nodes.config.properties import parse_properties
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES, value_in_rocketmq
 
@@ -78,7 +80,7 @@ def _read(reading: Reading) -> None:
         reading.refuse(str(reading.source), f"the brokers run {' and '.join(sorted(versions))}; choose with --version")
     elif versions and not reading.has_version:
         (version,) = versions
-        reading.set_version(version, f"The version is {version}, as the image of the brokers says.")
+        reading.take_version(Fact(version, Place("the image of the brokers", reading.source)), SIGNS.releases)
         cluster = cluster_of_files(reading.source, reading.files, release_numbers(reading.version))
     _note_unread(reading, cluster)
     built = _built(reading, cluster)
@@ -122,12 +124,14 @@ def _mode(members: Sequence[Broker]) -> str:
 
 
 def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
-    groups, size = min(len(built.groups), GROUPS_MAX), built.sizes[0]
-    name_servers = built.name_servers
+    groups, size = min(len(built.groups), GROUPS_MAX), reading.replicas or built.sizes[0]
+    deployed = reading.deployment.count("namesrv")
+    name_servers = min(deployed.value, NAME_SERVERS_MAX) if deployed else built.name_servers
     brokers = [broker for name in built.groups for broker in cluster.groups[name]]
     if built.mode == CONTROLLER:
         addresses = {one for broker in brokers for one in broker.settings.get("controllerAddr", "").split(";") if one}
-        name_servers = len(addresses) or name_servers
+        controllers = reading.deployment.count("controller")
+        name_servers = controllers.value if controllers else len(addresses) or built.name_servers
         reading.assumed.append("The lab runs each controller in a name server, so there are as many of both.")
     reading.tables["cluster"] |= {"mode": built.mode, "groups": groups, "namesrvs": name_servers}
     reading.roles = roles_of([size] * groups, name_servers)
@@ -138,7 +142,9 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
         f"{many(name_servers, 'name server')}, each on a host of its own.",
     )
     if len(built.groups) > groups:
-        reading.assumed.append(f"Of the {len(built.groups)} groups, which replicate alike, {groups} are built.")
+        reading.conditions.append(
+            f"The cluster is scaled down from {len(built.groups)} groups, which replicate alike, to {groups}."
+        )
     if built.mode == MASTER_SLAVE and size > 1:
         reading.tables["cluster"] |= {"promote_by": "restart", "promote_as": SAME}
         reading.assumed.append(
@@ -146,7 +152,7 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
             "master back as a slave with an empty store."
         )
     if built.mode == CONTROLLER and size == 1:
-        reading.assumed.append("A group has as many brokers as files; add the file of each replica.")
+        reading.assumed.append("A group has as many brokers as files; --replicas N sets the number.")
     reading.assumed.append(
         "The topic has queues in every group. Producers send synchronously and count only SEND_OK as confirmed; "
         "consumers commit after they have handled a message."
@@ -258,4 +264,4 @@ def _known_by(version: str, kind: str) -> Callable[[str], bool]:
     return keys.__contains__
 
 
-READER: Final = Reader(_recognized, _read)
+READER: Final = Reader(_recognized, _read, SIGNS)

@@ -10,11 +10,13 @@ from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import many
 from lab.errors import SetupError
+from lab.settings.deployment import BROKER
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import (
     ADDRESSES,
     LOGGING,
     NAMES,
+    NOT_TOLD,
     PATHS,
     RUNS_CODE,
     SECURITY,
@@ -29,7 +31,8 @@ from lab.systems.file_reading import (
 )
 from lab.systems.inventory import NodeValue, TopicId, node_values
 from lab.systems.servers import server_folder
-from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, usual_key
+from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SENTINEL, usual_key
+from lab.systems.valkey.signs import SIGNS
 
 USUAL_NODES: Final = 3
 INCLUDES_MAX: Final = 100
@@ -188,11 +191,8 @@ def _set_nodes(
         if server.value("cluster-enabled") == "yes":
             reading.refuse(server.where("cluster-enabled"), "the lab cannot build Redis Cluster, only Sentinel")
     replicas = [server for server in servers if "replicaof" in server.entries]
-    if not sentinels:
-        if replicas:
-            words = "the lab cannot build replicas without Sentinels; add sentinel.conf if you have one"
-            reading.refuse(replicas[0].where("replicaof"), words)
-        reading.set_nodes(1, "There is one server, since no file of a Sentinel was found.")
+    if not sentinels and not reading.deployment.with_role(SENTINEL):
+        _set_unwatched_nodes(reading, replicas)
         return
 
     def known(option: str) -> int:
@@ -201,19 +201,39 @@ def _set_nodes(
     told = max(len(servers), 1 + len(replicas), 1 + known("known-replica"))
     is_told = told > 2 or known("known-replica") > 0
     count = told if is_told or len(servers) == 2 else USUAL_NODES
-    why = "as the files show" if count == told else "since the files do not tell their number"
+    why = "as the files show" if count == told else NOT_TOLD
+    count, why = reading.node_count(count, why, is_guess=count != told)
     reading.set_nodes(count, f"There are a master and {many(count - 1, 'replica')}, {why}.")
-    quorum = reading.value("quorum") if reading.is_overruled("quorum") else sentinels[0].value("quorum")
+    quorum = (
+        reading.value("quorum") if reading.is_overruled("quorum") or not sentinels else sentinels[0].value("quorum")
+    )
     majority_of = 2 * int(quorum) - 1 if re.fullmatch(r"\d{1,2}", quorum) else 0
     others = known("known-sentinel")
     watchers = max(len(sentinels), others + (len(sentinels) == 1))
     if watchers == 1:
         watchers = 1 if majority_of == 1 else max(USUAL_NODES, majority_of)
     why = "as the files show" if len(sentinels) > 1 or others else "as the quorum suggests"
-    place = "one beside each server, which fails with it" if watchers == count else "each on a host of its own"
+    if deployed := reading.deployment.count(SENTINEL):
+        watchers, why = deployed.value, f"as {deployed.place} says"
+    is_beside = watchers == count and all(BROKER in one.roles for one in reading.deployment.with_role(SENTINEL))
+    place = "one beside each server, which fails with it" if is_beside else "each on a host of its own"
     reading.assumed.append(f"{many(watchers, 'Sentinel')} watch{'es' * (watchers == 1)} them, {why}: {place}.")
-    if watchers != count:
+    if not is_beside:
         reading.tables["cluster"]["roles"] = {"sentinel": watchers}
+
+
+def _set_unwatched_nodes(reading: Reading, replicas: Sequence[Part]) -> None:
+    count, why = reading.node_count(1, "since no file of a Sentinel was found", is_guess=True)
+    deployed = reading.deployment.count()
+    if reading.replicas is None and (replicas or count > 1):
+        where = replicas[0].where("replicaof") if replicas else str(deployed and deployed.place)
+        advice = "add sentinel.conf if you have one, or assess the master alone with --replicas 1"
+        reading.refuse(where, f"the lab cannot build replicas without Sentinels; {advice}")
+    if count > 1:
+        reading.conditions.append(
+            "No file describes a Sentinel, so one with the defaults is assumed beside each server."
+        )
+    reading.set_nodes(count, f"There {'is one server' if count == 1 else f'are {count} servers'}, {why}.")
 
 
 def _by_node(servers: Sequence[Part]) -> list[Part]:
@@ -226,7 +246,7 @@ def _by_node(servers: Sequence[Part]) -> list[Part]:
 
 
 def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part]) -> None:
-    unknown = f"Valkey {reading.version} has no such setting"
+    unknown = f"the server of version {reading.version} has no such setting"
     rules = replace(RULES, is_known=_known_by(reading.version), unknown=unknown)
     parts = [reading.applicable(without(server, ("cluster-enabled",)), rules) for server in _by_node(servers)]
     reading.apply("broker", parts, rules)
@@ -234,7 +254,7 @@ def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part])
         reading.belongs(name, parts)
     rules = replace(RULES, is_known=OF_A_MASTER.__contains__, unknown="the lab's Sentinels do not take this setting")
     reading.apply("broker", [reading.applicable(sentinel, rules) for sentinel in sentinels], rules)
-    if not sentinels:  # a single server has no failover, and the vendor's timers would only prolong the events
+    if not sentinels and reading.tables["cluster"]["replicas"] == 1:  # the vendor's timers would only prolong events
         for name in ("down-after-milliseconds", "failover-timeout"):
             reading.put("broker", name, reading.value(name))
     reading.keep_vendors_defaults()
@@ -245,7 +265,7 @@ def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part])
         )
     if not servers:
         reading.assumed.append("No file of a server was found, so the servers have the defaults, with appendonly no.")
-    if not any("valkey" in part.file.name.lower() for part in (*servers, *sentinels)):
+    if not reading.has_version and not any("valkey" in part.file.name.lower() for part in (*servers, *sentinels)):
         reading.assumed.append("The servers are Valkey, which continues Redis 7.2 and reads the same files.")
     waits = reading.value("wait")
     how = "without WAIT (--set wait=1 adds it)" if waits == "0" else f"with WAIT {waits}"
@@ -256,8 +276,9 @@ def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part])
 
 def _known_by(version: str) -> Callable[[str], bool]:
     """Return whether a version has a setting, as its program shows. Without it on this machine every name counts."""
+    server = "redis" if version.startswith("redis-") else "valkey"
     try:
-        program = (server_folder("valkey", version) / "bin" / "valkey-server").read_bytes()
+        program = (server_folder(server, version.removeprefix("redis-")) / "bin" / f"{server}-server").read_bytes()
     except (SetupError, OSError):
         program = b""
 
@@ -269,4 +290,4 @@ def _known_by(version: str) -> Callable[[str], bool]:
     return is_known
 
 
-READER: Final = Reader(_recognized, _read)
+READER: Final = Reader(_recognized, _read, SIGNS)

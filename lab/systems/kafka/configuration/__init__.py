@@ -3,12 +3,14 @@
 from collections.abc import Sequence
 from typing import Final
 
+from lab.settings.formats.spring import FILE_NAME
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Reader, Reading, candidates
 from lab.systems.kafka.configuration.clients import read_clients
-from lab.systems.kafka.configuration.kinds import SPRING_NAME, Kind, kind_of
+from lab.systems.kafka.configuration.kinds import Kind, kind_of
 from lab.systems.kafka.configuration.servers import read_servers
 from lab.systems.kafka.configuration.topics import read_topics, topics_in
+from lab.systems.kafka.signs import SIGNS
 
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
@@ -26,9 +28,9 @@ def _read(reading: Reading) -> None:
     read_servers(reading, files_of(Kind.SERVER), brokers)
     applications = {file.path.parent for file in files_of(Kind.SPRING)}  # their other files may choose a profile
     beside = [file for file in files_of(None) if file.path.parent in applications]
-    spring = [*(file for file in beside if SPRING_NAME.fullmatch(file.path.name)), *files_of(Kind.SPRING)]
+    spring = [*(file for file in beside if FILE_NAME.fullmatch(file.path.name)), *files_of(Kind.SPRING)]
     read_clients(reading, files_of(Kind.CLIENT), spring)
     read_topics(reading, topics)
 
 
-READER: Final = Reader(_recognized, _read)
+READER: Final = Reader(_recognized, _read, SIGNS, lambda file: kind_of(file) is Kind.SERVER)

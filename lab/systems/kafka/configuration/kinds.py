@@ -33,7 +33,6 @@ SPRING_YAML: Final = re.compile(
     r"""^["']?spring(?:\.[\w.]*kafka\b|["']?:(?:.*\n(?=[ \t#\n]))*?.*\bkafka["']?[.:])""", re.MULTILINE
 )
 """The key "kafka" in the block "spring", which ends at the next line without indentation."""
-SPRING_NAME: Final = re.compile(r"(application|bootstrap)(-.+)?\.(ya?ml|properties)")
 
 
 class Kind(Enum):

@@ -11,6 +11,7 @@ from lab.settings.resolved import Resolved
 from lab.systems.file_reading import (
     ADDRESSES,
     NAMES,
+    NOT_TOLD,
     OTHER_HOSTS,
     PATHS,
     RUNS_CODE,
@@ -144,7 +145,8 @@ def _without_examples(reading: Reading, servers: Sequence[Part]) -> Sequence[Par
     examples = [
         server
         for server in servers
-        if server.file.path.name in EXAMPLES
+        if server.file.origin is None
+        and server.file.path.name in EXAMPLES
         and any(re.fullmatch(r"(\d+@)?localhost:9093", server.value(key)) for key in QUORUM_KEYS)
     ]
     own = [server for server in servers if server not in examples]
@@ -188,7 +190,7 @@ def _set_nodes(reading: Reading, servers: Sequence[Part], brokers_of_topic: int)
     brokers = [server for server in servers if _roles(server) == {"broker"}]
     controllers = [server for server in servers if _roles(server) == {"controller"}]
     if both and (brokers or controllers):
-        others = places_text(server.file.name for server in (*brokers, *controllers))
+        others = places_text(server.file.where() for server in (*brokers, *controllers))
         reading.refuse(
             both[0].where("process.roles"),
             f"the lab cannot build a cluster in which this node has both roles and others have one ({others}); if "
@@ -196,24 +198,27 @@ def _set_nodes(reading: Reading, servers: Sequence[Part], brokers_of_topic: int)
         )
     counts = {_voters(server): server for server in servers if _voters(server)}
     if len(counts) > 1:
-        told = ", ".join(f"{count} in {server.file.name}" for count, server in counts.items())
+        told = ", ".join(f"{count} in {server.file.where()}" for count, server in counts.items())
         reading.refuse(str(reading.source), f"the files name different numbers of controllers ({told})")
     voters = max(counts, default=0)
     if any(_voters(server) and not server.value("controller.quorum.voters") for server in servers):
         reading.assumed.append("The controllers are fixed voters, also where the files let them find each other.")
     if both or not servers:
         count = max(voters, len(both)) if voters or len(both) > 1 else max(brokers_of_topic, USUAL_BROKERS)
-        why = "as the files show" if voters or len(both) > 1 else "since the files do not tell their number"
+        why = "as the files show" if voters or len(both) > 1 else NOT_TOLD
+        count, why = reading.node_count(count, why, is_guess=not voters and len(both) < 2)
         reading.set_nodes(count, f"The cluster has {many(count, 'node')}, each with both roles, {why}.")
         if voters and len(both) > voters and any(server.value("controller.quorum.voters") for server in both):
-            names = places_text(server.file.name for server in both)
+            names = places_text(server.file.where() for server in both)
             reading.refuse(names, f"{len(both)} nodes are controllers, and their quorum has {many(voters, 'voter')}")
         return
     factors = (server.value(one.name) for server in servers for one in DECLARED if one.name.endswith("ion.factor"))
     needed = max([brokers_of_topic, *(int(factor) for factor in factors if re.fullmatch(r"\d{1,4}", factor))])
     count = len(brokers) if len(brokers) > 1 else max(needed, USUAL_BROKERS)
-    why = "one for each file" if len(brokers) > 1 else "since the files do not tell their number"
-    voters = max(voters, len(controllers)) or USUAL_BROKERS
+    why = "one for each file" if len(brokers) > 1 else NOT_TOLD
+    count, why = reading.node_count(count, why, is_guess=len(brokers) < 2)
+    deployed = reading.deployment.count(CONTROLLER)
+    voters = deployed.value if deployed else max(voters, len(controllers)) or USUAL_BROKERS
     reading.set_nodes(count, f"The cluster has {many(voters, 'controller')} and {many(count, 'broker')}, {why}.")
     reading.tables["cluster"]["roles"] = {"controller": voters}
 
@@ -222,5 +227,5 @@ def _check_offsets_topic(reading: Reading) -> None:
     name, brokers = "offsets.topic.replication.factor", reading.tables["cluster"]["replicas"]
     factor = reading.value(name)
     if factor.isdecimal() and int(factor) > brokers:
-        words = f"{name}={factor}: with {many(brokers, 'broker')} no consumer group can work; add the file of each"
+        words = f"{name}={factor}: with {many(brokers, 'broker')} no consumer group can work; --replicas adds more"
         reading.refuse(reading.where(name), words)

@@ -4,20 +4,15 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from lab.settings.formats.entries import FormatError
 from lab.settings.formats.spring import (
     PLACEHOLDER,
-    Document,
-    active_documents,
-    active_profiles,
-    documents_in,
     filled_value,
-    merged,
     uniform_key,
 )
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import NAMES, Entry, Part, Reading
 from lab.systems.kafka.configuration.kinds import plain_value
+from lab.systems.spring_applications import application_properties
 
 PREFIX: Final = "spring.kafka."
 AUTO_COMMIT: Final = "enable.auto.commit"
@@ -50,7 +45,7 @@ def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collectio
     """
     applications = []
     for folder in dict.fromkeys(file.path.parent for file in files):
-        entries = _application_properties(reading, [file for file in files if file.path.parent == folder])
+        entries = application_properties(reading, [file for file in files if file.path.parent == folder], "Kafka")
         _note_others(reading, entries)
         applications += [(entry.file, entries) for key, entry in entries.items() if key.startswith(PREFIX)][:1]
     clients: dict[str, list[Part]] = {}
@@ -61,35 +56,6 @@ def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collectio
     for part in clients["consumer"]:  # unless told otherwise, Spring's container commits after the listener
         part.entries.setdefault(AUTO_COMMIT, Entry(f"{PREFIX}consumer.enable-auto-commit", "false", part.file, 0))
     return clients
-
-
-def _application_properties(reading: Reading, files: Sequence[TextFile]) -> dict[str, Entry]:
-    """Return the properties of an application with its active profiles, by their names in Spring's uniform spelling."""
-    reading.used |= {file.name for file in files}
-    try:
-        documents = documents_in(files)
-        with_kafka = [document for document in documents if any(".kafka." in key for key in document.properties)]
-        active = active_documents(documents, active_profiles(documents))
-        conditions = {document.condition for document in with_kafka}
-        if len(conditions) == 1 and set(active).isdisjoint(with_kafka):  # no other profile can be meant
-            active = active_documents(documents, active_profiles(documents, re.findall(r"[\w.-]+", conditions.pop())))
-    except FormatError as error:
-        reading.refuse(error.where, str(error))
-        return {}
-    _note_profiles(reading, with_kafka, set(active))
-    return merged(active)
-
-
-def _note_profiles(reading: Reading, with_kafka: Sequence[Document], active: set[Document]) -> None:
-    """Say which of the profiles that configure Kafka count."""
-    if with_kafka and active.isdisjoint(with_kafka):
-        reading.refuse(with_kafka[0].file.name, "only profiles configure Kafka, and spring.profiles.active names none")
-    for document in (document for document in with_kafka if document.condition):
-        if document in active:
-            reading.assumed.append(f"Spring's profile {document.condition} is active.")
-        else:
-            why = "spring.profiles.active does not name it"
-            reading.leave_out(f"the profile {document.condition}", document.file.name, why)
 
 
 def _settings(reading: Reading, entries: dict[str, Entry], side: str) -> dict[str, Entry]:

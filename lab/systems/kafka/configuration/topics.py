@@ -125,7 +125,7 @@ def _check_replicas(reading: Reading) -> None:
     brokers, replicas = reading.tables["cluster"]["replicas"], _number(reading, REPLICAS)
     if replicas > brokers:
         words = f"the topic has {replicas} replicas, and the files describe {many(brokers, 'broker')}"
-        reading.refuse(reading.where(REPLICAS), f"{words}; add the file of each")
+        reading.refuse(reading.where(REPLICAS), f"{words}; --replicas sets their number")
     if (in_sync := _number(reading, MIN_IN_SYNC)) <= replicas:
         return
     words = f"{MIN_IN_SYNC}={in_sync}, and the topic has {many(replicas, 'replica')}"

@@ -1,0 +1,185 @@
+"""Picks the one cluster that the user means, or refuses with the next command for each."""
+
+import posixpath
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final
+
+from lab.errors import PlanError
+from lab.settings.formats.text_files import places_text
+from lab.sources.clusters import Found, Survey
+from lab.sources.layout import is_development
+from lab.sources.unread import Unread, UnreadForm, quoted
+from lab.systems.dump_commands import command_lines
+from lab.systems.file_reading import printable
+from lab.systems.registry import product_named, readers
+from lab.systems.unwrapping import Form
+
+ALL: Final = "all"
+"""What --cluster takes for folders that are the nodes of one cluster."""
+LISTED_MAX: Final = 40
+SKIPPED_MAX: Final = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """The values of --system and --cluster that pick one cluster of a source; None where none is needed."""
+
+    system: str | None = None
+    cluster: str | None = None
+
+    def command(self, program: str, source: Path) -> str:
+        """Return the command that reads this cluster."""
+        options = {"--system": self.system, "--cluster": self.cluster}
+        words = [f"{option} {shlex.quote(value)}" for option, value in options.items() if value]
+        return " ".join([program, quoted(source), *words])
+
+
+class NoSingleCluster(PlanError):
+    """A source has several clusters, or one in a form that must be rendered or dumped."""
+
+    def __init__(self, text: str, choices: Sequence[Choice] = (), unread: Sequence[Unread] = ()) -> None:
+        super().__init__(text)
+        self.choices, self.unread = choices, unread
+
+
+def chosen_cluster(survey: Survey, source: Path, wanted: Choice, program: str) -> Found | None:
+    """Return the cluster to read; None if the source says nothing about brokers. Those for development count only if
+    there is no other. ``program`` begins the commands in messages. Raises NoSingleCluster."""
+    if not survey.clusters and not survey.unread:
+        return None
+    offer = _Offer(survey, source, program)
+    clusters = [one for one in survey.clusters if wanted.system in (None, one.system)]
+    unread = [one for one in survey.unread if wanted.system in (None, one.system)]
+    if not clusters and not unread:
+        raise offer.refusal(f"has no files of {wanted.system}, but these", survey.clusters, survey.unread)
+    if wanted.cluster not in (None, ALL):
+        label = posixpath.normpath(str(wanted.cluster))
+        named = [one for one in clusters if label in offer.labels[one]]
+        if len(named) == 1:
+            return named[0]
+        words = f"has {'several clusters' if named else 'no cluster'} called {wanted.cluster}; choose one of these"
+        raise offer.refusal(words, named or clusters, () if named else unread)
+    deployed = [one for one in clusters if not one.is_for_development]
+    deployed_forms = [one for one in unread if not is_development(survey.environments[one.names[0]])]
+    if any(one.unwrapped.has_servers for one in deployed):
+        systems = {one.system for one in deployed}
+        deployed_forms = [one for one in deployed_forms if one.is_certain or one.system in systems]
+    if len(deployed) == 1 and not deployed_forms:
+        return offer.with_skipped(deployed[0], [one for one in clusters if one not in deployed])
+    if len(clusters) == 1 and not unread:
+        sentence = f"The only cluster in these files seems to be for tests or development: {clusters[0].names[0]}."
+        return _with_conditions(clusters[0], [sentence])
+    if not clusters:
+        raise offer.refusal("describes its servers in a form that the lab does not read", (), deployed_forms or unread)
+    several = "systems" if len({*(one.system for one in clusters), *(one.system for one in unread)}) > 1 else "clusters"
+    raise offer.refusal(f"has files of several {several}; choose one", clusters, deployed_forms or unread)
+
+
+def dump_lines(system: str, program: str) -> list[str]:
+    """Return the commands that dump a running cluster into the current folder, and read it."""
+    return [*command_lines(product_named(system).dump_commands()), f"{program} ."]
+
+
+class _Offer:
+    """The clusters of a source as a user is offered them."""
+
+    def __init__(self, survey: Survey, source: Path, program: str) -> None:
+        self._survey, self._source, self._program = survey, source, program
+        self.labels = {one: [*_labels(one), str(number)] for number, one in enumerate(survey.clusters, 1)}
+
+    def choice(self, found: Found) -> Choice:
+        """Return the shortest options that pick a cluster."""
+        rivals = [one for one in self._survey.clusters if one is not found and one.system == found.system]
+        unread = {one.system for one in self._survey.unread}
+        systems = unread | {one.system for one in self._survey.clusters}
+        ambiguous = {ALL, *(label for rival in rivals for label in self.labels[rival])}
+        label = next((label for label in self.labels[found] if label not in ambiguous), None)
+        return Choice(found.system if len(systems) > 1 else None, label if rivals or found.system in unread else None)
+
+    def with_skipped(self, found: Found, skipped: Sequence[Found]) -> Found:
+        """Return a cluster with sentences about those for development beside it."""
+        sentences = [
+            f"{one.names[0]} is skipped as a cluster for tests or development; `{self._command(one)}` reads it."
+            for one in skipped[:SKIPPED_MAX]
+        ]
+        return replace(found, unwrapped=replace(found.unwrapped, assumed=[*sentences, *found.unwrapped.assumed]))
+
+    def refusal(self, words: str, clusters: Sequence[Found], unread: Sequence[Unread]) -> NoSingleCluster:
+        """Return the error that lists clusters and unread forms, each with its next command."""
+        forms = _merged(unread)
+        lines = [f"{'standard input' if str(self._source) == '-' else self._source} {words}"]
+        for found in sorted(clusters, key=lambda one: one.is_for_development)[:LISTED_MAX]:
+            lines += [f"{_described(found)}:", f"  {self._command(found)}"]
+        native = [(one.system, one.environment) for one in clusters if one.unwrapped.form is Form.NATIVE]
+        if len(set(native)) < len(native):
+            lines.append(f"If the folders are the nodes of one cluster, --cluster {ALL} reads them together.")
+        lines += [line for form in forms[:LISTED_MAX] for line in self._form_lines(form)]
+        if more := len(clusters[LISTED_MAX:]) + len(forms[LISTED_MAX:]):
+            lines.append(f"There are {more} more; name a folder further down, or add --system.")
+        for system in dict.fromkeys(form.system for form in forms if not form.commands):
+            lines.append(f"To dump {_title(system)}, run these in an empty folder:")
+            lines += [f"  {line}" for line in dump_lines(system, self._program)]
+        return NoSingleCluster("\n  ".join(map(printable, lines)), [*map(self.choice, clusters)], forms)
+
+    def _command(self, found: Found) -> str:
+        return self.choice(found).command(self._program, self._source)
+
+    def _form_lines(self, form: Unread) -> Iterator[str]:
+        subject = f"{form.names[0]} is {form.form} for {_title(form.system)}"
+        if others := places_text(form.names[1:], 2):
+            subject += f", with the Helm values {others}" if form.form is UnreadForm.CHART else f" (also {others})"
+        if form.commands:
+            yield f"{subject}. Render it{' with one of these' if len(form.commands) > 1 else ''}:"
+            systems = {one.system for one in self._survey.unread if one.commands == form.commands}
+            reader = Choice(form.system if len(systems) > 1 else None).command(self._program, Path("-"))
+            yield from [f"  {form.preparation}  # first"] if form.preparation else []
+            yield from (f"  {command} | {reader}" for command in form.commands[:LISTED_MAX])
+        elif form.service:
+            tool = " in Terraform" if ".tf" in form.names[0] else ""
+            yield f"{form.names[0]} defines {form.service}{tool}, a managed service. Dump the running cluster."
+            yield "The lab then runs its settings; the provider's storage and failover are not reproduced."
+            yield from filter(None, [readers()[form.system].signs.managed_note])
+        elif form.form is UnreadForm.TEMPLATE:
+            yield f"{subject}. Render it, copy the finished file from a server, or dump the running cluster."
+        else:
+            yield f"{subject}. Copy the finished files from a server, or dump the running cluster."
+        yield from (f"It has settings of {name}, which the lab cannot build." for name in form.unbuilt)
+
+
+def _merged(unread: Sequence[Unread]) -> list[Unread]:
+    """Return one entry for the files that need the same command. Doubtful ones count only without certain ones."""
+    certain = {one.system for one in unread if one.is_certain}
+    merged: dict[object, Unread] = {}
+    for one in sorted(unread, key=lambda one: [*UnreadForm].index(one.form)):
+        if one.is_certain or one.system not in certain:
+            key = (one.system, one.service, *one.commands, one.form is UnreadForm.RESOURCE)
+            first = merged.setdefault(key, one)
+            names, unbuilt = dict.fromkeys([*first.names, *one.names]), dict.fromkeys([*first.unbuilt, *one.unbuilt])
+            merged[key] = replace(first, names=[*names], unbuilt=[*unbuilt])
+    return [*merged.values()]
+
+
+def _labels(found: Found) -> list[str]:
+    """Return what --cluster takes for a cluster, the most telling first."""
+    name, environment, file = found.unwrapped.name, found.environment, next(iter(found.names), "")
+    folder = posixpath.commonpath([*map(posixpath.dirname, found.names)] or [""])
+    own = [file, name] if found.unwrapped.form is Form.COMPOSE else [name, folder, file]
+    qualified = [f"{place}:{name or folder}" for place in (environment, file) if place]
+    return [*filter(None, [environment, *own, *qualified])]
+
+
+def _described(found: Found) -> str:
+    form = found.unwrapped.form if found.unwrapped.has_servers else "only topics or clients"
+    purpose = ", for tests or development" if found.is_for_development else ""
+    return f"{_title(found.system)}, {form} ({places_text(found.names, 3)}){purpose}"
+
+
+def _title(system: str) -> str:
+    return readers()[system].signs.title or system
+
+
+def _with_conditions(found: Found, sentences: Sequence[str]) -> Found:
+    return replace(found, unwrapped=replace(found.unwrapped, conditions=[*sentences, *found.unwrapped.conditions]))

@@ -1,0 +1,93 @@
+"""What the names of files and folders tell: the environment, and whether folders are nodes of one cluster."""
+
+import functools
+import posixpath
+import re
+from collections.abc import Collection, Iterable
+from typing import Final
+
+_DEVELOPMENT: Final = re.compile(
+    r"dev|devel|develop|development|devcontainer|local|tests?|testing|testdata|fixtures?|e2e|ci|github|circleci"
+    r"|molecule|examples?|samples?|demos?|docs?|sandbox|minikube"
+)
+_DEPLOYED: Final = re.compile(r"(?:prod|production|prd|live|staging|stage|stg|preprod|nonprod|uat|qa|acceptance)\d*")
+_HOLD_ENVIRONMENTS: Final = frozenset({"environments", "envs", "env", "overlays", "clusters", "inventories", "regions"})
+_SHARED: Final = frozenset({"base", "common", "shared", "all"})
+_OF_A_NODE: Final = re.compile(
+    r"(?:node|server|srv|host|vm|broker|controller|namesrv|nameserver|master|primary|slave|replica|secondary|leader"
+    r"|follower|sentinel|conf|config|configuration|etc|opt|usr|local|data|kraft|r?mq|one|two|three|[a-z])s?"
+)
+
+
+def environments_of(names: Collection[str]) -> dict[str, str]:
+    """Return the environment of each file, such as "production"; empty for one that all environments share.
+
+    The name of a file counts only beside its like, as redis-prod.conf does beside redis-dev.conf or redis.conf. Alone,
+    test-orders.json is just a topic.
+    """
+    split = {name: _without_environment(name) for name in names}
+    variants: dict[str, set[str]] = {}
+    for rest, own in split.values():
+        variants.setdefault(rest, set()).add(own)
+    return {
+        name: "/".join(filter(None, (_of_folder(posixpath.dirname(name)), own if len(variants[rest]) > 1 else "")))
+        for name, (rest, own) in split.items()
+    }
+
+
+def is_development(environment: str) -> bool:
+    """Return whether an environment, or the name of a file, is one for tests, examples or development."""
+    return any(
+        any(map(_DEVELOPMENT.fullmatch, _words(step))) and not any(map(_DEPLOYED.fullmatch, _words(step)))
+        for step in environment.split("/")
+    )
+
+
+def home_of(name: str, system_words: Collection[str]) -> tuple[str, ...]:
+    """Return the folder of a server's file without what tells nodes apart: orders/redis-1/conf and orders/sentinel
+    have the same, and cache/redis-1 has another."""
+    words = re.findall(r"cluster[-_]?(?:\d+|[a-z]\b)|[^\W\d_]+", posixpath.dirname(name).lower())
+    return tuple(word for word in words if word not in system_words and not _OF_A_NODE.fullmatch(word))
+
+
+def nearness(name: str, others: Iterable[str]) -> tuple[int, bool]:
+    """Return how many leading folders a file shares with the nearest of others, and whether that one has no more."""
+    folder = name.split("/")[:-1]
+    folders = {tuple(other.split("/")[:-1]) for other in others}
+    shared = ((_shared_steps(folder, other), len(other)) for other in folders)
+    return max(((count, count == length) for count, length in shared), default=(0, False))
+
+
+def _shared_steps(first: Iterable[str], second: Iterable[str]) -> int:
+    return [*(one == other for one, other in zip(first, second, strict=False)), False].index(False)
+
+
+@functools.lru_cache(maxsize=4096)
+def _of_folder(folder: str) -> str:
+    steps = folder.replace("usr/local", "usr").split("/")
+    found = []
+    for parent, step in zip(["", *steps], steps, strict=False):
+        if parent in _HOLD_ENVIRONMENTS and step not in _SHARED:
+            found.append(step)
+        else:
+            own = step.lstrip(".").partition(".")[0]  # a host's domain, as in mq1.example.org, tells nothing
+            found += filter(_is_environment, _words(own))
+    return "/".join(dict.fromkeys(found))
+
+
+def _without_environment(name: str) -> tuple[str, str]:
+    """Return the name of a file without the words of environments, and these. Spring and compose layer their files."""
+    folder, _, base = name.rpartition("/")
+    if base.startswith(("application", "bootstrap", ".env")) or "compose" in base:
+        return name, ""
+    words = _words(base)
+    own = [*filter(_is_environment, words)]
+    return f"{folder}/{'-'.join(word for word in words if word not in own)}", "-".join(own)
+
+
+def _is_environment(word: str) -> bool:
+    return bool(_DEVELOPMENT.fullmatch(word) or _DEPLOYED.fullmatch(word))
+
+
+def _words(step: str) -> list[str]:
+    return re.findall(r"[^\W_]+", step.lower())

@@ -1,0 +1,54 @@
+"""Which release of its system a user's cluster gets."""
+
+import re
+from collections.abc import Iterable
+
+from lab.settings.deployment import Fact
+from lab.settings.formats.text_files import Place, TextFile
+from lab.sources.clusters import Found
+from lab.sources.layout import environments_of
+from lab.sources.listing import Listing
+from lab.sources.unread import plain_text
+from lab.systems.downloading import VERSION, cache_root
+from lab.systems.registry import product_named, readers
+from lab.systems.versions import version_numbers
+
+
+def current_release(system: str) -> str:
+    """Return the version for a cluster whose files name none; empty for a system without releases."""
+    product = product_named(system)
+    reader, download = product.reader(), product.download()
+    return (reader.signs.current if reader else "") or (download.default_version if download else "")
+
+
+def version_in_names(found: Found, listing: Listing, files: Iterable[TextFile]) -> Fact[str] | None:
+    """Return the version in the names of archives and folders, such as kafka_2.13-3.9.1, and in the paths and images
+    that these files name. None unless all of them agree."""
+    archive = re.compile(readers()[found.system].signs.archive)
+    environments = environments_of([name for name in listing.names if archive.search(name.lower())])
+    names = [name for name, environment in environments.items() if environment in ("", found.environment)]
+    texts = [(name.lower(), Place(name, listing.source / name)) for name in names]
+    texts += [(f"{step}/", Place(f"the folder {step}", listing.source)) for step in listing.source.resolve().parts[-3:]]
+    for file in files:
+        if archive.search(text := f"{plain_text(file)}\n"):
+            texts += [(f"{line}\n", file.place(number)) for number, line in enumerate(text.split("\n"), 1)]
+    places: dict[str, Place] = {}
+    for text, place in texts:
+        for match in archive.finditer(text):
+            places.setdefault(next(filter(None, match.groups())).replace(":", "-"), place)
+    return Fact(*places.popitem()) if len(places) == 1 else None
+
+
+def nearest_releases(system: str, version: str) -> list[str]:
+    """Return the other releases that are known or on this machine, the most similar first."""
+    folders = cache_root().glob(f"{system}/*")
+    known = {*readers()[system].signs.releases, *(path.name for path in folders if VERSION.fullmatch(path.name))}
+    wanted = version_numbers(version)
+
+    def distance(other: str) -> tuple[bool, list[int], str]:
+        numbers = version_numbers(other)
+        is_other_server = other.rpartition("-")[0] != version.rpartition("-")[0]
+        gaps = [abs(one - its) for one, its in zip(wanted, numbers, strict=False)]
+        return is_other_server, gaps, other
+
+    return sorted(known - {version}, key=distance)

@@ -1,0 +1,34 @@
+"""How a system shows in files that its reader does not parse, such as charts, templates and Terraform."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final
+
+NOTHING: Final = "(?!)"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Signs:
+    """The strings are regular expressions for text in lower case, apart from titles, words, notes and releases."""
+
+    title: str = ""
+    words: tuple[str, ...] = ()  # one of them is in the name of nearly every file, chart and image of the system
+    servers: str = NOTHING  # the whole name of an image or a chart that runs servers
+    kinds: str = NOTHING  # of the resources from which operators make servers
+    keys: str = NOTHING  # settings that only servers have
+    identity: str = NOTHING  # its group is the same in the files of all nodes of one cluster
+    options: str = NOTHING  # a command line or a variable that overrules the server's file
+    archive: str = NOTHING  # the name of a release's archive, folder or image; its group is the version
+    managed: Mapping[str, str] = field(default_factory=dict)  # by service, its resources in Terraform or CloudFormation
+    managed_note: str = ""  # a sentence about dumps of such services
+    unbuilt: Mapping[str, str] = field(default_factory=dict)  # by topology that the lab cannot build, its settings
+    copies: str = NOTHING  # the names of the settings that ask for a number of nodes
+    releases: tuple[str, ...] = ()
+    """For each line of releases one that can be downloaded. It stands for a tag such as 4.1."""
+    current: str = ""  # the release for files that name none, if the default of `lab fetch` is too old for that
+
+    def is_named_in(self, name: str) -> bool:
+        """Return whether a path or a key has one of the words, and not only inside of another, as "gnats" has."""
+        name = name.lower()
+        return any(word in name and re.search(rf"(?<![a-z]){word}(?![a-z])", name) for word in self.words)

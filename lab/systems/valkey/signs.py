@@ -1,0 +1,29 @@
+"""How Valkey or Redis shows in charts, templates, scripts and Terraform."""
+
+from typing import Final
+
+from lab.systems.signs import Signs
+
+SIGNS: Final = Signs(
+    title="Valkey or Redis",
+    words=("redis", "valkey", "elasticache"),
+    servers=r"(?:redis|valkey)(?:-(?:ha|cluster|server|sentinel|replication|stack|stack-server))?",
+    kinds=r"(?:redis|valkey)(?:failover|replication|sentinel|cluster|enterprisecluster)?",
+    keys=r"appendonly\b|appendfsync|replicaof |slaveof |sentinel monitor|maxmemory-policy|requirepass ",
+    identity=r"^\s*(?:sentinel\s+monitor\s+\S+|replicaof|slaveof)\s+(\S+\s+\d+)",
+    options=r"--(?:appendonly|appendfsync|replicaof|slaveof|min-(?:replicas|slaves)|maxmemory)|-cli.* config set ",
+    archive=r"(redis[-:]\d\.\d+\.\d+)(?=\.tar\.gz|/|-alpine|\s)|valkey[-:](\d+\.\d+\.\d+)(?!\.tgz)",
+    managed={
+        "Amazon ElastiCache": r"aws_elasticache_(?:replication_group|cluster|serverless)|aws::elasticache::"
+        r"|source\s*=.*elasticache",
+        "Amazon MemoryDB": r"aws_memorydb_cluster|aws::memorydb::cluster",
+        "Azure Cache for Redis": r"azurerm_(?:managed_redis|redis_cache|redis_enterprise)|microsoft\.cache/redis",
+        "Google Memorystore": r"google_redis_(?:instance|cluster)|google_memorystore_instance",
+        "Aiven for Valkey": r"aiven_(?:valkey|redis)\"",
+    },
+    managed_note="Where the provider forbids CONFIG, write its parameters into a redis.conf. The lab cannot build "
+    "replicas without Sentinels, which such services have.",
+    unbuilt={"Redis Cluster": r"cluster-enabled\s+yes"},
+    copies=r"wait\w*|min-replicas-to-write",
+    releases=("9.1.0", "redis-7.2.11"),
+)
