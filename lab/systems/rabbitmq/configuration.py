@@ -23,11 +23,12 @@ from lab.systems.file_reading import (
     candidates,
 )
 from lab.systems.inventory import NodeValue, node_values
-from lab.systems.rabbitmq.queues import apply_queue, definitions_of, is_definitions
+from lab.systems.rabbitmq.queues import Definitions, apply_queue, definitions_of, is_definitions
 from lab.systems.rabbitmq.server import is_in_schema, schema_keys
 from lab.systems.rabbitmq.signs import SIGNS
 from lab.systems.rabbitmq.spring import read_clients
 from lab.systems.servers import server_folder
+from lab.systems.versions import release_for
 
 USUAL_NODES: Final = 3
 CONF_MARK: Final = re.compile(
@@ -88,7 +89,7 @@ def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
 def _read(reading: Reading) -> None:
     files = candidates(reading.files)
     definitions = definitions_of(reading, [*filter(is_definitions, files)])
-    _take_version(reading, definitions.version)
+    _take_version(reading, definitions)
     for file in filter(_is_erlang, files):
         _note_erlang_terms(reading, file)
     nodes = _nodes(reading, files)
@@ -116,10 +117,15 @@ def _read(reading: Reading) -> None:
         )
 
 
-def _take_version(reading: Reading, exported: Entry | None) -> None:
+def _take_version(reading: Reading, definitions: Definitions) -> None:
     """Take the version that exported the definitions, unless an image or a dump has told it."""
+    exported = definitions.version
     if exported is not None and re.fullmatch(r"\d{1,2}\.\d{1,2}\.\d{1,3}", exported.value):
         reading.take_version(Fact(exported.value, exported.file.place(exported.line)), SIGNS.releases)
+    policies = [policy.get("definition") for policy, _ in definitions.objects.get("policies", ())]
+    if not reading.has_version and any(isinstance(policy, dict) and "ha-mode" in policy for policy in policies):
+        reading.version = reading.tables["cluster"]["version"] = release_for("3", SIGNS.releases)
+        reading.assumed.append(f"The version is {reading.version}, the last with ha-mode; --version names another.")
 
 
 def _note_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
