@@ -25,6 +25,7 @@ SEED: Final = 1
 COMMON_LOAD: Final = {"rate": 50, "clients": 16, "hosts": 2, "message_bytes": 300}
 """The same for all candidates. A cluster that syncs every message keeps up with this rate on a slow disk."""
 OWN_LOAD: Final = {"operation_timeout": "3s"}  # a JVM that has just started needs more than a second
+OWN_CLUSTER: Final = {"slower_polls": 3}  # downtimes come from the clients' history, and not from polls
 CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
 BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart", "returns": EMPTY}
 """An operator gives the promoted node the settings of the old leader. That one comes back with an empty store, since
@@ -135,6 +136,8 @@ def users_variant(
     """
     tables, origins = dict(configuration.tables), configuration.value_origins
     tables["load"] = {**OWN_LOAD, **tables.get("load", {}), **load}
+    if not tables.get("simulated"):
+        tables["cluster"] = {**OWN_CLUSTER, **tables["cluster"]}
     variant, no_consumers = Variant(tables, origins=origins), ""
     assumed, conditions = [*configuration.assumed], [*configuration.conditions]
     if variant.target.needs_operator:

@@ -217,6 +217,11 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ready_within: Annotated[Duration, key_doc("how soon after its start the cluster must serve requests", "90s")] = (
         Duration.seconds(30)
     )
+    slower_polls: Annotated[
+        int,
+        Meta(ge=1, le=3),
+        key_doc("the lab asks real nodes for their state so many times less often, which saves CPU time", 2),
+    ] = 1
     promote_as: Annotated[
         str,
         key_doc(
@@ -576,8 +581,8 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ] = {}
 
     def poll_pause_s(self, usual_s: float) -> float:
-        """Return the pause between two requests with which the lab observes a node; a simulation may lengthen it."""
-        return usual_s * self.simulation.slower_polls if self.simulated else usual_s
+        """Return the pause between two requests with which the lab observes a node."""
+        return usual_s * (self.simulation.slower_polls if self.simulated else self.cluster.slower_polls)
 
     @property
     def is_open_ended(self) -> bool:

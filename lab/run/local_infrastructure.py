@@ -141,9 +141,10 @@ class LocalInfrastructure:
         self, running: Callable[[], Mapping[str, int]], extras: Callable[[str], Mapping[str, object]]
     ) -> None:
         """See `lab.infrastructure.Infrastructure`."""
-        from lab.cluster.processes.sampling import Sampler  # imported late, because the import of psutil takes long
+        from lab.cluster.processes.sampling import INTERVAL_S, Sampler  # imported late, since psutil takes long
 
-        self._sampler = Sampler(running, self._folder.metrics, extras=extras)
+        interval_s = self._plan.poll_pause_s(INTERVAL_S)
+        self._sampler = Sampler(running, self._folder.metrics, interval_s=interval_s, extras=extras)
         self._sampler.start()
 
     async def end_sampling(self) -> None:

@@ -127,6 +127,8 @@ def run_plan(
         ) from None
     run.timings.judged = time.monotonic() - began
     write_index(out)
+    if run.timings.first_ack is not None and not run.interrupted:
+        product_of(plan).prepare_next_start(plan, [*map(folder.node, checked.topology.nodes)], run.show.line)
     return RunResult(verdict, folder, plan, run.timings, run.interrupted)
 
 

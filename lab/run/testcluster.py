@@ -8,6 +8,7 @@ import asyncio
 import contextlib
 import random
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -123,6 +124,7 @@ class TestCluster:
         """Return what the nemesis acts on; ``now_ns`` is the clock of the history."""
         infrastructure, active_faults = self.infrastructure, self._active_faults
         election_logs, group_calls = self.system.abilities.election_logs, self.system.abilities.group_calls
+        patience = self.system.declaration.patience
         active_faults.worsen(ZONES, self._zone_links())
         return World(
             ledger=active_faults,
@@ -132,7 +134,7 @@ class TestCluster:
             roles=self.operator,
             rng=self._rng,
             now_ns=now_ns,
-            patience=self.system.declaration.patience,
+            patience=replace(patience, poll_s=patience.poll_s * self.plan.cluster.slower_polls),
             members=self._membership,
             disks=infrastructure.power,
             lines=self.network.lines,

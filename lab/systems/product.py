@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from checkers.claims import Claims
     from lab.infrastructure import Hosts
@@ -201,6 +201,10 @@ class Running(Protocol):
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         """Return the system of a checked plan, whose nodes are not started yet."""
 
+    def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
+        """Keep in the cache what shortens later starts, after a run whose cluster has served."""
+        return
+
 
 class Rolling(PlanMaking, Servers, Protocol):
     """Rolling restarts that change the version or settings."""
@@ -251,6 +255,9 @@ class BackgroundClusters(Protocol):
 
 class Assessing(Protocol):
     """What an assessment needs beside its runs (`lab.assessment`)."""
+
+    has_costly_start: bool = False
+    """Whether a node needs seconds of CPU time and hundreds of megabytes to start, as a JVM does."""
 
     def known_losses(self) -> Sequence[KnownLoss]:
         """Return the losses that the lab has reproduced, in all versions."""

@@ -11,6 +11,7 @@ import psutil
 
 from lab.cluster.cleanup.manifest import start_ticks
 from lab.cluster.kernel.cgroups import Cgroup
+from lab.cluster.processes.thread_waits import ThreadWaits
 from nodes.pidfd import open_pidfd
 
 
@@ -24,6 +25,7 @@ class NodeProcess:
         self.start_ticks = start_ticks(pid) or 0
         self.pidfd = open_pidfd(popen.pid)
         self.cgroup = cgroup
+        self._thread_waits = ThreadWaits(Path(f"/proc/{pid}"))
         self.ended_by: signal.Signals | None = None  # the signal that the lab sent to end it
         self.fault: str | None = None
         self.paused = False
@@ -33,6 +35,11 @@ class NodeProcess:
     def running(self) -> bool:
         """Whether its end has not been noticed yet."""
         return not self.exited.is_set()
+
+    def starved_ns(self) -> int | None:
+        """Return for how long it was ready to run but had no CPU; None if the kernel does not report that."""
+        of_cgroup = None if self.cgroup is None else self.cgroup.starved_ns()
+        return self._thread_waits.total_ns() if of_cgroup is None else of_cgroup
 
     def send(self, number: signal.Signals) -> None:
         """Send a signal to its process group, and SIGKILL also to all others in its cgroup. In a container, all

@@ -41,6 +41,8 @@ from lab.infrastructure import NodeExit, NodeNotReadyError, NodeSpec
 from nemesis.world import LeverError, NodeState, PortState
 
 READY_POLL_S = 0.01
+SLOWEST_READY_POLL_S = 0.15
+READY_POLL_GROWTH = 1.1  # a node that starts slowly is asked less and less often, since it needs the CPU
 EXIT_WAIT_S = 10.0
 STOPPED_WAIT_S = 2.0
 STDERR_TAIL = 2000
@@ -151,7 +153,7 @@ class Supervisor(NodeTable[NodeProcess]):
 
     async def ready(self, node: str, timeout_s: float) -> None:
         """Wait until the node answers on its port. Raises NodeNotReadyError, at once if the node ends meanwhile."""
-        deadline = time.monotonic() + timeout_s
+        deadline, pause_s = time.monotonic() + timeout_s, READY_POLL_S
         while True:
             process = self._running(node)
             if process is None:
@@ -162,8 +164,9 @@ class Supervisor(NodeTable[NodeProcess]):
             if time.monotonic() >= deadline:
                 raise NodeNotReadyError(f"{node} did not answer within {timeout_s:g} s{self._stderr_tail(node)}")
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(READY_POLL_S):
+                async with asyncio.timeout(pause_s):
                     await process.exited.wait()
+            pause_s = min(pause_s * READY_POLL_GROWTH, SLOWEST_READY_POLL_S)
 
     def state(self, node: str) -> NodeState:
         """Return the node's state as the supervisor knows it."""
@@ -186,7 +189,7 @@ class Supervisor(NodeTable[NodeProcess]):
     def starved_ns(self, node: str) -> int | None:
         """Return for how long the running incarnation was ready to run but had no CPU; None if that is unknown."""
         process = self._running(node)
-        return None if process is None or process.cgroup is None else process.cgroup.starved_ns()
+        return None if process is None else process.starved_ns()
 
     def running_pids(self) -> dict[str, int]:
         """Return the process ids of all nodes that run now, paused ones included."""

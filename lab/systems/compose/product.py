@@ -44,6 +44,8 @@ class ComposeProduct(FileProduct):
     """A user's compose file, whose survey gives it the form of a system file. A run keeps no copy of it, because it and
     the files that it mounts may hold passwords."""
 
+    has_costly_start = True  # its containers may run anything
+
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         """The plan is named after the file, or after its folder if the file has Compose's usual name. The power cut
         comes last and after a calm time, so that it finds fresh messages."""

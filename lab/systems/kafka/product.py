@@ -11,7 +11,8 @@ from lab.plans.plan import Load
 from lab.systems.files.product import ShippedProduct
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator, Sequence
+    from pathlib import Path
 
     from lab.plans.plan import Plan
 
@@ -20,6 +21,12 @@ class Kafka(ShippedProduct):
     """Its load can also use the Java client of the servers' release."""
 
     topic_punctuation = "_-."
+    has_costly_start = True
+
+    def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
+        from lab.systems.kafka.setting_names import class_archive
+
+        class_archive(plan.cluster.version).make(node_folders, say)
 
     def for_programs(self, plan: Plan) -> Plan:
         """Programs get Kafka's defaults. Only a run of the lab must neither create a lost topic again, nor see a leader

@@ -6,8 +6,9 @@ from typing import Final
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Node, Program
+from lab.systems.kafka.formatted_stores import formatting_command
 from lab.systems.kafka.protocol import API_VERSIONS, FIRST_IDS, PORTS, node_id, request
-from lab.systems.kafka.setting_names import java
+from lab.systems.kafka.setting_names import class_archive, java
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, FEATURES
 
 CLUSTER_ID: Final = "YnJva2VybGFiLWthZmthMQ"
@@ -20,13 +21,14 @@ def server_program(node: Node) -> Program:
     properties = _identity(node) | server_properties(values, node.role)
     lines = (f"{key}={json.dumps(value)[1:-1]}\n" for key, value in properties.items())  # escaped as for Java
     (node.folder / "server.properties").write_text("".join(lines))
-    command = java(node.version)
+    archive = class_archive(node.version)
+    command = [*java(node.version), *archive.options()]
     formatting = [*command, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", "server.properties"]
     for name, level in chosen_features(values).items():
         formatting += ["--feature", f"{name}={level}"]
-    if_empty = ["sh", "-c", 'test -e "$0" || exec "$@"', f"{node.store}/kafka/meta.properties"]
+    if_empty = formatting_command(formatting, properties | chosen_features(values), archive.folder)
     server, api_versions = [*command, "kafka.Kafka", "server.properties"], request(API_VERSIONS, 0, b"")
-    return Program(server, PORTS[node.role], api_versions, before=[if_empty + formatting])
+    return Program(server, PORTS[node.role], api_versions, before=[if_empty])
 
 
 def server_properties(values: Resolved, role: str) -> dict[str, str]:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from decimal import Decimal
 
 from lab.settings.declared import Declarations, Scope
+from lab.systems.class_archives import ClassArchive
 from lab.systems.files.api import Settings
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.settings import DECLARED
@@ -64,6 +65,11 @@ def parsed(value: str) -> object:
 
 def jvm() -> list[str]:
     return [java_program() or "java", *JVM]
+
+
+def class_archive(version: str) -> ClassArchive:
+    """Return the archive for the command of `java`."""
+    return ClassArchive(jvm()[0], server_folder("kafka", version))
 
 
 def java(version: str) -> list[str]:

@@ -4,4 +4,11 @@ from typing import Final
 
 from lab.systems.files.product import ShippedProduct
 
-PRODUCT: Final = ShippedProduct("rabbitmq")
+
+class RabbitMQ(ShippedProduct):
+    """Its nodes run on Erlang's virtual machine."""
+
+    has_costly_start = True
+
+
+PRODUCT: Final = RabbitMQ("rabbitmq")

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
@@ -16,7 +17,7 @@ from lab.systems.product import RELEASE_TIME_LIMIT, Choices, IdleFeature, Review
 from lab.systems.rocketmq.apache.download import ReleaseDownload
 from lab.systems.rocketmq.apache.jvm_programs import TIMER_WHEEL
 from lab.systems.rocketmq.apache.known_losses import KNOWN_LOSSES
-from lab.systems.rocketmq.apache.release import release_of
+from lab.systems.rocketmq.apache.release import java, release_of
 from lab.systems.rocketmq.product import RocketMQProduct
 from lab.systems.rocketmq.settings import DECLARED
 
@@ -32,12 +33,17 @@ OWN_CLIENT: Final = (
     "The standstills are those of the lab's own client, which asks for routes as soon as a request fails. RocketMQ's "
     "Java client asks every 30 s by default, and may stand still so much longer after a failover."
 )
+METRICS_WAIT: Final = IdleFeature(
+    "most of the busy wait for the first flush of transaction metrics", "transactionMetricFlushInterval", "300", "3000"
+)
+"""TransactionMetricsFlushService spins through its first interval."""
 
 
 class ApacheRocketMQ(RocketMQProduct):
     """A downloaded or unpacked release, whose classes tell which settings it has."""
 
     default_mode = MASTER_SLAVE  # as most users run releases
+    has_costly_start = True
 
     def title(self, plan: Plan) -> str:
         return "Apache RocketMQ"
@@ -94,7 +100,13 @@ class ApacheRocketMQ(RocketMQProduct):
         so that three brokers occupy two cores. Only a load that goes through proxies needs the wheel."""
         if self.version(plan).startswith("4.") or plan.cluster.proxies:
             return ()
-        return (IdleFeature("the timer wheel for delayed messages", TIMER_WHEEL, off="false", on="true"),)
+        wheel = IdleFeature("the timer wheel for delayed messages", TIMER_WHEEL, off="false", on="true")
+        return (wheel, METRICS_WAIT) if _has_setting(plan, METRICS_WAIT.setting) else (wheel,)
+
+    def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
+        from lab.systems.class_archives import ClassArchive
+
+        ClassArchive(java(), release_of(plan).lib).make(node_folders, say)
 
     def changed(self, plan: Plan, change: Change) -> Plan:
         versions = {name: version for name, version in plan.versions.items() if name != ROCKETMQ}
@@ -110,6 +122,15 @@ class ApacheRocketMQ(RocketMQProduct):
             return replace(plan, versions=plan.versions | self._release_versions(plan))
         except (PlanError, SetupError):  # the run will not start without it, and `with_versions` reports why
             return plan
+
+
+def _has_setting(plan: Plan, key: str) -> bool:
+    from lab.systems.rocketmq.apache.property_keys import keys_of
+
+    try:
+        return key in keys_of(release_of(plan), "broker")
+    except (PlanError, SetupError):  # the release is missing, so nothing will run
+        return False
 
 
 PRODUCT: Final = ApacheRocketMQ()

@@ -20,9 +20,10 @@ from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology
 from lab.recording.rundir import RunDir
+from lab.systems.class_archives import ClassArchive
 from lab.systems.rocketmq.apache.jvm_programs import compiler_options, java_program
 from lab.systems.rocketmq.apache.property_keys import translated
-from lab.systems.rocketmq.apache.release import Release, release_of
+from lab.systems.rocketmq.apache.release import Release, java, release_of
 from lab.systems.rocketmq.apache.store_files import StoreFiles
 from lab.systems.rocketmq.calls import Assigned, LogPattern, LogPiece, NodeStatus, queue_of
 from lab.systems.rocketmq.own_nodes import CLUSTER, DELAYED, OPEN_TRANSACTIONS, READ_TIMEOUT_S, PythonSystem, answer_of
@@ -121,7 +122,8 @@ class RocketMQSystem(PythonSystem):
         folder.mkdir(parents=True, exist_ok=True)
         kind, release, settings = self._kind(node), self.release_on(node), self._settings(node)
         (folder / f"{kind}.conf").write_text(write_properties(settings), encoding="utf-8")
-        program = java_program(release, kind, folder, compiler_options(release.line, kind, settings))
+        options = (*compiler_options(release.line, kind, settings), *ClassArchive(java(), release.lib).options())
+        program = java_program(release, kind, folder, options)
         return NodeSpec(
             name=node,
             host=node,

@@ -14,6 +14,7 @@ from lab.settings.assignments import Layer
 from lab.settings.declared import Scope
 from lab.settings.read_back import differences
 from lab.sources.reading import configuration_of
+from lab.systems.class_archives import ClassArchive
 from lab.systems.files.api import NoSuchTopic
 from lab.systems.files.programs import node_of
 from lab.systems.files.system_file import system_file_of
@@ -45,6 +46,7 @@ VALUES = {  # by the end of a name: a value that is not the default, and another
 def without_server(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr(servers, "java", lambda version: ["java"])
+    monkeypatch.setattr(servers, "class_archive", lambda version: ClassArchive("java", tmp_path))
 
 
 def plan_of(*options, **tables):
