@@ -159,7 +159,7 @@ def users_variant(
         settings = ", ".join(f"{key}={value}" for key, value in from_start.items())
         assumed.append(
             f"Your consumer group exists and has stored its progress. The lab's is new, so it runs with {settings}; "
-            "otherwise it would skip what is sent before it has joined."
+            "otherwise it would skip messages after a fault that precedes its first commit."
         )
         of_client = settings.replace("client.", "")
         conditions.append(

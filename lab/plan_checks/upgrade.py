@@ -61,7 +61,7 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
         if (file := product.system_file(plan)) is not None and not file.has("consumer"):
             del load["consumers"], load["handling"]
         elif file is not None:
-            # Consumers that begin at the end of a queue would miss what is sent before they have joined.
+            # Consumers that begin at the end of a queue would skip messages until their first commit.
             settings = file.resolved(plan)
             advice = file.promise(plan).to_keep_progress.items()
             from_start = {key: value for key, value in advice if not settings.is_given(key)}

@@ -56,7 +56,7 @@ from lab.show import Live, Plain, Show, Silent
 from lab.systems import product_of
 from lab.systems.contract import Views
 from lab.workers.levers import NodesAndWorkers
-from lab.workers.messages import Begin, Guarantees, JournalSize, Ready, ReportJournalSize
+from lab.workers.messages import Begin, Guarantees, Joined, JoinGroup, JournalSize, Ready, ReportJournalSize
 from lab.workers.pool import WorkerPool
 from lab.workers.worker import WorkerSpec
 from lab.workloads.clients import ClientsFactory
@@ -484,6 +484,10 @@ class Run:
         limit = WORKER_READY_S + self._clients.start_s
         try:
             await self.pool.collect(Ready, limit)
+            if join_s := self._clients.join_s:
+                self.pool.send(JoinGroup(join_s))
+                if not all(answer.ok for answer in await self.pool.collect(Joined, join_s + WORKER_READY_S)):
+                    self.show.line(f"the consumers are not ready after {join_s:g} s; the load begins without them")
         except TimeoutError as error:
             raise SetupError(f"not ready: {error}") from None
 

@@ -8,6 +8,13 @@ from lab.workloads.outcomes import Guarantee
 
 
 @dataclass(frozen=True, slots=True)
+class JoinGroup:
+    """Start the consumers before the load; answer Joined when they are ready, or after so many seconds."""
+
+    timeout_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class Begin:
     """Start the load at this time of the monotonic clock."""
 
@@ -92,6 +99,13 @@ class Ready:
 
 
 @dataclass(frozen=True, slots=True)
+class Joined:
+    """Whether all consumers of a worker got ready in time."""
+
+    ok: bool
+
+
+@dataclass(frozen=True, slots=True)
 class LoadEnded:
     """All generators of this worker have ended, and no operation is outstanding."""
 
@@ -162,7 +176,8 @@ class Crashed:
 
 
 Command = (
-    Begin
+    JoinGroup
+    | Begin
     | Guarantees
     | StopLoad
     | PlaceSentinels
@@ -174,4 +189,16 @@ Command = (
     | Ping
     | Quit
 )
-Answer = Ready | LoadEnded | SentinelsPlaced | Drained | Consumed | Suspended | JournalSize | Progress | Ping | Crashed
+Answer = (
+    Ready
+    | Joined
+    | LoadEnded
+    | SentinelsPlaced
+    | Drained
+    | Consumed
+    | Suspended
+    | JournalSize
+    | Progress
+    | Ping
+    | Crashed
+)

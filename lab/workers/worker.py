@@ -32,6 +32,8 @@ from lab.workers.messages import (
     Drained,
     DrainQueues,
     Guarantees,
+    Joined,
+    JoinGroup,
     JournalSize,
     LoadEnded,
     Ping,
@@ -197,6 +199,9 @@ class Worker:
 
     def _handle_command(self, command: Command) -> None:
         match command:
+            case JoinGroup():
+                self._start_consumers(Clocks(self._load_clock, self._consume_clock, 0))
+                self._spawn(self._await_consumers(command.timeout_s))
             case Begin():
                 self._context.guarantees = dict(command.guarantees)
                 self._begin(command.begin_ns)
@@ -245,14 +250,26 @@ class Worker:
             self._load_clock.when_late = self.receive
         if self._spec.restart is not None:
             self._load_clock.joined_ns = self._load_clock.now()
-        self._consume_clock = LoadClock(begin_ns, self._spec.clock)
+        self._consume_clock.begin = begin_ns  # consumers that have joined before the load keep their clock
         clocks = Clocks(self._load_clock, self._consume_clock, begin_ns - self._spec.start_ns)
         loop = asyncio.get_running_loop()
         self._load = [loop.create_task(self._watched(work)) for work in self._clients.load(clocks)]
+        if not self._consumers:
+            self._start_consumers(clocks)
+        self._spawn(self._end_of_load())
+
+    def _start_consumers(self, clocks: Clocks) -> None:
         for consumer, work in self._clients.consumers(clocks):
             self._consumers.append(consumer)
-            self._consuming.append(loop.create_task(self._watched(work)))
-        self._spawn(self._end_of_load())
+            self._consuming.append(asyncio.get_running_loop().create_task(self._watched(work)))
+
+    async def _await_consumers(self, timeout_s: float) -> None:
+        try:
+            await asyncio.wait_for(self._clients.await_consumers(), timeout_s)
+        except TimeoutError:
+            self._send(Joined(ok=False))
+        else:
+            self._send(Joined(ok=True))
 
     async def _end_of_load(self) -> None:
         if self._load:

@@ -93,6 +93,9 @@ class Clients(ABC):
         """Return the members of the consumer group with their work; a system without consumer groups has none."""
         return []
 
+    async def await_consumers(self) -> None:  # noqa: B027 - see `ClientsFactory.join_s`
+        """Return when every consumer is a member of its group, and would get a message that is sent now."""
+
     async def suspend_consumers(self) -> None:  # noqa: B027 - only consumers that remove messages need it
         """Return when every consumer has handled what it could get, and has left its group."""
 
@@ -106,3 +109,6 @@ class ClientsFactory:
 
     make: Callable[[Host], Clients]
     start_s: float = 0.0  # how long `Clients.start` may take
+    join_s: float = 0.0
+    """How long the load waits for `Clients.await_consumers`. With 0 the consumers begin together with the load, which
+    is only for those that always read a log from its first message."""

@@ -40,7 +40,7 @@ from lab.systems.files.api import Node, NoSuchTopic, NotStored, Status, Stored
 from lab.systems.files.application_topics import FileEmptying, FilePrograms, FileSending
 from lab.systems.files.changes import FileChanges
 from lab.systems.files.claims import claims_of, stall_s
-from lab.systems.files.clients import ANY_NODE, MEMBERS, FileClients
+from lab.systems.files.clients import ANY_NODE, JOIN_S, MEMBERS, FileClients
 from lab.systems.files.connection import CLOSE_S, CONNECT_S, Connection, Entry, checked_entries
 from lab.systems.files.consumers import Member
 from lab.systems.files.description import description
@@ -226,7 +226,7 @@ class SystemOfFile:
             threads = threads_of(self._plan, self._topology)
             transactional = partial(TransactionalClients, all_threads=threads, **make.keywords)
             return ClientsFactory(transactional, CONNECT_S + CLOSE_S + OPEN_S)
-        return ClientsFactory(make, CONNECT_S + CLOSE_S)
+        return ClientsFactory(make, CONNECT_S + CLOSE_S, JOIN_S if self._plan.load.consumes else 0.0)
 
     def environment(self) -> dict[str, str]:
         """Return the addresses of the brokers as BROKERS, and those of each other role under its plural."""

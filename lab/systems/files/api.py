@@ -304,6 +304,7 @@ class Client(Protocol):
 class Consumer(Protocol):
     """One member of a consumer group. The lab receives, and then handles and acknowledges one message after the other.
 
+    The load begins when a `receive` of each member has returned, or after 30 s.
     After an exception the lab closes the member and a new one joins, unless the system sets ``consumer_reconnects``.
     `Client.read` must still return what a group has acknowledged, unless `Promise.consuming_removes` is set.
     `receive` and `acknowledge` have 20 s each. After the final read the lab waits until the group has handled the last

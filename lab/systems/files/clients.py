@@ -22,6 +22,7 @@ from lab.workloads.reading import value_text
 
 ANY_NODE: Final = ""
 """Stands for the address of the node that answered, which the client of a system file does not tell."""
+JOIN_S: Final = 30.0  # for a new consumer group, which may need a coordinator and a rebalance
 GUARD_S: Final = 5.0  # a read may have to connect first
 STALE_NS: Final = 3_000_000_000
 """A reader whose partition has not grown for this long takes a new client. A deposed leader may go on answering with
@@ -82,6 +83,11 @@ class FileClients(Clients):
         members = [FileConsumer(self.process(one), file, nodes, queues) for one in self.threads if one.kind in MEMBERS]
         self._members = members
         return [(member, member.run(clocks.consuming)) for member in members]
+
+    async def await_consumers(self) -> None:
+        """See `Clients`."""
+        for member in self._members:
+            await member.is_ready.wait()
 
     async def suspend_consumers(self) -> None:
         """See `Clients`."""

@@ -126,6 +126,7 @@ class FileConsumer:
         self._shall_suspend = False
         self._has_left = asyncio.Event()
         self.reached = asyncio.Event()
+        self.is_ready = asyncio.Event()  # a receive has succeeded, so the server knows the member and its position
 
     async def suspend(self) -> None:
         """Return when the member has left the group. It does so only after a receive without messages, because its
@@ -185,6 +186,7 @@ class FileConsumer:
         except CallFailedError as failure:
             self._process.complete("poll", None, self._failed("fail", member, failure), **extras)
             return None
+        self.is_ready.set()
         self._process.context.tally.polled += len(deliveries)
         self._process.complete("poll", self._entries(deliveries), Completion("ok"), **extras)
         return deliveries
