@@ -140,14 +140,19 @@ class FaultSpec:
         nodes, groups = list(nodes), list(groups)
         for name in self.watched:
             if name not in (*nodes, *groups):
-                raise unknown_word(self.text, "target", name, [*nodes, *groups, *WORDS])
+                raise self._unknown_name(name, [*nodes, *groups, *WORDS], groups)
         if self.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP):  # these name no node
             known, words = [*groups], []
         else:
             known, words = [*nodes, *groups], [*WORDS]
         for name in self.names:
             if name not in known:
-                raise unknown_word(self.text, "target", name, [*known, *words])
+                raise self._unknown_name(name, [*known, *words], groups)
+
+    def _unknown_name(self, name: str, known: list[str], groups: list[str]) -> CatalogueError:
+        if name in known:  # a word such as proxy, where a group or a role of this cluster has to stand
+            return CatalogueError(f"{self.text}: this cluster has no group or role {name}; it has {', '.join(groups)}")
+        return unknown_word(self.text, "target", name, known)
 
 
 def parse(text: str, mask: Callable[[Mapping[str, str]], Mapping[str, str]] = dict) -> FaultSpec:
