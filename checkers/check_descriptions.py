@@ -51,6 +51,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "no-target": "Undecided: the fault hit no node or host of this run.",
             "no-effect": "Undecided: a killed, paused or cut-off node went on answering, a store had no messages, "
             "the faults of consumers hit none that had got a message, or no client gave up a request during a hold.",
+            "nothing-at-risk": "Undecided: each fault of a broker met an empty queue, no replica or no send.",
             "unknown-injection": "Undecided: a fault was healed whose injection is not in the history.",
         },
     ),
@@ -256,6 +257,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         "after `lab try` or a test that found one of these",
         {
             "never-handled": "Consumers went on with later messages, and never handled these.",
+            "nothing-at-risk": "A fault put no message at risk. Undecided if that holds for all faults of brokers.",
             "stored-twice": "Several messages have one key; a note unless `--once stored` is given.",
             "handled-twice": "A key was handled several times; a note unless `--once handled` is given.",
             "standstill": "Undecided: a producer that still ran, or consumers that had work, did not go on in time.",

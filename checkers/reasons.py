@@ -37,6 +37,9 @@ class SentenceKind(StrEnum):
     SHARED_CAUSE = "shared-cause"  # why the cluster as a whole acknowledged too early
     TOPIC_GONE = "topic-gone"
     NOT_RECOVERED = "not-recovered"  # a group did not serve again after all healings
+    NO_RISK = "no-risk"  # faults that put no message at risk
+    ODD_SETTING = "odd-setting"  # a node runs with another value than the claims assume
+    STANDSTILL = "standstill"  # one of the consumers that began with no fault
     CHECK = "check"  # a reason of a check
     CONSEQUENCES = "consequences"  # the checks that fail only because of the lost messages
     UNDECIDED_CHECKS = "undecided-checks"

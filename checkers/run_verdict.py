@@ -11,12 +11,14 @@ import msgspec
 
 from checkers.check_budget import crash_text
 from checkers.check_names import CheckCode, code_of, name_of
+from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain, names_of_undecided
 from checkers.explanation.promise import promise_text
 from checkers.explanation.service_explanations import service_remarks
 from checkers.facts.backlogs import backlogs
 from checkers.facts.facts import Facts
+from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.fault_windows import phases
 from checkers.history.columns import History
@@ -42,8 +44,9 @@ def odd_settings(history: History) -> list[str]:
 
 def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...], folder: Path | None) -> Verdict:
     """Return the verdict of a run. It is the worst result of its checks, but not valid if one of the `required` checks
-    did not run or the cluster was not the user's, and unknown if the history is broken or a node contradicts the
-    settings from which the claims follow. `folder` is that of the run; the advice may name its plan."""
+    did not run or the cluster was not the user's, and unknown if the history is broken. If a node contradicts the
+    settings from which the claims follow, only a loss decides, since no claim excuses one. `folder` is that of the run;
+    the advice may name its plan."""
     history = facts.history
     ran = {record.checker for record in records}
     missing = [name for name in required if name not in ran]
@@ -52,7 +55,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         valid = max(valid, Validity.UNKNOWN)
     is_history_broken = is_broken(history)
     is_unreliable = is_history_broken or bool(odd_settings(history))
-    if is_unreliable:
+    if is_history_broken or (is_unreliable and not _has_loss(facts, records)):
         valid = Validity.UNKNOWN
     reasons = [(record, reason) for record in records for reason in record.typed_reasons]
     why = _why(facts, records, missing, is_history_broken, valid)
@@ -83,6 +86,13 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         causes=explanation.causes,
         ways=explanation.ways,
     )
+
+
+def _has_loss(facts: Facts, records: Sequence[Record]) -> bool:
+    """Tell whether a check has failed because acknowledged messages are gone, or were never handled."""
+    failed = [record for record in records if record.valid is Validity.INVALID]
+    are_gone = len(facts.lost.lost) + len(facts.lost.vanished) > 0
+    return any(are_gone or record.counts.get(NEVER_HANDLED) for record in failed)
 
 
 def unreadable_verdict(history: History, required: tuple[str, ...], error: Exception) -> Verdict:
@@ -145,8 +155,9 @@ def _why(
         soundness = _record_of(records, CheckCode.HISTORY_SOUND)
         detail = f": {soundness.reasons[0]}" if soundness is not None and soundness.reasons else ""
         reasons.append(f"the history is broken, so nothing it shows can be relied on{detail}")
-    reasons.extend(odd_settings(facts.history))
-    reasons.extend(_survival(_record_of(records, CheckCode.ACKNOWLEDGED_SURVIVE), valid, facts.history.meta.words))
+    odd = [Sentence(SentenceKind.ODD_SETTING, text) for text in odd_settings(facts.history)]
+    survival = _survival(_record_of(records, CheckCode.ACKNOWLEDGED_SURVIVE), valid, facts.history.meta.words)
+    reasons.extend([*survival, *odd] if valid is Validity.INVALID else [*odd, *survival])
     reasons.extend(differences_of(facts.history))
     for level in (Validity.INVALID, Validity.UNKNOWN):
         for record in records:
@@ -192,6 +203,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
     notices = {row["fault"]: row for row in _details_of(records, CheckCode.MONITORING_NOTICES).get("notices", ())}
     waiting = backlogs(facts) if facts.history.meta.claims.consuming_removes else {}
     met = fault_sends(facts)
+    gaps = {fault: risk.gap.value for fault, risk in fault_risks(facts).items() if risk.gap}
     return [
         {
             "id": window.id,
@@ -213,6 +225,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
             "sends": msgspec.to_builtins(met[window.id]),
             **({"noticed": notices[window.id]} if window.id in notices else {}),
             **({"backlog": waiting[window.id]} if window.id in waiting else {}),
+            **({"no_risk": gaps[window.id]} if window.id in gaps else {}),
         }
         for window in facts.windows
     ]

@@ -21,6 +21,7 @@ from checkers.checks.consumers.unhandled_messages import (
     REFUSED,
 )
 from checkers.explanation.formatting import at, joined, many
+from checkers.explanation.limit_explanations import larger_limits
 from checkers.explanation.message_causes import MessageCause
 from checkers.explanation.responsible_settings import missing_settings
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
@@ -43,6 +44,8 @@ SKIPPED: Final = "skipped"
 POSITION_REUSED: Final = "position-reused"
 _NAMES: Final = {KILLED: "consumer-killed", NOT_RECEIVED: SKIPPED, EXPIRED_OR_SKIPPED: "expired-or-skipped"}
 """The names of causes in the verdict, where they differ from those of the check."""
+BY_LIMIT: Final = (EXPIRED, _NAMES[EXPIRED_OR_SKIPPED])
+"""The causes in which a limit of the topic has a part."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +64,7 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
     history, meta = facts.history, facts.history.meta
     early_change = missing_settings(meta, meta.claims.to_acknowledge_late)[1]
     progress_change = missing_settings(meta, meta.claims.to_keep_progress)[1]
-    causes = []
+    causes, limit_changes = [], larger_limits(facts)
     for group, messages in never_handled(facts).items():
         rows = np.array([message.row for message in messages], dtype=np.int64)
         catching = _catching_faults(facts, group, rows) if early_change else [None] * len(rows)
@@ -69,7 +72,9 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
         for message, fault, may_reset in zip(messages, catching, _may_follow_reset(facts, group, rows), strict=True):
             name, faults = _NAMES.get(message.cause, message.cause), [message.kill]
             change = early_change if message.cause in (KILLED, RECEIVED) else {}
-            if message.cause == NOT_RECEIVED:
+            if message.cause == EXPIRED:
+                change = limit_changes[facts.retention.limit[history.sends.value[message.row]]]
+            elif message.cause == NOT_RECEIVED:
                 change = progress_change if may_reset else {}
                 if fault is not None:
                     name, faults, change = ON_THE_WAY, [fault], change | early_change

@@ -24,6 +24,7 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.reader_explanations import late_messages_texts
 from checkers.explanation.restart_explanations import failure_texts, failures_found, messages_text, roll_texts
+from checkers.explanation.risk_explanations import riskless_fault_sentences
 from checkers.explanation.transaction_explanations import (
     advice_for_transactions,
     are_transactions_broken,
@@ -108,6 +109,7 @@ def explain(
         Sentence(SentenceKind.RESULT, result[0]),
         *result[1:],
         *differences_of(facts.history),
+        *(() if valid is Validity.INVALID else riskless_fault_sentences(facts)),
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
@@ -118,7 +120,7 @@ def explain(
         *limit_texts(facts, ways),
         eviction_text(facts),
         crash_state_text(facts) if valid is Validity.INVALID else "",
-        removal_text(facts),
+        removal_text(facts, [message.row for message in unhandled.messages]),
         *late_messages_texts(facts, records),
         *(Sentence(SentenceKind.CAVEAT, text) for text in caveats),
         _idle_power_cut_text(facts, valid),

@@ -2,6 +2,12 @@
 
 from __future__ import annotations
 
+import math
+import re
+from collections.abc import Sequence
+
+import numpy as np
+
 from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.responsible_settings import missing_settings
 from checkers.facts.facts import Facts
@@ -30,11 +36,30 @@ def last_eviction_ns(facts: Facts) -> int:
     return last_ns
 
 
-def removal_text(facts: Facts) -> str:
-    """Return how many acknowledged messages are gone without being lost, and by which settings; "" if none."""
-    removed = facts.history.sends.value[facts.lost.removed]
+def larger_limits(facts: Facts) -> list[dict[str, str]]:
+    """Return for each limit of the claims its setting with a value that keeps all messages of such a run: the present
+    one times a power of ten. It is empty if the limit is no setting of the run, or its value no positive amount."""
+    meta, changes = facts.history.meta, list[dict[str, str]]()
+    for limit in meta.claims.limits:
+        parts = re.fullmatch(r"(?P<key>[^=]+)=(?P<amount>\d+(\.\d+)?)(?P<unit>[A-Za-z]*)", limit.setting)
+        allowed = limit.messages or limit.age_s
+        if parts is None or not allowed or parts["key"] not in (meta.settings or {}):
+            changes.append({})
+            continue
+        needed = len(facts.history.sends) if limit.messages else facts.span.end / 1e9
+        factor = 10 ** math.ceil(math.log10(max(needed / allowed, 2)))
+        changes.append({parts["key"]: f"{math.ceil(float(parts['amount']) * factor)}{parts['unit']}"})
+    return changes
+
+
+def removal_text(facts: Facts, unhandled: Sequence[int]) -> str:
+    """Return how many acknowledged messages are gone without being lost, and by which settings; "" if none. The sends
+    in the rows `unhandled` are left out, since no consumer has got them."""
+    removed = facts.history.sends.value[facts.lost.removed[~np.isin(facts.lost.removed, unhandled)]]
     if not len(removed):
         return ""
     settings = joined(facts.retention.settings(facts.history, removed))
     count, topic = many(len(removed), "old message"), facts.history.meta.words.topic
+    if unhandled:
+        return f"Apart from these, the {topic} has removed {count} because of {settings}."
     return f"The {topic} has removed {count} because of {settings}, which is no loss."

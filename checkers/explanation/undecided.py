@@ -25,6 +25,7 @@ _COVERED: Final[Mapping[str, tuple[str, ...]]] = {
     CheckCode.FAULTS_PROVEN: (
         "missing-fault",
         "no-target",
+        "nothing-at-risk",
         "unfinished-roll",
         "unhealed",
         "unproven-heal",

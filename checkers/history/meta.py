@@ -126,7 +126,8 @@ class Gates(msgspec.Struct, frozen=True):
 
     `send_ok` and `deliveries` over the whole run; `warm_send_ok` before the first fault and `recovered_send_ok` after
     the last heal, both per broker group; `attempts_per_fault` sends tried during each fault; `info_ratio` is the
-    largest share of unknown outcomes outside fault windows.
+    largest share of unknown outcomes outside fault windows. `faults_with_risk` faults of brokers, or all if there are
+    fewer, must have put messages at risk.
     """
 
     send_ok: float = 100
@@ -135,6 +136,7 @@ class Gates(msgspec.Struct, frozen=True):
     recovered_send_ok: float = 20
     attempts_per_fault: float = 20
     info_ratio: float = 0.05
+    faults_with_risk: float = 1
 
 
 ODD_SETTING: Final = "effective-settings"

@@ -5,7 +5,7 @@ Texts are whole sentences unless a field says otherwise. They may contain text f
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from enum import Enum, auto
+from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import Any, Final, Literal
 
@@ -31,6 +31,34 @@ CONSUMERS: Final = "consumers"
 REACHES_BACK: Final = (
     "The loss reaches back to the first messages of this short run, so older ones may be at risk, too."
 )
+
+
+class Result(StrEnum):
+    """The result of a row, the worst first. Its mark, the headline, the JSON and the exit code follow from it."""
+
+    LOSS = auto()
+    NO_RECOVERY = auto()
+    FAILED_CHECK = auto()
+    LONG_DOWNTIME = auto()
+    NOT_TRIED = auto()
+    NOT_APPLICABLE = auto()
+    UNDECIDED = auto()
+    ENDLESS_DOWNTIME = auto()  # the run is valid, but clients still waited at its end
+    AT_RISK = auto()  # nothing was lost, but sends were acknowledged too early
+    UNPROMISED = auto()
+    PROMISED = auto()
+
+    @property
+    def is_survived(self) -> bool:
+        """Whether nothing was lost, and the cluster served again."""
+        return self in (Result.PROMISED, Result.UNPROMISED, Result.AT_RISK)
+
+    @property
+    def gate(self) -> str:
+        """What it means for the exit code: valid, invalid or unknown."""
+        if self in (Result.LOSS, Result.NO_RECOVERY, Result.FAILED_CHECK, Result.LONG_DOWNTIME):
+            return INVALID
+        return UNKNOWN if self in (Result.NOT_TRIED, Result.UNDECIDED) else VALID
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +123,19 @@ class Advice:
 
 
 @dataclass(frozen=True, slots=True)
+class OtherRun:
+    """A run of an event whose figures the row does not show. Its members are those of a `Row`."""
+
+    verdict: RowVerdict
+    reason: str = ""
+    report: Path | None = None
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the run as plain JSON values."""
+        return {"verdict": self.verdict, "reason": self.reason or None, "report": _text(self.report)}
+
+
+@dataclass(frozen=True, slots=True)
 class Row:
     """What one event did to one cluster. A figure that was not measured is None, never 0."""
 
@@ -143,6 +184,8 @@ class Row:
         return self.evidence is not None and self.evidence.is_risk
 
     timeline: Timeline | None = None
+    other_runs: tuple[OtherRun, ...] = ()  # of the same event; none has shown anything worse
+    is_resumed: bool = False  # its run is from an earlier, interrupted call
 
     def down_s(self, who: str) -> Interval | None:
         """Return the longest standstill of `PRODUCERS` or `CONSUMERS`."""
@@ -154,13 +197,28 @@ class Row:
         return bool(self.lost) or self.never_recovered
 
     @property
+    def result(self) -> Result:
+        """The worst that the row has shown."""
+        if self.lost:
+            return Result.LOSS
+        if self.verdict == INVALID:
+            return Result.NO_RECOVERY if self.never_recovered else Result.FAILED_CHECK
+        if self.exceeds_downtime:
+            return Result.LONG_DOWNTIME
+        if self.verdict == NOT_TRIED:
+            return Result.NOT_TRIED if self.is_applicable else Result.NOT_APPLICABLE
+        if self.verdict != VALID:
+            return Result.UNDECIDED
+        if any(down is not None and down[1] is None for down in (self.producers_down_s, self.consumers_down_s)):
+            return Result.ENDLESS_DOWNTIME
+        if self.is_at_risk:
+            return Result.AT_RISK
+        return Result.PROMISED if self.is_promised else Result.UNPROMISED
+
+    @property
     def gate(self) -> str:
         """What the row means for the exit code: valid, invalid or unknown."""
-        if self.is_accepted or not self.is_applicable:
-            return VALID
-        if self.verdict == INVALID or self.exceeds_downtime:
-            return INVALID
-        return VALID if self.verdict == VALID else UNKNOWN
+        return VALID if self.is_accepted else self.result.gate
 
     def to_json(self) -> dict[str, Any]:
         """Return the row as plain JSON values."""
@@ -168,6 +226,7 @@ class Row:
             "event": self.event,
             "title": self.title,
             "verdict": self.verdict,
+            "result": self.result.value,
             "reason": self.reason or None,
             "acknowledged": self.acknowledged,
             "lost": self.lost,
@@ -189,6 +248,8 @@ class Row:
             "handover": self.handover and self.handover.value,
             "operator": self.operator or None,
             "notes": list(self.notes),
+            "other_runs": [run.to_json() for run in self.other_runs],
+            "resumed": self.is_resumed,
             "exceeds_downtime": self.exceeds_downtime,
             "accepted": self.is_accepted,
             "applicable": self.is_applicable,

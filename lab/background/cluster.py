@@ -18,6 +18,7 @@ from types import TracebackType
 from typing import Any, Final, Self
 
 from checkers.reasons import SentenceKind
+from checkers.risk import Hit
 from checkers.verdict import Severity
 from lab.background.application_history import Acknowledgement, Finding
 from lab.background.application_report import THE_TEST, ApplicationRecording
@@ -239,6 +240,8 @@ class Cluster:
         done = answer["done"].replace(f"{self.folder}/", "")
         times = FaultTimes(answer["id"], answer["spec"], done, answer["lasts"], answer["t_ns"])
         times.programs, times.asked_ns = tuple(program.name for program in programs), asked_ns
+        times.hit = Hit.CLIENTS if programs else Hit[answer.get("hit", Hit.BROKERS.name)]
+        times.misses_replicas = answer.get("misses_replicas", False)
         self._faults.append(times)
         if not answer["proven"]:
             raise UnprovenError(f"the fault is not proven to have taken effect: {answer['said']}")

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final
 
+from checkers.risk import Hit
+
 SHOWN: Final = 10
 SHOWN_CHARS: Final = 100
 """How many characters the shown keys may have together. Pytest shows 640 characters of an explanation, in 8 lines."""
@@ -23,6 +25,8 @@ class FaultTimes:
     healed_ns: int | None = None
     programs: tuple[str, ...] = ()  # the user's programs at which it is aimed
     asked_ns: int = 0  # when the test asked for it; a shutdown takes seconds from then on
+    hit: Hit = Hit.BROKERS
+    misses_replicas: bool = False  # it hit only brokers that hold no replica of the topic
 
 
 def render_loss(

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.report.passwords import masked_text, secrets_in
+from checkers.risk import Hit
 from lab.background.cluster_reset import ClusterReset
 from lab.background.control_socket import LINE_MAX, peer_uid, short_path, takes_long
 from lab.background.hosted_programs import HostedPrograms
@@ -42,6 +43,7 @@ from lab.run.testcluster import TestCluster
 from lab.systems.programs import ProgramGuide
 from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError, parse
+from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault, Record
 from nemesis.world import LeverError, Role
 from nodes.pidfd import open_pidfd
@@ -87,6 +89,7 @@ class Server:
         self._masters = Masters(cluster)
         self._reset = ClusterReset(cluster, self._masters)
         self._fault_count = 0
+        self._may_have_moved_replicas = False
         self._program_faults: dict[str, Fault] = {}  # by id, until they are injected
         self._store_faults: list[tuple[str, Sequence[str]]] = []  # each with its targets
         self._end = asyncio.Event()
@@ -384,12 +387,27 @@ class Server:
             checked_change(self._cluster.restarts.newest_plan, parsed.change)
         await self._topics.look()
         self._fault_count += 1
+        self._may_have_moved_replicas |= parsed.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP)
         record = await self._fault_scheduler.inject_now(FaultPlan(f"f{self._fault_count}", spec, 0, None))
         if record.kind in STORE_FAULTS:
             self._store_faults.append((spec, record.targets))
         if record.kind == "promote":
             await self._cluster.operator.replace_destroyed(self._fault_scheduler.open)
-        return self._injection_answer(masked_text(spec), record)
+        answer = {**self._injection_answer(masked_text(spec), record), **self._reach_of(parsed.effects, record.targets)}
+        self._may_have_moved_replicas |= parsed.effects.has(Effect.LOSES_STORE, Effect.REMOVES_MEMBER)
+        return answer
+
+    def _reach_of(self, effects: Effects, targets: Sequence[str]) -> Answer:
+        """Return what a fault has hit, as `FaultTimes` has it."""
+        topology, is_cut = self._cluster.topology, effects.has(Effect.CUTS_NETWORK)
+        brokers = set(topology.brokers)
+        idle = brokers.difference(*map(self._cluster.roles.replicas, topology.groups))
+        hits_brokers = (is_cut or not brokers.isdisjoint(targets)) and not effects.has(Effect.PROMOTES)
+        may_reach_others = is_cut or self._may_have_moved_replicas or effects.has(Effect.RESTARTS_PROCESS)
+        return {
+            "hit": (Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER).name,
+            "misses_replicas": hits_brokers and idle.issuperset(targets) and not may_reach_others,
+        }
 
     async def _inject_program_fault(self, command: Mapping[str, Any]) -> Answer:
         if self._fault_scheduler is None:

@@ -15,6 +15,7 @@ from checkers.explanation.formatting import many
 from checkers.verdict import Severity
 from lab.background.application_history import Finding
 from lab.background.cluster import Cluster
+from lab.background.consumer_start import await_connections
 from lab.background.handling import await_handling, handled_counts, unhandled_finding
 from lab.background.loss_explanation import keys_text
 from lab.background.messages import Messages
@@ -23,6 +24,7 @@ from lab.background.program_output import compiled
 from lab.background.program_targets import aimed_at_hosts
 from lab.background.startup import with_spare_hosts
 from lab.background.trial_faults import TOLD_AFTER_S, FaultedPrograms, doubt
+from lab.background.trial_risks import risk_findings, waits_of
 from lab.errors import ProgramError, UnprovenError
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plans.mistakes import Source
@@ -119,6 +121,7 @@ def _trial(cluster: Cluster, plan: Plan, application: Application, show: Show) -
     show.line(f"cluster up, seed {cluster.plan.seed}: {roles}")
     host, handled = cluster.clients[-1], application.handled
     consumers = [cluster.spawn(*command, handled=handled, host=host) for command in application.consumers]
+    await_connections(consumers)
     producer = cluster.spawn(
         *application.command, acknowledged=application.acknowledged, handled=None if consumers else handled
     )
@@ -186,10 +189,23 @@ def _judge(programs: FaultedPrograms, application: Application, findings: list[F
     findings += _second_copies(messages, keys, consumers, application.once)
     if not lost and all(finding.severity is Severity.NOTE for finding in findings):
         findings += map(doubt, cluster.store_doubts())
+        findings += _faults_without_risk(programs, messages)
     state = "were handled" if consumers else f"are in {application.topic}"
     if later := len(producer.acknowledged) - len(keys):  # it is a consumer too, and so was stopped only afterwards
         state += f"; {later:,} more came after the end, and were not checked"
     return bool(lost), f"all {len(keys):,} acknowledged keys {state}"
+
+
+def _faults_without_risk(programs: FaultedPrograms, messages: Messages) -> list[Finding]:
+    """Return the findings about faults that put no message at risk, after all programs have ended."""
+    consumers = programs.consumers
+    return risk_findings(
+        programs.faults,
+        waits_of(programs.producer.times, [consumer.handled_times for consumer in consumers]),
+        [consumer.name for consumer in consumers],
+        removes=bool(consumers) and messages.is_never_complete,
+        needed=programs.cluster.plan.judge.gates.get("faults_with_risk", 1),
+    )
 
 
 def _stop(program: Program) -> list[Finding]:

@@ -90,8 +90,9 @@ class TableRuns:
         self._results = self._resources.enter_context(ResultFile(path, batch, CellRun, show, fresh=execution.fresh))
         # what the machine refused or Ctrl-C ended in an earlier call says nothing about its cell, and is tried again
         self._results.results = [run for run in self._results.results if run.outcome.ran]
-        if earlier := len(self._results.results):
-            show.line(f"continuing an earlier call with {earlier} finished runs (--fresh starts over)")
+        self._earlier = tuple(self._results.results)
+        if self._earlier:
+            show.line(f"continuing an earlier call with {len(self._earlier)} finished runs (--fresh starts over)")
 
     @property
     def machine(self) -> str:
@@ -112,6 +113,9 @@ class TableRuns:
         describe: Describe = _described,
     ) -> None:
         """Carry out the runs that these cells lack, in their order. Further calls may add cells with other keys."""
+        earlier_keys = {run.key for run in self._earlier}
+        if outdated := [cell.scenario for cell in cells if cell.key in earlier_keys and not self.of(cell)]:
+            self._show.line(f"the plan or the servers' programs have changed; running again: {', '.join(outdated)}")
         carry_out_suite(
             cells, self._results, self._executor, plan_of_cell, repeat=repeat, show=self._show, describe=describe
         )
@@ -119,6 +123,10 @@ class TableRuns:
     def of(self, cell: Cell) -> Sequence[CellRun]:
         """Return the runs of a cell that have ended, in their order."""
         return runs_of(cell, self._results)
+
+    def is_earlier(self, run: CellRun) -> bool:
+        """Return whether an earlier call has carried out this run."""
+        return any(run is earlier for earlier in self._earlier)
 
     def finish(self) -> None:
         """Mark the table as complete, so that the next call starts over."""

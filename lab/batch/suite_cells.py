@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from checkers.reasons import SentenceKind
 from checkers.verdict import Validity
 from lab.stored.outcome import Outcome
 
@@ -16,6 +17,7 @@ INVALID: Final = Validity.INVALID.word
 LOSING_RUNS: Final = 3
 MORE_RUNS: Final = 2
 """Additional runs of a cell whose result is still inconclusive."""
+_CHECKS_OF_DELIVERY: Final = frozenset({"delivery", "received-until-acknowledged", "transactions-hold"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +79,8 @@ def state(cell: Cell, runs: Sequence[CellRun]) -> State:
 
     Where valid is expected, no run may be invalid, and at least half of them must be valid. Where a loss is expected,
     one run with a loss is enough; without one the result stays open, since no number of runs excludes a loss.
-    Where nothing is expected, one invalid run decides, and so does a half of valid runs.
+    Where nothing is expected, one invalid run decides, and so does a half of valid runs. Valid runs never outweigh
+    one that `suggests_failure`.
     """
     if cell.obstacle:
         return State.NOT_TRIED
@@ -87,9 +90,21 @@ def state(cell: Cell, runs: Sequence[CellRun]) -> State:
         return State.EXPECTED
     if INVALID in verdicts:  # even where a loss was expected: here another promise was broken
         return State.DECIDED if cell.expected is None else State.OTHERWISE
-    if cell.expected == INVALID or not _mostly_valid(runs):
+    if cell.expected == INVALID or not _mostly_valid(runs) or any(map(suggests_failure, outcomes)):
         return State.OPEN
     return State.DECIDED if cell.expected is None else State.EXPECTED
+
+
+def suggests_failure(outcome: Outcome) -> bool:
+    """Return whether an unknown run lacks messages or deliveries, or its cluster did not get ready again. A defect may
+    show in only some runs, so a repetition does not replace such a run."""
+    is_undelivered = not _CHECKS_OF_DELIVERY.isdisjoint(outcome.undecided_checks)
+    has_signs = outcome.undecided or _missing(outcome) or outcome.sentences_of(SentenceKind.NOT_RECOVERED)
+    return outcome.verdict == Validity.UNKNOWN.word and bool(has_signs or is_undelivered)
+
+
+def _missing(outcome: Outcome) -> int:
+    return (outcome.lost or 0) + (outcome.never_handled or 0)
 
 
 def _mostly_valid(runs: Sequence[CellRun]) -> bool:
@@ -100,12 +115,13 @@ def _mostly_valid(runs: Sequence[CellRun]) -> bool:
 def worst_run(runs: Sequence[CellRun]) -> CellRun:
     """Return the run that a cell shows, of one run or more.
 
-    This is the invalid run that lost most. Otherwise it is the valid one with the longest recovery, if at least half
-    of the runs are valid, and else the last one that is not.
+    This is the invalid run that lost most, or else the one that lacks most of those that suggest a failure or whose
+    plan allows a loss. Otherwise it is the valid one with the longest recovery, if at least half of the runs are valid,
+    and else the last one that is not.
     """
     invalid = [run for run in runs if run.outcome.verdict == INVALID]
-    if invalid:
-        return max(invalid, key=lambda run: run.outcome.lost or 0)
+    if worse := invalid or [run for run in runs if suggests_failure(run.outcome) or _missing(run.outcome)]:
+        return max(worse, key=lambda run: (_missing(run.outcome), run.outcome.undecided or 0))
     if _mostly_valid(runs):
         return max((run for run in runs if run.outcome.verdict == VALID), key=lambda run: _longest_away(run.outcome))
     return next(run for run in reversed(runs) if run.outcome.verdict != VALID)

@@ -83,7 +83,8 @@ def run_real_search(
     check_plan(plan_of_seed(limits.first))
     asked = hashlib.sha256(f"{plan_digest(base)} {as_written}".encode()).hexdigest()[:8]
     parent = out / FOLDER / f"{base.name}-{asked}"
-    with ResultFile(parent / "results.jsonl", checked.versions, SearchRun, show, fresh=fresh) as results:
+    versions = {**checked.versions, "programs": product_of(checked).programs_digest(checked)}
+    with ResultFile(parent / "results.jsonl", versions, SearchRun, show, fresh=fresh) as results:
         name = results.results[0].search if results.results else datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
         folder = parent / name
 

@@ -29,6 +29,7 @@ GATES: Final = {
     "warm_send_ok": "at least so many acknowledged sends in each group before the first fault",
     "recovered_send_ok": "at least so many acknowledged sends in each group after the last fault",
     "attempts_per_fault": "at least so many sends [tried during each fault](../plans.md#bounds-and-gates)",
+    "faults_with_risk": "faults of brokers that put messages at risk, or all if there are fewer",
     "info_ratio": "at most this share of unknown outcomes outside of faults and the recovery from them",
 }
 

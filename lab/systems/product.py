@@ -191,6 +191,15 @@ class Running(Protocol):
         """Return the methods of the system in the form of a system file; None if it implements the contract itself."""
         return None
 
+    def programs_digest(self, plan: Plan) -> str:
+        """Return a text that changes when the programs of a checked plan are rebuilt, so that a batch does not continue
+        with the results of others. The default is for servers in a folder that the plan names as their version."""
+        from lab.plans.plan import names_folder
+        from lab.systems.program_files import digest_of_programs
+
+        version = plan.cluster.version
+        return digest_of_programs([str(Path(version).absolute())]) if version and names_folder(version) else ""
+
     def kept_file(self, plan: Plan) -> bytes | None:
         """Return the content of the file that the plan names as its system, if the run's folder shall have a copy."""
         return None

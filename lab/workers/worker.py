@@ -265,7 +265,8 @@ class Worker:
 
     async def _await_consumers(self, timeout_s: float) -> None:
         try:
-            await asyncio.wait_for(self._clients.await_consumers(), timeout_s)
+            async with asyncio.timeout(timeout_s):
+                await self._clients.await_consumers()
         except TimeoutError:
             self._send(Joined(ok=False))
         else:

@@ -14,7 +14,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.PROGRAMS_GO_ON
 TITLE: Final = "programs go on, and handle every message"
-KINDS: Final = ("never-handled", "stored-twice", "handled-twice", "standstill")
+KINDS: Final = ("never-handled", "stored-twice", "handled-twice", "standstill", "nothing-at-risk")
 
 
 def check_programs(facts: Facts) -> Record:

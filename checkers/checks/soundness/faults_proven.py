@@ -1,7 +1,8 @@
 """C19, faults-proven: did every fault take effect, and was every one healed?
 
 A fault that the probes did not confirm makes the run unknown, and so does a proof that the rest of the history
-contradicts. If the plan allows it, a fault that touched nothing is skipped and counted.
+contradicts. If the plan allows it, a fault that touched nothing is skipped and counted. The run is also
+unknown if no fault of a broker put messages at risk (`checkers/risk.py`).
 """
 
 from __future__ import annotations
@@ -16,12 +17,14 @@ from checkers.check_names import CheckCode
 from checkers.facts.client_absences import EVENT, absent_hosts, runs_on, stops_clients
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
+from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_windows import Proof, Window, skipped_faults, wanted_faults
 from checkers.facts.observations import as_strings
 from checkers.facts.restarts import Roll, rolls
 from checkers.facts.serving_conditions import answers_across_cut, answers_to_clients, answers_while_down, surely_down
 from checkers.facts.text import names_text, seconds_text
 from checkers.history.meta import Meta
+from checkers.risk import NOTHING_AT_RISK, Hit, lacks_risk
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.FAULTS_PROVEN
@@ -47,6 +50,7 @@ def check_fault_proof(facts: Facts) -> Record:
         _judge_healing(facts, findings, window)
     _heals_without_injection(facts, findings)
     _idle_consumers(facts, findings)
+    _without_risk(facts, findings)
     _unfinished_rolls(facts, findings)
     proven = _proven_by_kind(facts)
     for kind, wanted in sorted(wanted_faults(facts.history).items()):
@@ -77,6 +81,16 @@ def _without_effect(facts: Facts, findings: Findings, window: Window) -> None:
             findings.found(Anomaly("skipped-fault", Severity.NOTE, text, ops=window.ops, core=window.ops))
         else:
             findings.found(_undecided_fault("no-effect", text, window))
+
+
+def _without_risk(facts: Facts, findings: Findings) -> None:
+    """Report the faults of the cluster that put no message at risk, if too few others did."""
+    risks = fault_risks(facts)
+    if not lacks_risk([*risks.values()], facts.history.meta.gate_values().faults_with_risk):
+        return
+    for window in facts.windows:
+        if (risk := risks.get(window.id)) and risk.gap and risk.hit is not Hit.CLIENTS:
+            findings.found(_undecided_fault(NOTHING_AT_RISK, f"{risk.name} tested no message ({risk.gap})", window))
 
 
 def _proven_by_kind(facts: Facts) -> Counter[str]:

@@ -1,30 +1,11 @@
 """What one row and one table of rows have shown."""
 
 from collections.abc import Iterable
-from enum import Enum, StrEnum, auto
+from dataclasses import replace
+from enum import Enum, auto
 
-from lab.assessment.result import INVALID, NOT_TRIED, PRODUCERS, VALID, Row
-
-
-class Result(StrEnum):
-    """The result of a row."""
-
-    LOSS = auto()
-    NO_RECOVERY = auto()
-    FAILED_CHECK = auto()
-    LONG_DOWNTIME = auto()
-    NOT_TRIED = auto()
-    NOT_APPLICABLE = auto()
-    UNDECIDED = auto()
-    ENDLESS_DOWNTIME = auto()  # the run is valid, but clients still waited at its end
-    AT_RISK = auto()  # nothing was lost, but sends were acknowledged too early
-    UNPROMISED = auto()
-    PROMISED = auto()
-
-    @property
-    def is_survived(self) -> bool:
-        """Whether nothing was lost, and the cluster served again."""
-        return self in (Result.PROMISED, Result.UNPROMISED, Result.AT_RISK)
+from lab.assessment.result import PRODUCERS, VALID, Row
+from lab.assessment.result import Result as Result
 
 
 class Harm(Enum):
@@ -40,21 +21,7 @@ class Harm(Enum):
 
 def result_of(row: Row, *, with_limit: bool = True) -> Result:
     """Return the worst that a row has shown. The allowed downtime counts only `with_limit`."""
-    if row.lost:
-        return Result.LOSS
-    if row.verdict == INVALID:
-        return Result.NO_RECOVERY if row.never_recovered else Result.FAILED_CHECK
-    if row.exceeds_downtime and with_limit:
-        return Result.LONG_DOWNTIME
-    if row.verdict == NOT_TRIED:
-        return Result.NOT_TRIED if row.is_applicable else Result.NOT_APPLICABLE
-    if row.verdict != VALID:
-        return Result.UNDECIDED
-    if any(down is not None and down[1] is None for down in (row.producers_down_s, row.consumers_down_s)):
-        return Result.ENDLESS_DOWNTIME
-    if row.is_at_risk:
-        return Result.AT_RISK
-    return Result.PROMISED if row.is_promised else Result.UNPROMISED
+    return row.result if with_limit else replace(row, exceeds_downtime=False).result
 
 
 def harm_of(row: Row) -> Harm:

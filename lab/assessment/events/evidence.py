@@ -10,6 +10,7 @@ from enum import Enum, auto
 from checkers.claims import Claims
 from checkers.facts.fault_sends import WindowSends
 from checkers.facts.risk_windows import Stopped
+from checkers.reasons import SentenceKind
 from lab.assessment.events.faults import CONSUMER, DISK, LAG, LEADER, OPERATOR
 from lab.assessment.events.observed import NO_OUTAGE, Observed, observed_in
 from lab.assessment.row_evidence import Evidence, EvidenceKind
@@ -90,15 +91,12 @@ def consumer_held_messages(outcome: Outcome, _: Observed) -> NoRisk | None:
     return NoRisk(Gap.IDLE_CONSUMER, "The consumer held no message when it was killed, so nothing was at risk.")
 
 
-def queue_had_messages(_: Outcome, observed: Observed) -> NoRisk | None:
-    """Where consuming removes messages, some were left at the leader's fault, or else at the first fault."""
+def queue_had_messages(outcome: Outcome, observed: Observed) -> NoRisk | None:
+    """The leader's fault, or else the first one, put messages at risk. For the run's verdict any fault suffices."""
     fault = observed.faults.get(LEADER) or next(iter(observed.faults.values()))
-    if fault.backlog != 0:
+    if fault.no_risk is None:
         return None
-    text = (
-        "The consumers had emptied the queue when the event began, so nothing was at risk. Let them fetch fewer "
-        "messages at once, or handle them more slowly."
-    )
+    text = next((sentence.text for sentence in outcome.sentences_of(SentenceKind.NO_RISK)), "Nothing was at risk.")
     return NoRisk(Gap.EMPTY_QUEUE, text)
 
 

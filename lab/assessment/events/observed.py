@@ -9,7 +9,8 @@ from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.facts.fault_sends import FaultSends
 from checkers.history.older_verdicts import handover_in
-from checkers.summary import RecoveryState
+from checkers.risk import RiskGap
+from checkers.summary import Interval, RecoveryState
 from lab.stored.outcome import Outcome
 from nemesis.restarting import Handover
 
@@ -41,7 +42,7 @@ class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
     lasted_s: float = 0.0
     roll: str | None = None  # the id of the roll of which it is a step
     handover: Handover = Handover.NONE
-    backlog: int | None = None  # the messages in the queue at its beginning, if consuming removes them
+    no_risk: RiskGap | None = None  # why it could not have shown a loss
     sends: FaultSends | None = None  # None in the outcomes of earlier releases
     before: Service | None = None
     reaction: Reaction = Reaction()
@@ -50,6 +51,7 @@ class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
     span: tuple[float, float] | None = None  # of the fault and of the certain downtimes, in seconds of the run
     producers_span: tuple[float, float] | None = None
     consumers_span: tuple[float, float] | None = None
+    earlier_standstill_s: Interval | None = None  # the rest of one of the consumers that began before it
     processor_wait: dict[str, Any] | None = None
 
     @property
@@ -103,7 +105,7 @@ def _fault(stored: Mapping[str, Any]) -> ObservedFault:
         lasted_s=stored["to"][0] - stored["from"][1],
         roll=injection.get("roll"),
         handover=Handover(injection.get("handover", Handover.NONE)),
-        backlog=stored.get("backlog"),
+        no_risk=msgspec.convert(stored.get("no_risk"), RiskGap | None),
         sends=msgspec.convert(stored.get("sends"), FaultSends | None),
         before=msgspec.convert(injection.get("service"), Service | None),
         reaction=msgspec.convert(healing.get("reaction") or {}, Reaction),
@@ -112,5 +114,6 @@ def _fault(stored: Mapping[str, Any]) -> ObservedFault:
         span=(stored["from"][1], max(stored["from"][1], stored["to"][0])),
         producers_span=of_producers.get("certain"),
         consumers_span=of_consumers.get("certain"),
+        earlier_standstill_s=tuple(of_consumers["rto"]) if of_consumers.get("began_before") else None,
         processor_wait=of_producers.get("processor_wait"),
     )

@@ -9,7 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from checkers.explanation.consumer_explanations import BY_LIMIT
 from checkers.explanation.formatting import joined, listed
+from checkers.reasons import SentenceKind
 from checkers.remedy import Remedy, combined
 from lab.assessment.claimed_advice import all_remedies, fewest_promising
 from lab.assessment.events import Event
@@ -21,6 +23,9 @@ from lab.stored.outcome import Outcome
 
 LARGE_LOSS: Final = 10
 MOST_TRIALS: Final = 4
+_SIZE_OF_LIMIT: Final = (
+    "A limit must allow for your largest backlog, which may be larger and older than that of this run."
+)
 
 Describe = Callable[[str, str], Change]
 """Returns a setting with its new value as a change of the user's files."""
@@ -84,6 +89,8 @@ class AdviceSearch:
             sentences.append(f"The settings promise this only with {_listed(further)} as well.")
         elif not self.event.is_promised(self._users.changed(last.changes).claims):
             sentences.append("No known setting makes the system promise this, so a loss may only be rarer.")
+        if _has_met_limit(self._outcome):
+            sentences.append(_SIZE_OF_LIMIT)
         if last.avoids_loss and last.outcome.verdict == INVALID:
             findings = findings_of(last.outcome) or last.outcome.why[1:2]
             sentences.append(f"That run failed another check: {'; '.join(findings)}")
@@ -102,6 +109,11 @@ class AdviceSearch:
             changes = tuple(describe(key, value) for key, value in self._blamed.items())
             text = "The lab tries only settings as advice, so assess the cluster again with that change."
             return Advice(changes, text, version=remedy.version, client=remedy.client)
+        if self._outcome.sentences_of(SentenceKind.ODD_SETTING):
+            return Advice(text="The servers run with other settings than they were given. Correct that first.")
+        if _has_met_limit(self._trials[-1].outcome if self._trials else self._outcome):
+            limits = listed([f"`{limit.setting}`" for limit in self._users.claims.limits])
+            return Advice(text=f"Raise or remove {limits}. {_SIZE_OF_LIMIT} {self._failures_text()}".strip())
         harm = "loss" if lost_in(self._outcome) else "outage"
         if self._trials:
             text = f"No known setting avoids this {harm}. {self._failures_text()}"
@@ -143,6 +155,11 @@ class AdviceSearch:
             return self._users.changed(changes)
         except PlanError:
             return None
+
+
+def _has_met_limit(outcome: Outcome) -> bool:
+    """Return whether a limit of the topic has removed messages that no consumer had handled."""
+    return any(cause.name in BY_LIMIT for cause in outcome.causes)
 
 
 def _remedy_of_causes(outcome: Outcome) -> Remedy:

@@ -3,24 +3,23 @@
 import hashlib
 import os
 import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
-from checkers.reasons import SentenceKind
 from checkers.safe_files import replace_file
 from lab.assessment.events import Event, NotApplicableError, events_of
 from lab.assessment.exposures import exposures_of
 from lab.assessment.result import Candidate, Change, Row
 from lab.assessment.trials.advice import AdviceSearch, Trial
-from lab.assessment.trials.rows import needs_advice, row_of, untried_row
+from lab.assessment.trials.rows import needs_advice, row_of, row_of_runs, untried_row
 from lab.assessment.trials.worsening import new_copies_text, what_got_worse
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
-from lab.batch.suite_cells import Cell, worst_run
+from lab.batch.suite_cells import Cell, CellRun, worst_run
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.machine import refuse_lacking
@@ -108,6 +107,7 @@ class CandidateRuns:
         self._gate = gate
         self._is_local = is_local
         self._notes = [*product_of(self.users.plan).assessment_notes(self.users.plan)]
+        self._programs_digest = product_of(self.users.plan).programs_digest(self.users.plan)
         self._cells: dict[tuple[str, frozenset[tuple[str, str]]], EventCell] = {}
 
     def cells(self, variant: Variant) -> list[EventCell]:
@@ -150,7 +150,6 @@ class CandidateRuns:
         changes: Changes = {} if self.advised is None else self.advised.changes
         title, version = _title_and_version(plan)
         notes = [*users.claims.caveats, *self._notes, new_copies_text(rows, advised_rows)]
-        notes += _unshown_failures([*self.cells(users), *advised], runs)
         return Candidate(
             self.configuration,
             self.name,
@@ -191,11 +190,16 @@ class CandidateRuns:
             return EventCell(event, variant, replace(cell, obstacle=str(error)))
         suffix = f"-{_digest(settings)[:6]}" if settings else ""
         file = self._folder / f"{event.name}{suffix}.toml"
-        return EventCell(event, variant, replace(cell, fingerprint=_digest(write_plan(plan))), plan, file)
+        fingerprint = _digest(write_plan(plan) + self._programs_digest)
+        return EventCell(event, variant, replace(cell, fingerprint=fingerprint), plan, file)
 
     def _final_row(self, cell: EventCell, runs: TableRuns) -> Row:
-        if (trial := trial_of(cell, runs)) is not None:
-            return self.row(cell, trial.outcome, trial.command)
+        if own := _worst_first(runs.of(cell.cell)):
+            chosen, *others = (
+                replace(self.row(cell, run.outcome, cell.command(run.seed)), is_resumed=runs.is_earlier(run))
+                for run in own
+            )
+            return row_of_runs(chosen, others)
         row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
         return replace(row, is_accepted=cell.event.name in self._gate.accepted)
 
@@ -217,28 +221,23 @@ class CandidateRuns:
 
 def trial_of(cell: EventCell, runs: TableRuns) -> Trial | None:
     """Return the run that stands for a cell; None if it has none."""
-    if not (own := runs.of(cell.cell)):
+    if not (own := _worst_first(runs.of(cell.cell))):
         return None
-    run = worst_run([run for run in own if run.outcome.ran] or own)
-    return Trial(cell.variant.changes, run.outcome, cell.command(run.seed))
+    return Trial(cell.variant.changes, own[0].outcome, cell.command(own[0].seed))
+
+
+def _worst_first(runs: Sequence[CellRun]) -> list[CellRun]:
+    """Return the runs that took place, beginning with the one that stands for their cell; else the last refused one."""
+    if not (ended := [run for run in runs if run.outcome.ran]):
+        return [*runs[-1:]]
+    worst = worst_run(ended)
+    return [worst, *(run for run in ended if run is not worst)]
 
 
 def seeded_plan(cell: EventCell, seed: int) -> Plan:
     """Return the plan of a cell that can be tried, with another seed."""
     assert cell.plan is not None, "a cell with an obstacle gets no run"
     return msgspec.structs.replace(cell.plan, seed=seed)
-
-
-def _unshown_failures(cells: Sequence[EventCell], runs: TableRuns) -> Iterator[str]:
-    """Yield a sentence for each run that was repeated because the cluster did not get ready again. Its row shows only
-    the repetition, which would hide a defect that comes in some runs."""
-    for cell in cells:
-        shown, advice = trial_of(cell, runs), " with the advice" if cell.variant.changes else ""
-        if shown is None or shown.outcome.sentences_of(SentenceKind.NOT_RECOVERED):
-            continue
-        for run in runs.of(cell.cell):
-            for sentence in run.outcome.sentences_of(SentenceKind.NOT_RECOVERED):
-                yield f"In another run of `{cell.event.name}`{advice}, {sentence.standalone}"
 
 
 def _title_and_version(plan: Plan) -> tuple[str, str]:

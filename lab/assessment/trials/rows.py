@@ -27,10 +27,12 @@ from lab.assessment.result import (
     REACHES_BACK,
     UNKNOWN,
     VALID,
+    OtherRun,
     Row,
     RowVerdict,
 )
 from lab.assessment.timeline import timeline_of
+from lab.assessment.trials.standstills import consumers_standstill, producers_standstill, standstill_notes
 from lab.plans.planfile import read_plan
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import Outcome
@@ -39,15 +41,21 @@ from nemesis.restarting import Handover
 REASONS: Final = 3
 """So many sentences of a verdict are shown in its row."""
 NEARLY_ALL: Final = 0.9
-_ASIDES: Final = (SentenceKind.CONSEQUENCES, SentenceKind.REDELIVERIES, SentenceKind.CPU_WAIT, SentenceKind.WINDOW)
+_ASIDES: Final = (
+    SentenceKind.CONSEQUENCES,
+    SentenceKind.REDELIVERIES,
+    SentenceKind.CPU_WAIT,
+    SentenceKind.WINDOW,
+    SentenceKind.STANDSTILL,
+)
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
 _BESIDE_A_LOSS: Final = (SentenceKind.WEAKER_ANSWERS, SentenceKind.UNDECIDED_CHECKS)
 """The sentences that would only distract from a proven loss."""
-_EMPTIED_BY_DELIVERY: Final = (
-    "The settings do not promise to survive this event. A message leaves the queue as soon as it is sent to a "
-    "consumer, so the queue may have had nothing to lose."
+_BOUND_IGNORED: Final = (
+    "The plan's bound never_handled lets `lab run` pass with this loss. An assessment counts every loss, unless "
+    "--accept names its event."
 )
-"""The history cannot tell a backlog in the queue from one in the buffer of a consumer's library."""
+_RESUMED: Final = "This run is from an earlier, interrupted call; --fresh repeats it."
 _PROMISE_NOT_KEPT: Final = (
     "By the settings, these acknowledgements should have waited, so do not rely on their promise."
 )
@@ -90,7 +98,12 @@ def untried_row(event: Event, reason: str, *, is_applicable: bool = True) -> Row
 
 def lost_in(outcome: Outcome) -> int:
     """Return how many acknowledged messages are gone or were never handled."""
-    return (outcome.lost or 0) + (outcome.never_handled or 0)
+    return (_proven_lost(outcome) or 0) + (outcome.never_handled or 0)
+
+
+def _proven_lost(outcome: Outcome) -> int | None:
+    """Return how many messages are gone. A run that lacks some and is unknown has a broken history."""
+    return None if outcome.lost and outcome.verdict == UNKNOWN else outcome.lost
 
 
 def may_hide_loss(outcome: Outcome) -> bool:
@@ -123,20 +136,22 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
     evidence = evidence_of(outcome, observed, claims)
     if promised.holds and evidence is not None and evidence.is_risk:
         promised = Promised(False, _PROMISE_NOT_KEPT)
-    is_valid, lost = outcome.verdict == VALID, lost_in(outcome)
+    lost = lost_in(outcome)
+    verdict = INVALID if lost else cast(RowVerdict, outcome.verdict)
+    is_valid = verdict == VALID
     ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s]
     row = Row(
         event.name,
         event.title,
-        cast(RowVerdict, outcome.verdict),
+        verdict,
         reason="" if is_valid else reason_of(outcome),
         acknowledged=outcome.acknowledged,
-        lost=None if outcome.lost is None else lost,
+        lost=None if _proven_lost(outcome) is None else lost,
         lost_age_s=(max(ages), max(ages)) if ages else None if outcome.causes else outcome.rpo_s,
         second_copies=outcome.second_copies,
         redelivered=outcome.redelivered,
-        producers_down_s=outcome.rto_s,
-        consumers_down_s=outcome.consumer_rto_s,
+        producers_down_s=producers_standstill(event, outcome),
+        consumers_down_s=consumers_standstill(outcome, observed),
         waited_for_healing=waited,
         is_promised=promised.holds if is_valid else None,
         promise=promised.why if is_valid else "",
@@ -157,17 +172,27 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         evidence=evidence,
         fault_s=max((fault.lasted_s for fault in lasting), default=0.0),
     )
-    delivery_removes = claims.consuming_removes and claims.to_acknowledge_late
-    if row.is_promised is False and delivery_removes and event.victim is not Victim.CONSUMER:
-        row = replace(row, verdict=UNKNOWN, reason=_EMPTIED_BY_DELIVERY, is_promised=None, promise="")
     return row if downtime_s is None else _with_downtime(row, faults, downtime_s)
+
+
+def row_of_runs(chosen: Row, others: Sequence[Row]) -> Row:
+    """Return the row of an event from that of its `worst_run` and those of its other runs, which it names.
+
+    One of those takes its place if only that fails the gate, as by a standstill in a run that put nothing at risk.
+    """
+    row, *others = sorted([chosen, *others], key=lambda each: each.result.gate != INVALID)
+    notes = [*row.notes, *([_RESUMED] if row.is_resumed else [])]
+    differing = (other for other in others if other.verdict != row.verdict)
+    notes += (f"Another run of this event was {other.verdict}. {other.reason}".strip() for other in differing)
+    other_runs = tuple(OtherRun(other.verdict, other.reason, other.report) for other in others)
+    return replace(row, notes=tuple(dict.fromkeys(notes)), other_runs=other_runs)
 
 
 def reason_of(outcome: Outcome) -> str:
     """Return the first sentences of a verdict, without those that say what the row's figures say."""
     sentences = [sentence for sentence in outcome.sentences if sentence.kind not in _ASIDES]
     causes = [sentence for sentence in sentences[1:] if sentence.kind not in _BESIDE_A_LOSS]
-    if not lost_in(outcome) or not causes:
+    if not lost_in(outcome) or not causes or sentences[0].kind is SentenceKind.ODD_SETTING:
         return _paragraph(texts_of(_with_findings(sentences, outcome)))
     first, *further = _with_findings(causes, outcome)
     shared_causes = [one.text for one in further[REASONS - 1 :] if one.kind is SentenceKind.SHARED_CAUSE]
@@ -241,6 +266,9 @@ def _notes(event: Event, outcome: Outcome, observed: Observed, claims: Claims) -
     faults = observed.faults
     if observed.unsupported:
         yield observed.unsupported
+    if outcome.verdict == VALID:
+        yield from [_BOUND_IGNORED] if lost_in(outcome) else texts_of(outcome.sentences_of(SentenceKind.NO_RISK))
+    yield from standstill_notes(event, outcome)
     if (handover := _handover(faults)) is not None:
         yield from _roll_notes(handover, observed.failed_sends)
     for fault in _lasting(event, faults):

@@ -86,6 +86,10 @@ class ComposeProduct(FileProduct):
         surveyed = {key: text for key, text in plan.versions.items() if key == DIGEST_KEY or key.startswith(IMAGE_KEY)}
         return replace(plan, versions=surveyed)
 
+    def programs_digest(self, plan: Plan) -> str:
+        """The plan's versions have the images and the mounted files already."""
+        return ""
+
     def version_to_return_to(self, plan: Plan) -> str:
         """Before the survey it is not known which services are the brokers."""
         from lab.systems.compose.other_images import ORIGINAL

@@ -88,6 +88,12 @@ class FileProduct(Product):
 
         return system_file_of(plan)
 
+    def programs_digest(self, plan: Plan) -> str:
+        from lab.systems.files.programs import program_words
+        from lab.systems.program_files import digest_of_programs
+
+        return digest_of_programs(program_words(self.system_file(plan), plan))
+
     def can_shift_clocks(self, plan: Plan) -> bool:
         from lab.systems.files.programs import refused_faults
         from lab.systems.files.system_file import system_file_of

@@ -153,6 +153,16 @@ def change_refusal(file: SystemFile, plan: Plan, change: Change) -> str:
     return ""
 
 
+def program_words(file: SystemFile, plan: Plan) -> list[str]:
+    """Return the texts that may name the files of the nodes' programs: the system file, commands and variables."""
+    words = [str(file.path)]
+    for node, program in _sample_programs(file, plan):
+        for command in filter(None, (program.argv, *program.before, *program.beside)):
+            words += [os.path.realpath(_executable(command, program, node) or command[0]), *map(str, command[1:])]
+        words += [str(value) for name, value in program.env.items() if name != "PATH"]
+    return words
+
+
 def _sample_programs(file: SystemFile, plan: Plan) -> Iterator[tuple[Node, Program]]:
     """Yield a node of each role with its program. Its folder is temporary, and exists until the next one is yielded."""
     topology = topology_of(plan)

@@ -41,7 +41,7 @@ class Clock:
 class Program:
     """Prints the key N at second N, for each of the ``seconds``. It ends by itself at ``ends`` with ``code``."""
 
-    output, killed = "sent 1\nsent 2", False
+    output, killed, pid = "sent 1\nsent 2", False, 0
 
     def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=()):
         self.printed = sorted([*((second, str(second)) for second in seconds), *late])
@@ -62,7 +62,11 @@ class Program:
     def acknowledged_ns(self):
         return [round(at * S) for at, _ in self.so_far()]
 
-    handled, handled_ns = acknowledged, acknowledged_ns
+    @property
+    def times(self):
+        return {key: round(at * S) for at, key in reversed(self.so_far())}
+
+    handled, handled_ns, handled_times = acknowledged, acknowledged_ns, times
 
     def stop(self):
         self.ends = min(self.ends, self.clock.now)

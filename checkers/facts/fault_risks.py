@@ -1,0 +1,105 @@
+"""What each fault of a run has met, for the rule of `checkers.risk`."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Final
+
+import numpy as np
+
+from checkers.facts.backlogs import backlogs_at
+from checkers.facts.client_absences import hits_only_clients
+from checkers.facts.deliveries_under_way import hits_consumer
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import TAKES_STORE, Effect
+from checkers.facts.fault_sends import fault_sends
+from checkers.facts.fault_windows import Window
+from checkers.facts.group_deliveries import occurrences
+from checkers.history.columns import HANDLE, NEVER, Int
+from checkers.history.meta import APPLICATION
+from checkers.risk import FaultRisk, Hit, RiskGap
+
+_MOVE_REPLICAS: Final = (*TAKES_STORE, Effect.ADDS_MEMBER, Effect.ADDS_GROUP)
+
+
+def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
+    """Return the risk of each fault that took effect, by its id.
+
+    The result is empty if messages are missing, since any fault may have taken one that was under way. It is also empty
+    for a user's programs, whose history does not say what their consumers did.
+    """
+    lost = facts.lost
+    if facts.history.meta.workload == APPLICATION or not facts.windows or len(lost.lost) or len(lost.vanished):
+        return {}
+    run = _Run(facts)
+    effective = (window for window in facts.windows if window.injected.holds and window.targets)
+    return {window.id: run.risk_of(window) for window in effective if not window.no_effect}
+
+
+class _Run:
+    """Computes once what the faults of one run have in common."""
+
+    def __init__(self, facts: Facts) -> None:
+        self._facts, self._history, self._meta = facts, facts.history, facts.history.meta
+        meta, history = self._meta, self._history
+        self._replicas = {node for group in meta.groups.values() for node in (*group.nodes, *group.learners)}
+        of_broker_roles = (nodes for nodes in meta.roles.values() if not self._replicas.isdisjoint(nodes))
+        self._brokers = self._replicas.union(*of_broker_roles)
+        self._sends = fault_sends(facts)
+        self._first_send_ns = int(history.events.time[history.sends.invoked].min(initial=NEVER))
+
+    def risk_of(self, window: Window) -> FaultRisk:
+        name = f"{window.title} at {window.inject_begin / 1e9:.1f} s"
+        if hits_only_clients(self._history, window):
+            return FaultRisk(name, Hit.CLIENTS, RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
+        hits_brokers = (window.loses_packets or window.touches(self._brokers)) and not window.has_only(Effect.PROMOTES)
+        return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
+
+    def _gap_of_cluster(self, window: Window) -> RiskGap | None:
+        claims, sends = self._meta.claims, self._sends[window.id]
+        if self._first_send_ns > window.heal_end:
+            return RiskGap.NOTHING_SENT
+        if self._misses_replicas(window):
+            return RiskGap.NO_REPLICA
+        if sends.window is not None and not sends.window.has_tested:
+            return RiskGap.IDLE_WINDOW
+        if sends.held == 0 and "consumer" not in window.asked:
+            return RiskGap.NO_SEND_HELD
+        if not claims.consuming_removes:
+            return None
+        if claims.to_acknowledge_late:  # a backlog in the queue cannot be told from one in the buffer of a library
+            return RiskGap.REMOVED_BY_DELIVERY
+        return None if self._least_backlogs[window.id] else RiskGap.EMPTY_QUEUE
+
+    def _misses_replicas(self, window: Window) -> bool:
+        """Tell whether a fault hit only brokers without a replica. A roll goes on to the others."""
+        if window.loses_packets or window.roll or not set(window.targets) <= self._brokers - self._replicas:
+            return False
+        earlier = (other for other in self._facts.windows if other.inject_begin < window.inject_begin)
+        return not window.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP) and not any(
+            w.has(*_MOVE_REPLICAS) for w in earlier
+        )
+
+    @cached_property
+    def _least_backlogs(self) -> dict[str, int]:
+        """By fault: the smaller backlog of the two ends of its injection, since consumers go on during a shutdown."""
+        windows = self._facts.windows
+        instants = [instant for window in windows for instant in (window.inject_begin, window.inject_end)]
+        least = backlogs_at(self._facts, instants).reshape(-1, 2).min(axis=1)
+        return {window.id: int(count) for window, count in zip(windows, least, strict=True)}
+
+    def _kills_idle_consumer(self, window: Window) -> bool:
+        """Tell whether a consumer was killed when all acknowledged messages were handled, and none came again."""
+        history = self._history
+        if not (window.only_kills and self._meta.consumer_groups and hits_consumer(history, window)):
+            return False
+        is_earlier = self._facts.promised & (history.events.time[history.sends.invoked] < window.inject_end)
+        return bool((self._last_handled_ns[history.sends.value[is_earlier]] < window.inject_begin).all())
+
+    @cached_property
+    def _last_handled_ns(self) -> Int:
+        """By value: when its last handling ended; NEVER if some group has not handled it."""
+        history = self._history
+        last = [occurrences(history, group, HANDLE).last_events(history) for group in self._meta.consumer_groups]
+        times: Int = np.max([np.where(events >= 0, history.events.time[events], NEVER) for events in last], axis=0)
+        return times

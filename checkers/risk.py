@@ -1,0 +1,94 @@
+"""The rule for faults that put no message at risk, which `lab run`, `lab try` and `lab assess` share.
+
+Such a fault is named, and does not count as survived. If all faults of brokers are of that kind, the result is unknown.
+Each command finds out from its own record what a fault has met.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum, StrEnum, auto
+from typing import Final
+
+NOTHING_AT_RISK: Final = "nothing-at-risk"
+"""The name of the finding."""
+UNDER_WAY_NS: Final = 100_000_000
+"""A message that was acknowledged more recently may be on its way to a consumer, and does not count as waiting."""
+NAMED_FAULTS: Final = 3
+
+
+class RiskGap(StrEnum):
+    """Why a fault could not have shown a loss."""
+
+    NOTHING_SENT = "nothing-sent"
+    NO_REPLICA = "no-replica"
+    EMPTY_QUEUE = "empty-queue"
+    REMOVED_BY_DELIVERY = "removed-by-delivery"
+    IDLE_WINDOW = "idle-window"
+    NO_SEND_HELD = "no-send-held"
+    IDLE_CONSUMER = "idle-consumer"
+
+
+class Hit(Enum):
+    """What a fault has hit."""
+
+    BROKERS = auto()  # or their network
+    REST_OF_CLUSTER = auto()
+    CLIENTS = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class FaultRisk:
+    """One fault that took effect. `name` is for sentences, and `gap` is None if messages were at risk."""
+
+    name: str
+    hit: Hit
+    gap: RiskGap | None = None
+
+
+_CLAUSES: Final = {
+    RiskGap.NOTHING_SENT: "put no message at risk: none had been sent yet",
+    RiskGap.NO_REPLICA: "put no message at risk: the targets held no replica",
+    RiskGap.EMPTY_QUEUE: "put no message at risk: the consumers had emptied the queue, so it had nothing to lose",
+    RiskGap.REMOVED_BY_DELIVERY: (
+        "may have put no message at risk: a message leaves the queue as soon as it is sent to a consumer"
+    ),
+    RiskGap.IDLE_WINDOW: "put no new message at risk: no send was due to be acknowledged in the window before",
+    RiskGap.NO_SEND_HELD: "put no message at risk: the connections that were held carried no send",
+    RiskGap.IDLE_CONSUMER: "put no delivered message at risk: the consumers held none",
+}
+_REMEDIES: Final = {
+    RiskGap.NOTHING_SENT: "Let the fault begin later.",
+    RiskGap.NO_REPLICA: "Aim at the leader or at a follower.",
+    RiskGap.IDLE_WINDOW: "More sends decide: --rate.",
+    RiskGap.NO_SEND_HELD: "A run whose producers keep their connections decides.",
+}
+
+
+def lacks_risk(faults: Sequence[FaultRisk], needed: float = 1) -> bool:
+    """Tell whether fewer faults of brokers than `needed` put messages at risk, so that the result is unknown.
+
+    Without a fault of a broker, those of the rest of the cluster count. How much must be sent around a fault is left to
+    the gates of a run.
+    """
+    of_cluster = [fault for fault in faults if fault.hit is not Hit.CLIENTS]
+    deciding = [fault for fault in of_cluster if fault.hit is Hit.BROKERS] or of_cluster
+    return sum(fault.gap in (None, RiskGap.NOTHING_SENT) for fault in deciding) < min(needed, len(deciding))
+
+
+def risk_sentences(faults: Iterable[FaultRisk], remedies: Mapping[RiskGap, str]) -> list[str]:
+    """Return a text for each kind of gap, which names its faults and says what to change. `remedies` has the sentences
+    for the gaps that depend on who makes the load."""
+    names: dict[RiskGap, list[str]] = {}
+    for fault in faults:
+        if fault.gap is not None:
+            names.setdefault(fault.gap, []).append(fault.name)
+    return [f"{_subject(own)} {_CLAUSES[gap]}. {remedies.get(gap) or _REMEDIES[gap]}" for gap, own in names.items()]
+
+
+def _subject(names: Sequence[str]) -> str:
+    if len(names) > NAMED_FAULTS:
+        names = [*names[:NAMED_FAULTS], f"{len(names) - NAMED_FAULTS} more"]
+    *first, last = names
+    return f"The faults {', '.join(first)} and {last}" if first else f"The fault {last}"

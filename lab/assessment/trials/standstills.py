@@ -1,0 +1,52 @@
+"""The longest standstills of a run, for its row. Clients wait whether or not a standstill began with the event."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from checkers.reasons import SentenceKind, texts_of
+from checkers.summary import Interval
+from lab.assessment.events import Event, Victim
+from lab.assessment.events.observed import Observed
+from lab.stored.outcome import RECOVERY, Outcome
+
+SAME_OUTAGE_S: Final = 1.0
+"""A time without acknowledgements that exceeds the outage of a fault by less than this may be that outage."""
+
+
+def producers_standstill(event: Event, outcome: Outcome) -> Interval | None:
+    """Return the bounds of the longest standstill of the producers; None if none was measured."""
+    gap_s = _gap_without_fault_s(event, outcome)
+    return _longest(outcome.rto_s, (0.0, gap_s) if gap_s else None)
+
+
+def consumers_standstill(outcome: Outcome, observed: Observed) -> Interval | None:
+    """Return the same for the consumers. Messages that they never got are a loss, and no endless standstill."""
+    unrelated = outcome.consumer_standstill_s
+    if unrelated and unrelated[1] is None and outcome.never_handled:
+        unrelated = None
+    earlier = (fault.earlier_standstill_s for fault in observed.faults.values())
+    return _longest(outcome.consumer_rto_s, unrelated, *earlier)
+
+
+def standstill_notes(event: Event, outcome: Outcome) -> Iterator[str]:
+    """Yield a sentence for each long standstill that did not begin with the event."""
+    yield from texts_of(outcome.sentences_of(SentenceKind.STANDSTILL))
+    if gap_s := _gap_without_fault_s(event, outcome):
+        yield f"Apart from the event, no send was acknowledged for {gap_s:.1f} s."
+
+
+def _gap_without_fault_s(event: Event, outcome: Outcome) -> float:
+    """Return the longest time without an acknowledgement if no fault explains it, and else 0. The fault of a consumer
+    may stop all producers, since they share its host."""
+    gap_s: float = outcome.check(RECOVERY).figure("largest gap s") or 0.0
+    explained_s = (outcome.rto_s or (0.0, 0.0))[1]
+    if explained_s is None or event.victim is Victim.CONSUMER:
+        return 0.0
+    return gap_s if gap_s > explained_s + SAME_OUTAGE_S else 0.0
+
+
+def _longest(*intervals: Interval | None) -> Interval | None:
+    if not (measured := [interval for interval in intervals if interval is not None]):
+        return None
+    ends = [upper for _, upper in measured if upper is not None]
+    return max(lower for lower, _ in measured), max(ends) if len(ends) == len(measured) else None

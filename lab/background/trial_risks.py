@@ -1,0 +1,60 @@
+"""What each fault of `lab try` has met, by the times at which the programs printed their keys. Pure."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from checkers.risk import NOTHING_AT_RISK, UNDER_WAY_NS, FaultRisk, RiskGap, lacks_risk, risk_sentences
+from checkers.verdict import Severity
+from lab.background.application_history import Finding
+from lab.background.loss_explanation import FaultTimes
+from lab.background.message_keys import DELIMITERS
+
+HELD_NS: Final = 1_000_000_000
+"""A key that was handled so soon after a fault began may have been with its consumer, and not in the queue."""
+_REMEDIES: Final = {
+    RiskGap.EMPTY_QUEUE: (
+        "Let the consumers fall some seconds behind, or add a fault kill:consumer that begins earlier and ends later."
+    ),
+    RiskGap.IDLE_CONSUMER: "Let the producer send faster than they handle.",
+}
+
+Wait = tuple[int, float]
+"""When a key was acknowledged, and when it was first handled."""
+
+
+def waits_of(acknowledged_ns: Mapping[str, int], handled_ns: Iterable[Mapping[str, int]]) -> list[Wait]:
+    """Return the wait of each acknowledged key, from when the producer and each consumer first printed it."""
+    first_ns: dict[str, int] = {}
+    for text, t_ns in (entry for of_consumer in handled_ns for entry in of_consumer.items()):
+        for key in _keys_of(text):
+            first_ns[key] = min(t_ns, first_ns.get(key, t_ns))
+    return [(t_ns, first_ns.get(key, float("inf"))) for text, t_ns in acknowledged_ns.items() for key in _keys_of(text)]
+
+
+def _keys_of(batch: str) -> list[str]:
+    return [key for part in batch.split(",") if (key := part.strip(DELIMITERS))]
+
+
+def risk_findings(
+    faults: Sequence[FaultTimes], waits: Sequence[Wait], consumers: Sequence[str], *, removes: bool, needed: float = 1
+) -> list[Finding]:
+    """Return the findings that name the faults which put no message at risk. With ``removes``, the programs with the
+    names ``consumers`` take messages out of the queue. ``needed`` is as for `lacks_risk`."""
+    risks = [FaultRisk(f"{one.spec} ({one.id})", one.hit, _gap(one, waits, consumers, removes)) for one in faults]
+    severity = Severity.UNDECIDED if lacks_risk(risks, needed) else Severity.NOTE
+    return [Finding(NOTHING_AT_RISK, severity, text) for text in risk_sentences(risks, _REMEDIES)]
+
+
+def _gap(fault: FaultTimes, waits: Sequence[Wait], consumers: Sequence[str], removes: bool) -> RiskGap | None:
+    def has_waiting(since_ns: int, until_ns: int) -> bool:
+        return any(acknowledged <= since_ns and handled > until_ns for acknowledged, handled in waits)
+
+    if fault.programs:
+        kills_consumer = fault.spec.startswith("kill") and not set(fault.programs).isdisjoint(consumers)
+        is_idle = kills_consumer and not has_waiting(fault.at_ns, fault.asked_ns or fault.at_ns)
+        return RiskGap.IDLE_CONSUMER if is_idle else None
+    if fault.misses_replicas:
+        return RiskGap.NO_REPLICA
+    instants = (fault.asked_ns or fault.at_ns, fault.at_ns)  # consumers go on during a shutdown
+    is_empty = removes and not all(has_waiting(t_ns - UNDER_WAY_NS, t_ns + HELD_NS) for t_ns in instants)
+    return RiskGap.EMPTY_QUEUE if is_empty else None
