@@ -124,12 +124,21 @@ def _loss_text(decision: Decision) -> str:
     return f"at least {count}; dequeues of unknown outcome may have taken the others of these: {names}"
 
 
+def _has_dropped_write(result: ModelResult) -> bool:
+    """Tell whether the example has a failed write of which the checker's own witness knows nothing."""
+    failed = [op for op in (result.example.operations if result.example else ()) if op.outcome == "fail"]
+    return bool(failed) and all(op.outcome != "fail" for op in witness_operations(result.decision))
+
+
 def _reasons(result: ModelResult) -> Iterator[str]:
     """Yield the reasons of the verdict, the most important first."""
     decision = result.decision
     yield from filter(None, (_loss_text(decision), _verdict_text(decision)))
     if decision.validity is Validity.INVALID:
-        yield from (witness.text for witness in decision.witnesses[:WITNESS_SHOWN])
+        texts = [witness.text for witness in decision.witnesses[:WITNESS_SHOWN]]
+        yield from (
+            [result.example.finding.sentence, *texts[1:]] if result.example and _has_dropped_write(result) else texts
+        )
     yield from decision.reasons
 
 
@@ -268,6 +277,9 @@ def json_text(path: Path, options: CheckOptions, result: ModelResult) -> str:
             "name": result.example.finding.name, "sentence": result.example.finding.sentence,
             "operations": [_operation_json(operation) for operation in result.example.operations],
         }  # fmt: skip
+        if _has_dropped_write(result):
+            report |= {"text": result.example.finding.sentence, "witness": report["example"]["operations"]}
+            report["anomalies"][0]["text"] = report["text"]
     if options.report is not None:
         report["report"] = str(options.report)
     if result.small is not None:

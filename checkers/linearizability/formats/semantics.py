@@ -115,6 +115,9 @@ class Semantics:
         self.calls = [call for call in calls if call.f not in skipped]
         self._note_skipped([call for call in (*calls, *orphans) if call.f in skipped])
         self._take_orphans([call for call in orphans if call.f not in skipped])
+        if self.model is not None:
+            only_steps = functions(self.model) == ("txn",)
+            self.calls = [transactions.with_read_values(c) if only_steps or c.f == "txn" else c for c in self.calls]
         if self.model == "kv" and transactions.spans_steps(self.calls):
             self.model = "multi-register"
             self.calls = transactions.from_gets_and_puts(self.calls, SYNONYMS["kv"])

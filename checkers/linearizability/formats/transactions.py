@@ -26,6 +26,31 @@ def is_steps(value: Any) -> bool:
     )
 
 
+def with_read_values(call: Call) -> Call:
+    """Return a call whose reads `["r", key]` have the value null, except in an answer, which must have its own."""
+    argument = _with_nulls(call.argument)
+    if argument is call.argument:
+        return call
+    return replace(call, argument=argument, result=call.result if call.kind == OK else _with_nulls(call.result))
+
+
+def _with_nulls(value: Any) -> Any:
+    """Return steps, or `[key, steps]`, with a value in each read; any other value is returned itself."""
+    if value.__class__ is not list:
+        return value
+    if len(value) == 2 and value[0].__class__ is not list:
+        steps = _steps_with_nulls(value[1]) if value[1].__class__ is list else value[1]
+        return value if steps is value[1] else [value[0], steps]
+    return _steps_with_nulls(value)
+
+
+def _steps_with_nulls(steps: list[Any]) -> list[Any]:
+    if not any(map(_is_pair, steps)):
+        return steps
+    filled = [[*step, None] if _is_pair(step) and step[0] in ("r", "read") else step for step in steps]
+    return filled if is_steps(filled) else steps
+
+
 def writes(value: Any) -> bool:
     """Tell whether a value is a list of steps of which some change a key."""
     return is_steps(value) and any(STEPS[step[0]] != "r" for step in value)
@@ -96,7 +121,9 @@ def named(raw_history: RawHistory, calls: Sequence[Call], model: str) -> list[Ca
 
     transactions = []
     for call in map(_keyed, calls):
-        if call.f != "txn" and not is_steps(call.argument):
+        if call.f == "txn" and call.argument in (None, UNSET) and model != "multi-register":
+            call.argument = (invoked_for(call) or call).argument
+        if not is_steps(call.argument) and (call.f != "txn" or is_steps(call.result)):
             raw_history.problems.add(
                 call.line,
                 f"{call.f} {value_text(call.argument)} is not a transaction: {model} has txn with a list of steps like "

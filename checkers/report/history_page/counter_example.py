@@ -11,6 +11,7 @@ from checkers.linearizability.encoding import is_pending
 from checkers.linearizability.subhistory import prefix_until
 from checkers.report.history_page.anomalies import SEARCHED, Evidence, describe
 from checkers.report.history_page.checked import CheckedHistory, identity, key_name
+from checkers.report.history_page.failed_writes import read_of_failed_write
 from checkers.report.history_page.finding import Finding
 from checkers.verdict import Validity
 
@@ -45,6 +46,16 @@ class CounterExample:
 
 def counter_example(checked: CheckedHistory, small: Minimal | None = None) -> CounterExample | None:
     """Return the counter-example of an invalid history, else None. It is a part of `small`, if that is given."""
+    if (example := _of_witness(checked, small)) is None:
+        return None
+    finding = read_of_failed_write(checked.model_name, example.finding, checked.interpreted[0].operations)
+    if finding is None or finding.culprit is None:
+        return example
+    operations = sorted((*finding.cited, finding.culprit), key=lambda op: op.invoked)
+    return CounterExample(tuple(operations), finding, example.anomaly, example.key)
+
+
+def _of_witness(checked: CheckedHistory, small: Minimal | None) -> CounterExample | None:
     decision = checked.decision
     if decision.validity is not Validity.INVALID or (witness := decision.witness) is None:
         return None
