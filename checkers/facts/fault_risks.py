@@ -68,7 +68,7 @@ class _Run:
         if not claims.consuming_removes:
             return None
         if claims.to_acknowledge_late:  # a backlog in the queue cannot be told from one in the buffer of a library
-            return RiskGap.REMOVED_BY_DELIVERY
+            return None if self._has_unhandled() else RiskGap.REMOVED_BY_DELIVERY
         return None if self._least_backlogs[window.id] else RiskGap.EMPTY_QUEUE
 
     def _misses_replicas(self, window: Window) -> bool:
@@ -87,6 +87,11 @@ class _Run:
         instants = [instant for window in windows for instant in (window.inject_begin, window.inject_end)]
         least = backlogs_at(self._facts, instants).reshape(-1, 2).min(axis=1)
         return {window.id: int(count) for window, count in zip(windows, least, strict=True)}
+
+    def _has_unhandled(self) -> bool:
+        """Tell whether the consumers lack a message, which a fault may have taken on its way."""
+        values = self._history.sends.value[self._facts.promised]
+        return bool(self._meta.consumer_groups) and bool((self._last_handled_ns[values] == NEVER).any())
 
     def _kills_idle_consumer(self, window: Window) -> bool:
         """Tell whether a consumer was killed when all acknowledged messages were handled, and none came again."""

@@ -45,3 +45,16 @@ def test_second_copies_in_nats_are_a_violation_only_if_message_ids_are_promised(
     flawed = lab(tmp_path, "run", str(tmp_path / "plan.toml"), "--set", "client.message_ids=true")
     assert flawed.record("C1")["counts"]["duplicated"] > 0, str(flawed)
     assert flawed.code == 1, str(flawed)
+
+
+def test_an_interest_stream_gets_no_message_before_it_has_its_distant_consumer(tmp_path):
+    server_or_skip("nats")
+    (plan := tmp_path / "plan.toml").write_text("""
+        time_limit = "10s"
+        cluster = { system = "nats", replicas = 1 }
+        topic = { retention = "interest" }
+        load = { rate = 50, consumers = 1, handling = "1ms" }
+        sites = { hosts = { site-a = ["broker-a-0", "client-2"], site-b = ["client-1"] }, latency = "40ms" }
+    """)
+    judged = lab(tmp_path, "run", str(plan))
+    assert judged.code == 0, str(judged)

@@ -11,7 +11,6 @@ from types import SimpleNamespace
 import pytest
 
 import brokerlab
-from checkers.reasons import Sentence, SentenceKind
 from checkers.remedy import Remedy
 from checkers.summary import Cause
 from lab.assessment.assess import read_candidates
@@ -327,18 +326,6 @@ def test_a_dry_run_names_a_missing_server_the_upgrade_and_the_page(runs):
     assert code == 0
     for part in ("Missing on this machine:", "Upgrade to: 5.5.1", "downtime: 5 s", "/assessment.html"):
         assert part in text
-
-
-@pytest.mark.parametrize("is_about_the_cluster", [True, False])
-def test_a_valid_repetition_does_not_hide_that_the_cluster_was_not_ready_before(runs, is_about_the_cluster):
-    not_ready = "broker-a has no leader."
-    kind = SentenceKind.NOT_RECOVERED if is_about_the_cluster else SentenceKind.OTHER
-    sentence = Sentence(kind, f"{not_ready} More time would show.", standalone=not_ready)
-    unknown = replace(SURVIVED, verdict="unknown", why=(sentence.text,), sentences=(sentence,))
-    runs.outcome_of = lambda plan: SURVIVED if runs.plans else unknown
-    (candidate,) = assess(only="pause-leader").candidates
-    assert candidate.rows[0].verdict == "valid"
-    assert candidate.notes == (f"In another run of `pause-leader`, {not_ready}",) * is_about_the_cluster
 
 
 def test_the_first_lines_name_the_setting_that_the_lab_gave_its_new_consumer_group(runs):

@@ -33,15 +33,14 @@ def gap_of(event, faults):
         ("kill-leader", {"leader": {}}, None),
         ("kill-leader", {"leader": UNNOTICED}, Gap.LEADER_NOT_MISSED),
         ("kill-leader", {"leader": UNNOTICED | {"producers": "after heal"}}, None),
-        ("kill-leader", {"leader": {"backlog": 0}}, Gap.EMPTY_QUEUE),
-        ("kill-leader", {"leader": {"backlog": 40}}, None),
+        ("kill-leader", {"leader": {"no_risk": "empty-queue"}}, Gap.EMPTY_QUEUE),
         ("lag-then-lose-leader", {"lag": {}, "leader": {}}, Gap.NO_LAG),
         ("lag-then-lose-leader", {"lag": {}, "leader": {"before": {"producers": True, "behind": ["b"]}}}, None),
         ("lag-then-lose-leader", {"lag": {}, "leader": STOPPED}, None),
         ("disk-full", {"disk": UNNOTICED}, Gap.NO_ROOM_NEEDED),
         ("disk-full", {"disk": {"producers": "after heal"}}, None),
         ("kill-consumer", {"backlog": {}, "consumer": {}}, Gap.IDLE_CONSUMER),
-        ("power-all", {"all": {"backlog": 0}}, Gap.EMPTY_QUEUE),
+        ("power-all", {"all": {"no_risk": "empty-queue"}}, Gap.EMPTY_QUEUE),
     ],
 )
 def test_each_event_asks_for_its_own_proofs(event, faults, gap):

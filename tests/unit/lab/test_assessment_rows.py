@@ -6,7 +6,6 @@ import pytest
 
 from checkers.claims import Claims
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
-from checkers.remedy import Remedy
 from checkers.summary import Cause
 from lab.assessment.events import EVENTS, Target
 from lab.assessment.events.faults import OPERATOR
@@ -178,13 +177,6 @@ def test_a_failed_check_without_a_loss_says_what_is_damaged():
     failed = row(outcome=replace(SURVIVED, verdict="invalid", **why))
     assert failed.reason == "One check fails. The report shows that two replicas list different messages."
     assert not row(outcome=replace(SURVIVED, verdict="unknown", **why)).findings, "nothing is proven"
-
-
-@pytest.mark.parametrize(("early", "verdict"), [({"auto_ack": "false"}, "unknown"), ({}, "valid")])
-def test_luck_does_not_count_where_delivery_empties_the_queue(early, verdict):
-    claims = Claims(consuming_removes=True, to_acknowledge_late=Remedy(early))
-    outcome = replace(SURVIVED, examined={"faults": {"leader": FAULT}})
-    assert row_of(EVENT["destroy-leader"], claims, outcome, "", None).verdict == verdict
 
 
 def test_a_restart_says_how_the_nodes_were_stopped():

@@ -37,3 +37,24 @@ def test_a_suspended_consumer_handles_its_backlog_leaves_and_joins_again(tmp_pat
 
     monkeypatch.setattr(consumers, "Member", join)
     asyncio.run(asyncio.wait_for(story(), 30))
+
+
+def test_a_consumer_is_ready_for_the_load_only_after_a_receive_has_succeeded(tmp_path, monkeypatch):
+    context, clock, was_ready = worker_context(tmp_path, {"handling": "1ms"}), LoadClock(0), []
+    consumer = consumers.FileConsumer(FileProcess(context, 0, Mock(), [], {}), Mock(), [], [])
+
+    def receive():
+        was_ready.append(consumer.is_ready.is_set())
+        if len(was_ready) == 1:
+            raise consumers.CallFailedError("no partitions yet", is_mistake=False)
+        if len(was_ready) == 3:
+            clock.stopped.set()
+        return []
+
+    member = AsyncMock(receive=AsyncMock(side_effect=receive))
+    member.name = "member"
+    monkeypatch.setattr(consumers, "Member", lambda *_: member)
+    monkeypatch.setattr(consumers, "FAILURE_PAUSE_S", 0)
+    asyncio.run(consumer.run(clock))
+    context.journal.close()
+    assert was_ready == [False, False, True]

@@ -284,3 +284,21 @@ def test_a_fault_may_name_the_consumer_on_a_system_whose_own_load_has_none(monke
 def test_options_that_cannot_work_are_refused(monkeypatch, options, words):
     result, calls = command_line(monkeypatch, *options)
     assert (result.exit_code, words in result.output, calls) == (2, True, [])
+
+
+@pytest.mark.parametrize(
+    ("removes", "late", "verdict", "named"),
+    [
+        (False, {}, "valid", []),
+        (True, {}, "unknown", ["f1", "f2"]),
+        (True, {2: 3, 8: 9}, "unknown", ["f1", "f2"]),  # the consumer was at work on these
+        (True, {8: 12}, "valid", ["f1"]),
+        (True, {2: 6, 8: 12}, "valid", []),
+    ],
+)
+def test_a_fault_that_met_an_empty_queue_is_not_survived(tried, removes, late, verdict, named):
+    on_time = [second for second in range(NEVER) if second not in late]
+    cluster = Cluster(Program(), Program(on_time, late=[(at, str(key)) for key, at in late.items()]))
+    cluster.is_never_complete = removes
+    result = tried(cluster)
+    assert (result.partition(":")[0], [name for name in ("f1", "f2") if name in result]) == (verdict, named)
