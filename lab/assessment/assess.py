@@ -7,6 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from lab.assessment.event_choice import refuse_unknown_events
 from lab.assessment.rendering import PAGE, render_row, write_page
 from lab.assessment.result import Assessment
 from lab.assessment.trials.candidate_runs import CandidateRuns, EventCell, Gate, seeded_plan, trial_of
@@ -17,7 +18,6 @@ from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.errors import PlanError
 from lab.plans.plan import Plan
-from lab.plans.synonyms import nearest
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Show, Silent
 from lab.sources.preview import configuration_json, configuration_text
@@ -226,12 +226,7 @@ def _select_events(candidates: Sequence[CandidateRuns], request: Request) -> tup
     """Leave each candidate the events of --only, and return the names of the others. Raises PlanError for a name that
     no candidate has."""
     known = list(dict.fromkeys(event.name for candidate in candidates for event in candidate.events))
-    named = [*(("--only", name) for name in request.only), *(("--accept", name) for name in request.gate.accepted)]
-    unknown = [
-        f"{option}: no event is called {name!r}{nearest(name, known)}" for option, name in named if name not in known
-    ]
-    if unknown:
-        raise PlanError("\n".join(unknown))
+    refuse_unknown_events(known, request.only, request.gate.accepted)
     for candidate in candidates if request.only else ():
         candidate.events = [event for event in candidate.events if event.name in request.only]
     return tuple(name for name in known if request.only and name not in request.only)

@@ -177,15 +177,14 @@ class Row:
     contradicted_by: tuple[Finding, ...] = ()  # the user's cluster may do worse than this run, so nothing is promised
     against_forecast: str = ""  # how the measurement contradicts the forecast, if it does
     evidence: Evidence | None = None  # what the event has put at risk; None without a run
+    timeline: Timeline | None = None
+    other_runs: tuple[OtherRun, ...] = ()  # of the same event; none has shown anything worse
+    is_resumed: bool = False  # its run is from an earlier, interrupted call
 
     @property
     def is_at_risk(self) -> bool:
         """Whether sends were acknowledged too early in the window before the fault, even if none was lost."""
         return self.evidence is not None and self.evidence.is_risk
-
-    timeline: Timeline | None = None
-    other_runs: tuple[OtherRun, ...] = ()  # of the same event; none has shown anything worse
-    is_resumed: bool = False  # its run is from an earlier, interrupted call
 
     def down_s(self, who: str) -> Interval | None:
         """Return the longest standstill of `PRODUCERS` or `CONSUMERS`."""

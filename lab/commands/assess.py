@@ -71,6 +71,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         preview_text,
         read_candidates,
     )
+    from lab.assessment.event_choice import refuse_impossible_events
     from lab.assessment.rendering import render_markdown, render_text
     from lab.assessment.trials.candidate_runs import Gate
     from lab.batch.suite import Execution
@@ -99,6 +100,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         replicas=asked["replicas"],
         for_run=not asked["dry_run"],
     )
+    refuse_impossible_events(configurations, request.only, request.gate.accepted, is_upgraded=bool(request.upgrade_to))
     if asked["dry_run"] and as_json:
         end(ExitCode.VALID, msgspec.json.encode(preview_json(configurations, request)).decode())
     if asked["dry_run"]:
