@@ -1,68 +1,142 @@
-"""Measures how long `lab assess` takes: until its first row, and until the table without advice is complete."""
+"""Measures a whole `lab assess` with the vendors' settings, and compares its table with that of `--jobs 1`."""
 
 import json
 import subprocess
-import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+import click
+
 from benches.bench import Bench, Session
 from benches.figures import Figure
+from checkers.summary import outage_text
 from lab.assessment.assess import FILE
+from lab.batch.machine_load import machine_load
 from lab.errors import ExitCode, LabError
 from lab.interpreter import python_command
 
-FIRST_ROW_S: Final = 90.0
-TABLE_S: Final = {"nats": 240.0, "kafka": 600.0}
-JOBS: Final = 2
-"""A cluster mostly waits for its timers, and meanwhile the next one starts."""
-POLL_S: Final = 0.2
+GOALS_S: Final = {"nats": 180.0, "valkey": 240.0, "kafka": 420.0, "rocketmq": 480.0}
+SPEED_UP: Final = 5.0
+AGREEING_SHARE: Final = 0.3
+ELECTION_SPREADS_S: Final = {"nats": 5.0, "kafka": 4.0}
+"""The systems whose tables are compared. NATS draws its election timeout from 4 to 9 s. A broker of Kafka fails up to
+2 s after its last heartbeat, and if it was the active controller, the others first wait 2 s for it."""
+
+Measurement = Mapping[str, Any]
 
 
 def _measure(system: str, session: Session) -> Iterator[Figure]:
-    """Assess the system with its default settings and timers, and note where the time of each run goes."""
-    out = session.folder / system
-    options = ("--system", system, "--jobs", str(JOBS), "--no-advice", "--json", "--out", str(out))
-    command = python_command("lab", "assess", *options)
-    began, ends = time.monotonic(), list[float]()
-    with tempfile.TemporaryFile() as printed, subprocess.Popen(command, stdout=printed) as process:
-        while process.poll() is None:
-            time.sleep(POLL_S)
-            ends += [time.monotonic() - began] * (len(_runs(out)) - len(ends))
-        if process.returncode not in (ExitCode.VALID, ExitCode.INVALID, ExitCode.UNKNOWN) or not ends:
-            raise LabError(f"lab assess --system {system} ended with {process.returncode} and has no table")
-        printed.seek(0)
-        rows = json.load(printed)["rows"]
-    yield Figure(f"{system}: first row", ends[0], "s", FIRST_ROW_S)
-    table = f"{system}: table of {len(rows)} events without advice, --jobs {JOBS}"
-    yield Figure(table, time.monotonic() - began, "s", TABLE_S[system])
-    for run in _runs(out):
-        folder = Path(run["outcome"]["folder"] or out)
-        begin, end = (function(file.stat().st_mtime for file in folder.iterdir()) for function in (min, max))
-        yield Figure(f"{system}: {run['scenario']}", end - begin, "s", compared_to=_faults_text(run["outcome"]))
-    if undecided := [row["event"] for row in rows if row["verdict"] not in ("valid", "invalid")]:
-        session.notes.append(f"{system} has no result for {', '.join(undecided)}, so its time is not that of a table")
+    whole = _assessment(session, system, system)
+    wall_s, runs = whole["wall_s"], whole["runs"]
+    yield Figure(f"{system}: assessment with tried advice", wall_s, "s", GOALS_S[system])
+    if system == "nats" and (released_s := session.options["released_nats"]):
+        yield Figure("nats: speed-up", released_s / wall_s, "times", SPEED_UP, True, f"{released_s:g} s in 0.3.0")
+    busy = f"{whole['cpu_s'] / wall_s / whole['cpus']:.0%} of {whole['cpus']:g} CPUs"
+    yield Figure(f"{system}: CPU time of the machine", whole["cpu_s"], "s", compared_to=busy)
+    yield Figure(f"{system}: first row", min(run["end_s"] for run in runs), "s")
+    yield Figure(f"{system}: sum of {len(runs)} runs", sum(map(_length_s, runs)), "s")
+    yield Figure(f"{system}: of that in faults", sum(run["faults_s"] for run in runs), "s")
+    yield Figure(f"{system}: of that alone", sum(_length_s(run) for run in runs if not run["had_company"]), "s")
+    for run in sorted(runs, key=lambda run: run["begin_s"]):
+        course = f"from {run['begin_s']:.0f} s; faults {run['faults_s']:.0f} s; {run['verdict']}"
+        yield Figure(f"{system}: {run['name']}", _length_s(run), "s", compared_to=course)
+    if undecided := [row["event"] for row in whole["rows"] if row["verdict"] not in ("valid", "invalid")]:
+        session.notes.append(f"{system} has no result for {', '.join(undecided)}")
+    if system in ELECTION_SPREADS_S and not session.options["no_comparison"]:
+        serial = _assessment(session, f"{system}-serial", system, "--jobs", "1", "--no-advice")
+        yield from _agreement(system, whole, serial, session)
 
 
-def _runs(out: Path) -> list[dict[str, Any]]:
-    """Return the runs that the assessment has stored so far."""
-    lines = [line for file in out.glob(f"*/{FILE}") for line in file.read_text().split("\n")[:-1]]
-    return [run for run in map(json.loads, lines) if "outcome" in run]
+def _agreement(system: str, whole: Measurement, serial: Measurement, session: Session) -> Iterator[Figure]:
+    yield Figure(f"{system}: table without advice, --jobs 1", serial["wall_s"], "s")
+    pairs = list(zip(whole["rows"], serial["rows"], strict=True))
+    others = [row["event"] for row, alone in pairs if row["verdict"] != alone["verdict"]]
+    yield Figure(f"{system}: other verdicts than with --jobs 1", len(others), "rows", 0, compared_to=", ".join(others))
+    for who in ("producers", "consumers"):
+        downtimes = [(row["event"], row[f"{who}_down_s"], alone[f"{who}_down_s"]) for row, alone in pairs]
+        apart = [each for each in downtimes if not downtimes_agree(*each[1:], ELECTION_SPREADS_S[system])]
+        yield Figure(f"{system}: other downtimes of {who}", len(apart), "rows", 0)
+        for event, *both in apart:
+            first, second = (outage_text(each, 1) if each else "no measured time" for each in both)
+            session.notes.append(f"{system}, {event}: {who} stood still for {first}, and for {second} with --jobs 1")
 
 
-def _faults_text(outcome: dict[str, Any]) -> str:
-    faults = outcome["examined"].get("faults", {})
-    return ", ".join(f"fault {name}: {fault['lasted_s']:.0f} s" for name, fault in faults.items())
+def downtimes_agree(first: list[Any] | None, serial: list[Any] | None, spread_s: float) -> bool:
+    """Return whether two downtimes, each with a lower and an upper bound, are at most the allowed distance apart."""
+    if first is None or serial is None:
+        return first is serial
+    if first[1] is None or serial[1] is None:
+        return first[1] is serial[1]
+    distance_s = max(first[0] - serial[1], serial[0] - first[1])
+    return bool(distance_s <= max(AGREEING_SHARE * serial[1], spread_s))
+
+
+def _assessment(session: Session, name: str, system: str, *options: str) -> Measurement:
+    """Return the stored measurement of this name, or make and store it."""
+    folder = session.options["keep"] or session.folder
+    stored = folder / f"{name}.json"
+    if stored.exists():
+        session.notes.append(f"{name} is an earlier measurement, from {stored}")
+    else:
+        stored.write_text(json.dumps(_timed(folder / name, "--system", system, *options), indent=1))
+    measurement: Measurement = json.loads(stored.read_text())
+    session.details[name] = measurement
+    return measurement
+
+
+def _timed(out: Path, *options: str) -> Measurement:
+    """The CPU time is that of the whole machine, since disks and networks also work in the kernel's threads."""
+    command = python_command("lab", "assess", *options, "--fresh", "--json", "--out", str(out))
+    began, before = time.time(), machine_load()
+    done = subprocess.run(command, stdout=subprocess.PIPE, check=False)
+    wall_s, cpu_s = time.time() - began, machine_load().budgets["machine"].used_s - before.budgets["machine"].used_s
+    has_table = done.returncode in (ExitCode.VALID, ExitCode.INVALID, ExitCode.UNKNOWN)
+    if not has_table or (result := json.loads(done.stdout))["interrupted"] or not (runs := [*_runs(result, began)]):
+        raise LabError(f"lab assess {' '.join(options)} ended with {done.returncode} and has no whole table")
+    return {"wall_s": wall_s, "cpu_s": cpu_s, "cpus": before.cpus, "rows": result["rows"], "runs": runs}
+
+
+def _runs(result: Mapping[str, Any], began: float) -> Iterator[dict[str, Any]]:
+    for run in map(json.loads, Path(result["folder"], FILE).read_text().splitlines()):
+        if not (outcome := run.get("outcome")) or not outcome["folder"]:
+            continue
+        times = [file.stat().st_mtime - began for file in Path(outcome["folder"]).iterdir()]
+        kind = run["configuration"].removeprefix(result["candidates"][0]["name"])
+        yield {
+            "name": f"{run['scenario']}{kind}"[:70],
+            "verdict": outcome["verdict"],
+            "begin_s": min(times),
+            "end_s": max(times),
+            "faults_s": sum(
+                fault["lasted_s"]
+                for fault in outcome["examined"].get("faults", {}).values()
+                if fault["kind"] != "promote"
+            ),
+            "had_company": run["had_company"],
+        }
+
+
+def _length_s(run: Measurement) -> float:
+    return float(run["end_s"] - run["begin_s"])
 
 
 BENCH: Final = Bench(
     "assess",
-    "Measure how long `lab assess` takes for NATS and Kafka. Needs root and both servers.",
-    {system: partial(_measure, system) for system in TABLE_S},
+    "Measure how long `lab assess` takes, and whether parallel runs change its table. Needs root and a quiet machine.",
+    {system: partial(_measure, system) for system in GOALS_S},
     "bench-assess.json",
+    (
+        click.Option(
+            ["--keep"],
+            type=click.Path(file_okay=False, path_type=Path),
+            help="Store runs and measurements in this folder, and reuse the measurements that it has.",
+        ),
+        click.Option(["--no-comparison"], is_flag=True, help="Make no tables with --jobs 1."),
+        click.Option(["--released-nats"], type=float, metavar="SECONDS", help="The time of 0.3.0 on this machine."),
+    ),
 )
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """Carries out an assessment: the events on each candidate, the search for advice, and the table with all of it."""
 
+import math
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -8,12 +9,16 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.assessment.event_choice import refuse_unknown_events
+from lab.assessment.progress import OnProgress
 from lab.assessment.rendering import PAGE, render_row, write_page
 from lab.assessment.result import Assessment
-from lab.assessment.trials.candidate_runs import CandidateRuns, EventCell, Gate, seeded_plan, trial_of
-from lab.assessment.trials.latency_cost import measure_latency, measure_latency_cost
-from lab.assessment.trials.rows import examined
-from lab.assessment.variant import Variant, common_load
+from lab.assessment.trials.agenda import AssessmentAgenda
+from lab.assessment.trials.candidate_runs import CandidateRuns, Gate, Method
+from lab.assessment.trials.costs import runs_at_once
+from lab.assessment.trials.examination import Examination
+from lab.assessment.trials.latency_cost import latency_cost_in, latency_in, measure_latency, measure_latency_cost
+from lab.assessment.variant import common_load
+from lab.batch.machine_load import machine_load
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.errors import PlanError
@@ -27,8 +32,6 @@ from lab.systems.configuration import Configuration
 
 FILE: Final = "assessment.jsonl"
 MOST_CANDIDATES: Final = 8
-FAILED_STARTS: Final = 2
-"""A cluster that has failed to start so often, and has never started, is not started for further events."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +46,7 @@ class Request:
     out: Path = Path("runs")
     command: str = ""
     upgrade_to: str | None = None  # one version, or one for each candidate
+    is_thorough: bool = False
 
 
 def assess(
@@ -56,13 +60,14 @@ def assess(
     downtime: float | None = None,
     advice: bool = True,
     latency: bool = True,
-    jobs: int = 1,
+    jobs: int | None = None,
     scheduler: str | None = None,
     fresh: bool = False,
     out: str | Path = "runs",
     upgrade_to: str | None = None,
     cluster: str | None = None,
     replicas: int | None = None,
+    thorough: bool = False,
 ) -> Assessment:
     """Do what `lab assess` does, with its arguments and options; `downtime` is in seconds.
 
@@ -74,7 +79,9 @@ def assess(
         [*map(Path, sources)], system, version, assignments, topic, cluster=cluster, replicas=replicas, for_run=True
     )
     gate, execution = Gate(downtime, event_names(accept)), Execution(jobs, scheduler, fresh)
-    request = Request(event_names(only), gate, advice, latency, execution, Path(out), upgrade_to=upgrade_to)
+    request = Request(
+        event_names(only), gate, advice, latency, execution, Path(out), upgrade_to=upgrade_to, is_thorough=thorough
+    )
     assessment = carry_out_assessment(configurations, request, Silent())
     if assessment.is_interrupted:
         raise KeyboardInterrupt
@@ -148,7 +155,7 @@ def _version_of_each(text: str | None, count: int, option: str = "--version") ->
 
 def preview_text(configurations: Sequence[Configuration], request: Request) -> str:
     """Return what --dry-run prints. It needs no server, so it cannot know which events a cluster can have."""
-    load = common_load(configurations)
+    load = common_load(configurations, is_thorough=request.is_thorough)
     events = ", ".join(request.only) or "all that the cluster can have"
     lines = [f"Load: {_load_text(load)}", f"Events: {events}"]
     lines += [f"Upgrade to: {request.upgrade_to}"] if request.upgrade_to else []
@@ -162,7 +169,7 @@ def preview_json(configurations: Sequence[Configuration], request: Request) -> d
     return {
         "dry_run": True,
         "candidates": [*map(configuration_json, configurations)],
-        "load": _load_text(common_load(configurations)),
+        "load": _load_text(common_load(configurations, is_thorough=request.is_thorough)),
         "only": list(request.only),
         "upgrade_to": request.upgrade_to,
         "downtime_s": request.gate.downtime_s,
@@ -174,11 +181,12 @@ def _folder_of(names: Sequence[str], request: Request) -> Path:
     return request.out / f"assess-{'-'.join(names)}"[:100]
 
 
-def carry_out_assessment(configurations: Sequence[Configuration], request: Request, show: Show) -> Assessment:
-    """Carry out the runs that an earlier, interrupted call has left, and write the page. Raises PlanError and
-    SetupError."""
-    request.execution.refuse_shared_cores()
-    names, load = _distinct_names(configurations), common_load(configurations)
+def carry_out_assessment(
+    configurations: Sequence[Configuration], request: Request, show: Show, on_progress: OnProgress | None = None
+) -> Assessment:
+    """Carry out the runs that an earlier, interrupted call has left, and write the page. With `on_progress`, rows
+    go there instead of to `show`. Raises PlanError and SetupError."""
+    names, load = _distinct_names(configurations), common_load(configurations, is_thorough=request.is_thorough)
     folder = _folder_of(names, request)
     is_local = request.execution.scheduler is None
     upgrades = _version_of_each(request.upgrade_to, len(configurations), "--upgrade-to")
@@ -187,16 +195,21 @@ def carry_out_assessment(configurations: Sequence[Configuration], request: Reque
         for configuration, name, to in zip(configurations, names, upgrades, strict=True)
     ]
     omitted = _select_events(candidates, request)
+    cpus = machine_load().cpus if request.execution.is_admitted else math.inf
+    with_latency = request.with_advice and request.with_latency
     for candidate in candidates:
+        candidate.prepare(Method(request.with_advice, with_latency and request.is_thorough, request.is_thorough, cpus))
         _announce(candidate, show)
-    examine = partial(examined, {event.name: event.evidence for each in candidates for event in each.events})
-    with TableRuns(folder / FILE, "assessment", request.out, request.execution, show, examine) as runs:
-        _run(runs, [(each, cell) for each in candidates for cell in each.cells(each.users)])
-        if request.with_advice:
-            _search_advice(candidates, runs)
-            _try_all_advice(candidates, runs, show)
-            if request.with_latency:
-                _measure_latencies(candidates, runs)
+    with TableRuns(folder / FILE, "assessment", request.out, request.execution, show, _examination(candidates)) as runs:
+        at_once = min(runs.jobs, *(runs_at_once(each.users, cpus) for each in candidates))
+        agenda = AssessmentAgenda(candidates, runs, at_once, on_progress)
+        runs.carry_out(agenda, agenda.plan_of, describe=None if on_progress else partial(_described, agenda))
+        compared = [each for each in candidates if each.advised is not None or len(candidates) > 1]
+        for candidate in compared if with_latency else ():
+            if request.is_thorough:
+                _measure_latency(candidate, runs, agenda)
+            else:
+                _take_latency(candidate, runs)
         runs.finish()
     results = tuple(candidate.result(runs) for candidate in candidates)
     assessment = Assessment(
@@ -244,70 +257,34 @@ def _announce(candidate: CandidateRuns, show: Show) -> None:
     show.line(f"{candidate.name}: {checked.topology.size_text()}; trying {tried}")
 
 
-def _run(runs: TableRuns, cells: Sequence[tuple[CandidateRuns, EventCell]]) -> None:
-    """Carry out the runs that these cells lack, and show each row as it ends."""
-    by_key = {cell.cell.key: (candidate, cell) for candidate, cell in cells}
-
-    def plan_of_cell(cell: Cell, seed: int, _rate: int) -> Plan:
-        column = [each.cell for _, each in cells if each.cell.configuration == cell.configuration]
-        outcomes = [run.outcome for each in column for run in runs.of(each)]
-        if len(outcomes) >= FAILED_STARTS and not any(outcome.ran for outcome in outcomes):
-            raise PlanError(outcomes[0].reason)
-        return seeded_plan(by_key[cell.key][1], seed)
-
-    def describe(cell: Cell, outcome: Outcome) -> str:
-        candidate, event_cell = by_key[cell.key]
-        return f"{cell.configuration}: {render_row(candidate.row(event_cell, outcome))}"
-
-    for _, cell in cells:
-        cell.write_plan()
-    runs.carry_out([cell.cell for cell in _running_order(cells, runs.jobs)], plan_of_cell, describe=describe)
+def _examination(candidates: Sequence[CandidateRuns]) -> Examination:
+    evidence = {event.name: event.evidence for each in candidates for event in each.events}
+    return Examination(evidence, {one.event.name: one.own_ids for each in candidates for one in each.shared})
 
 
-def _running_order(cells: Sequence[tuple[CandidateRuns, EventCell]], jobs: int) -> list[EventCell]:
-    """Return the cells in the order in which they start. The first rows of the table come early. With several jobs the
-    longest events follow, so that none of them runs alone at the end."""
-    first, others = [cell for _, cell in cells[:jobs]], [cell for _, cell in cells[jobs:]]
-    return first + (others if jobs == 1 else sorted(others, key=lambda cell: -cell.longest_s))
+def _described(agenda: AssessmentAgenda, cell: Cell, outcome: Outcome) -> str:
+    candidate, event_cell = agenda.owner_of(cell)
+    return f"{cell.configuration}: {render_row(candidate.row(event_cell, outcome))}"
 
 
-def _search_advice(candidates: Sequence[CandidateRuns], runs: TableRuns) -> None:
-    """Carry out the searches of all losing rows side by side, one trial of each at a time."""
-    for candidate in candidates:
-        candidate.begin_searches(runs)
-    searches = [(candidate, search) for candidate in candidates for search in candidate.searches.values()]
-    while due := [
-        (candidate, search, candidate.cell(search.event, variant))
-        for candidate, search in searches
-        if (variant := search.next_variant()) is not None
-    ]:
-        _run(runs, [(candidate, cell) for candidate, _, cell in due])
-        for candidate, search, cell in due:
-            if (trial := trial_of(cell, runs)) is not None:
-                search.note(trial)
-            else:  # the changed cluster cannot have the event
-                searches.remove((candidate, search))
+def _take_latency(candidate: CandidateRuns, runs: TableRuns) -> None:
+    """Take the latencies of a candidate from the runs of its events."""
+    users = candidate.outcomes_of(candidate.users, runs)
+    candidate.latency = latency_in(users)
+    if candidate.advised is not None:
+        candidate.latency_cost = latency_cost_in(users, candidate.outcomes_of(candidate.advised, runs), runs.machine)
 
 
-def _try_all_advice(candidates: Sequence[CandidateRuns], runs: TableRuns, show: Show) -> None:
-    for candidate in candidates:
-        candidate.combine_advice()
-    advised = [(candidate, candidate.advised) for candidate in candidates if candidate.advised is not None]
-    if advised:
-        show.line("trying all events with all the advice")
-        _run(runs, [(candidate, cell) for candidate, variant in advised for cell in candidate.cells(variant)])
+def _measure_latency(candidate: CandidateRuns, runs: TableRuns, agenda: AssessmentAgenda) -> None:
+    """Measure the latencies of a candidate in runs without faults."""
+    if (advised := candidate.advised) is None:
+        candidate.latency = measure_latency(runs, candidate.name, candidate.users.calm_plan)
+        return
 
+    def next_plan(is_advised: bool, seed: int) -> Plan:
+        agenda.report()
+        candidate.latency_runs += 1
+        return (advised if is_advised else candidate.users).calm_plan(seed)
 
-def _measure_latencies(candidates: Sequence[CandidateRuns], runs: TableRuns) -> None:
-    """Measure each candidate that can be compared with something: with its advice, or with another candidate."""
-    for candidate in candidates:
-        if (advised := candidate.advised) is not None:
-            column = candidate.cells(advised)[0].cell.configuration
-            candidate.latency_cost = measure_latency_cost(runs, column, partial(_calm_plan, candidate.users, advised))
-            candidate.latency = tuple(each.first for each in candidate.latency_cost.differences)
-        elif len(candidates) > 1:
-            candidate.latency = measure_latency(runs, candidate.name, candidate.users.calm_plan)
-
-
-def _calm_plan(users: Variant, advised: Variant, is_advised: bool, seed: int) -> Plan:
-    return (advised if is_advised else users).calm_plan(seed)
+    candidate.latency_cost = measure_latency_cost(runs, candidate.cells(advised)[0].cell.configuration, next_plan)
+    candidate.latency = tuple(each.first for each in candidate.latency_cost.differences)

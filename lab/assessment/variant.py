@@ -13,6 +13,7 @@ from lab.plan_checks.options import RunOptions, apply_options
 from lab.plan_checks.slow_consumers import BACKLOG_S, slow_handling
 from lab.plans.mistakes import Source, value_at
 from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
+from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import without_consumers
 from lab.settings.assignments import Layer, Origin, Origins, slots_in
 from lab.systems.configuration import Configuration
@@ -24,6 +25,11 @@ Changes = Mapping[str, str]
 SEED: Final = 1
 COMMON_LOAD: Final = {"rate": 50, "clients": 16, "hosts": 2, "message_bytes": 300}
 """The same for all candidates. A cluster that syncs every message keeps up with this rate on a slow disk."""
+LIGHT_LOAD: Final = {"rate": 20, "clients": 6}
+"""Fewer producers at the same pace, which saves a third of a run's CPU time. Slower ones would lengthen downtimes."""
+MOST_LIGHT_PARTITIONS: Final = 4
+BUSY_SHARE: Final = 0.5
+"""The consumer that is killed works for this share of the time at any rate, so that its backlog lasts until then."""
 OWN_LOAD: Final = {"operation_timeout": "3s"}  # a JVM that has just started needs more than a second
 OWN_CLUSTER: Final = {"slower_polls": 3}  # downtimes come from the clients' history, and not from polls
 CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
@@ -32,12 +38,22 @@ BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart", "returns": EMPTY}
 the end of its log may differ from the new leader's, and Apache's slaves never repair that."""
 
 
-def common_load(configurations: Sequence[Configuration]) -> dict[str, Any]:
+def common_load(configurations: Sequence[Configuration], *, is_thorough: bool = False) -> dict[str, Any]:
     """Return the load for all candidates: the first one that sets a key decides it."""
-    load: dict[str, Any] = dict(COMMON_LOAD)
+    chosen: dict[str, Any] = {}
     for configuration in reversed(configurations):
-        load |= {key: value for key, value in configuration.tables.get("load", {}).items() if key in COMMON_LOAD}
-    return load
+        chosen |= {key: value for key, value in configuration.tables.get("load", {}).items() if key in COMMON_LOAD}
+    is_light = (
+        not is_thorough and chosen.keys().isdisjoint(LIGHT_LOAD) and all(map(_light_load_suffices, configurations))
+    )
+    return {**COMMON_LOAD, **(LIGHT_LOAD if is_light else {}), **chosen}
+
+
+def _light_load_suffices(configuration: Configuration) -> bool:
+    """A downtime is only as exact as the pauses between the sends to one partition."""
+    plan, _ = plan_from_tables(configuration.tables)
+    partitions = plan.load.queues * len(plan.cluster.nodes)
+    return partitions <= MOST_LIGHT_PARTITIONS and product_of(plan).light_load_suffices(plan)
 
 
 class Variant:
@@ -91,6 +107,11 @@ class Variant:
         return self.claims.consuming_removes and self.plan.load.rate > 0 and not has_own_pace
 
     @property
+    def has_costly_start(self) -> bool:
+        """Whether its runs are bound by CPU time rather than by timers."""
+        return product_of(self.plan).has_costly_start
+
+    @property
     def needs_all_replicas(self) -> bool:
         """Whether an acknowledgement waits for each of several replicas."""
         return 1 < self.claims.replicas <= self.claims.needed_replicas
@@ -100,6 +121,7 @@ class Variant:
         steps, load, consume_within = event.steps(self.target), event.load, Drain().consume_within.s
         if event.victim is Victim.CONSUMER:  # it catches up with what was sent while the group waited for it
             consume_within += self.claims.redelivery_s or 0.0
+            load = {**load, "handling": f"{1000 * BUSY_SHARE / self.plan.load.rate:.3f}ms"}
         elif self.needs_backlog:
             load = {"handling": slow_handling(self.plan.load.consumers, self.plan.load.rate), **load}
             consume_within += BACKLOG_S

@@ -8,17 +8,19 @@
     table = build_table(cells, runs.of, command)
 """
 
-from collections.abc import Callable, Mapping, Sequence
+import time
+from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, Final, Self
+from typing import Any, Final, Protocol, Self
 from urllib.parse import quote
 
 import msgspec
 
+from lab.batch.admission import Admission
 from lab.batch.executors import DaskExecutor, Examine, Executor, LocalExecutor, cores, run_on_worker, unchanged
 from lab.batch.forking_executor import ForkingExecutor
 from lab.batch.result_file import ResultFile
@@ -33,10 +35,22 @@ from lab.stored.outcome import Outcome
 FILE: Final = "suite.jsonl"
 LIVE_PROGRESS_S: Final = 1.0
 LOGGED_PROGRESS_S: Final = 30.0
+TICK_S: Final = 0.25
+MOST_ADMITTED: Final = 32
 CellPlan = Callable[[Cell, int, int], Plan]
 """Returns the plan of a cell for a seed and a rate. If it raises PlanError, that run counts as not run."""
 Describe = Callable[[Cell, Outcome], str]
-"""Returns the line that is shown when a run of a cell has ended."""
+"""Returns the line that is shown when a run of a cell has ended. A caller that passes none shows the runs itself."""
+
+
+class Agenda(Protocol):
+    """Cells that depend on the results of others."""
+
+    def cells(self) -> Sequence[Cell]:
+        """Return the cells that may lack runs, the most urgent first. It is called again whenever runs have ended."""
+
+    def note_running(self, running: Sequence[Cell]) -> None:
+        """Take note of the cells whose runs go on. It is called at every change, and a few times a second."""
 
 
 class Suite(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,15 +66,21 @@ class Suite(msgspec.Struct, frozen=True, kw_only=True):
 class Execution:
     """How the runs of a table are carried out: the options --jobs, --scheduler and --fresh."""
 
-    jobs: int = 1
+    jobs: int | None = 1
+    """None: as many as the machine has CPU time and memory for."""
     scheduler: str | None = None
     fresh: bool = False
     simulate: Callable[[Plan, Path], RunResult] | None = None
     """Only if all plans are simulated: carries one out in a forked process, which starts sooner than a new one."""
 
+    @property
+    def is_admitted(self) -> bool:
+        """Whether the load of this machine decides how many runs go on."""
+        return self.jobs is None and self.scheduler is None
+
     def refuse_shared_cores(self) -> None:
         """Raise PlanError if real runs would have to share a core of this machine."""
-        if self.scheduler is None and self.simulate is None and self.jobs > cores():
+        if self.scheduler is None and self.simulate is None and (self.jobs or 1) > cores():
             raise PlanError(
                 f"--jobs {self.jobs}: this machine has only {cores()} cores, and runs that share a core prove nothing"
             )
@@ -101,23 +121,32 @@ class TableRuns:
 
     @property
     def jobs(self) -> int:
-        """How many runs go on at a time. The first call starts the executor."""
+        """How many runs go on at a time at most. The first call starts the executor."""
         return self._executor.slots
 
     def carry_out(
         self,
-        cells: Sequence[Cell],
+        cells: Sequence[Cell] | Agenda,
         plan_of_cell: CellPlan,
         *,
         repeat: int | None = None,
-        describe: Describe = _described,
+        describe: Describe | None = _described,
     ) -> None:
         """Carry out the runs that these cells lack, in their order. Further calls may add cells with other keys."""
         earlier_keys = {run.key for run in self._earlier}
-        if outdated := [cell.scenario for cell in cells if cell.key in earlier_keys and not self.of(cell)]:
+        first = cells if isinstance(cells, Sequence) else cells.cells()
+        if outdated := [cell.scenario for cell in first if cell.key in earlier_keys and not self.of(cell)]:
             self._show.line(f"the plan or the servers' programs have changed; running again: {', '.join(outdated)}")
+        admission = Admission() if self._execution.is_admitted else None
         carry_out_suite(
-            cells, self._results, self._executor, plan_of_cell, repeat=repeat, show=self._show, describe=describe
+            cells,
+            self._results,
+            self._executor,
+            plan_of_cell,
+            repeat=repeat,
+            show=self._show,
+            describe=describe,
+            admission=admission,
         )
 
     def of(self, cell: Cell) -> Sequence[CellRun]:
@@ -127,6 +156,10 @@ class TableRuns:
     def is_earlier(self, run: CellRun) -> bool:
         """Return whether an earlier call has carried out this run."""
         return any(run is earlier for earlier in self._earlier)
+
+    def lacks(self, cell: Cell) -> bool:
+        """Return whether a cell needs another run than those that have ended."""
+        return next_run(cell, self.of(cell), None) is not None
 
     def finish(self) -> None:
         """Mark the table as complete, so that the next call starts over."""
@@ -138,8 +171,8 @@ class TableRuns:
         if execution.scheduler:
             return enter(DaskExecutor(execution.scheduler, self._out, partial(run_on_worker, examine=self._examine)))
         if execution.simulate is not None:
-            return enter(ForkingExecutor(execution.jobs, out, execution.simulate, self._examine))
-        return enter(LocalExecutor(execution.jobs, out, self._examine))
+            return enter(ForkingExecutor(execution.jobs or cores(), out, execution.simulate, self._examine))
+        return enter(LocalExecutor(execution.jobs or MOST_ADMITTED, out, self._examine))
 
     def __enter__(self) -> Self:
         return self
@@ -160,42 +193,90 @@ def runs_of(cell: Cell, results: ResultFile[CellRun]) -> Sequence[CellRun]:
     return [run for run in results.results if run.key == cell.key and run.fingerprint == cell.fingerprint]
 
 
+@dataclass(slots=True)
+class _Running:
+    """A run that has not ended."""
+
+    cell: Cell
+    seed: int
+    rate: int
+    had_company: bool = False
+
+    def ended(self, outcome: Outcome) -> CellRun:
+        return CellRun(
+            scenario=self.cell.scenario,
+            configuration=self.cell.configuration,
+            seed=self.seed,
+            rate=self.rate,
+            outcome=outcome,
+            fingerprint=self.cell.fingerprint,
+            had_company=self.had_company,
+        )
+
+
 def carry_out_suite(
-    cells: Sequence[Cell],
+    cells: Sequence[Cell] | Agenda,
     results: ResultFile[CellRun],
     executor: Executor,
     plan_of_cell: CellPlan,
     *,
     repeat: int | None,
     show: Show,
-    describe: Describe = _described,
+    describe: Describe | None = _described,
+    admission: Admission | None = None,
 ) -> None:
-    """Carry out all runs that are due, as many at a time as the executor has slots."""
-    running: dict[Future[Outcome], tuple[Cell, int, int]] = {}
+    """Carry out all runs that are due, as many at a time as the executor has slots and the admission allows."""
+    agenda, cells = (None, cells) if isinstance(cells, Sequence) else (cells, cells.cells())
+    running: dict[Future[Outcome], _Running] = {}
+    every_s, shown_s = LIVE_PROGRESS_S if isinstance(show, Live) else LOGGED_PROGRESS_S, time.monotonic()
     while True:
-        for cell in cells:
-            while len(running) < executor.slots and (next_seed_and_rate := _due(cell, results, repeat, running)):
-                running[_started(executor, plan_of_cell, cell, *next_seed_and_rate)] = (cell, *next_seed_and_rate)
+        if admission is not None:
+            admission.sample()
+        while len(running) < executor.slots and (run := _next(cells, results, repeat, running.values(), admission)):
+            running[_started(executor, plan_of_cell, run.cell, run.seed, run.rate)] = run
+        for run in running.values():
+            run.had_company |= len(running) > 1 and not isinstance(executor, DaskExecutor)
+        if agenda is not None:
+            agenda.note_running([run.cell for run in running.values()])
         if not running:
             return
-        if isinstance(executor, ForkingExecutor) and not any(future.done() for future in running):
-            executor.collect()
-        for future in _ended(running, show):
-            cell, seed, rate = running.pop(future)
-            outcome = _outcome(future)
-            results.add(
-                CellRun(
-                    scenario=cell.scenario,
-                    configuration=cell.configuration,
-                    seed=seed,
-                    rate=rate,
-                    outcome=outcome,
-                    fingerprint=cell.fingerprint,
-                )
-            )
-            remaining = sum(1 for other_cell in cells if _due(other_cell, results, repeat, {}))
-            to_go = f"; {remaining} of {len(cells)} cells to go" if len(cells) > 1 else ""
-            show.line(describe(cell, outcome) + to_go)
+        for future in (ended := _ended(executor, running)):
+            run, outcome = running.pop(future), _outcome(future)
+            results.add(run.ended(outcome))
+            if describe is not None:
+                show.line(describe(run.cell, outcome) + ("" if agenda else _to_go_text(cells, results, repeat)))
+            shown_s = time.monotonic()
+        if ended and agenda is not None:
+            cells = agenda.cells()
+        elif describe is not None and time.monotonic() >= shown_s + every_s:
+            show.progress(f"running: {', '.join(_name(run.cell) for run in running.values())}")
+            shown_s = time.monotonic()
+
+
+def _next(
+    cells: Sequence[Cell],
+    results: ResultFile[CellRun],
+    repeat: int | None,
+    running: Collection[_Running],
+    admission: Admission | None,
+) -> _Running | None:
+    """Return the first run that is due and may start now."""
+    if any(run.cell.is_alone for run in running):
+        return None
+    for cell in (cell for cell in cells if not (cell.is_alone and running)):
+        due = _due(cell, results, repeat, running)
+        if due and (admission is None or admission.admit(cell.demand, [run.cell.demand for run in running])):
+            return _Running(cell, *due)
+    return None
+
+
+def _to_go_text(cells: Sequence[Cell], results: ResultFile[CellRun], repeat: int | None) -> str:
+    remaining = sum(1 for cell in cells if _due(cell, results, repeat, ()))
+    return f"; {remaining} of {len(cells)} cells to go" if len(cells) > 1 else ""
+
+
+def _name(cell: Cell) -> str:
+    return f"{cell.scenario} {cell.configuration}" if cell.configuration else cell.text
 
 
 def _started(executor: Executor, plan_of_cell: CellPlan, cell: Cell, seed: int, rate: int) -> "Future[Outcome]":
@@ -209,14 +290,11 @@ def _started(executor: Executor, plan_of_cell: CellPlan, cell: Cell, seed: int, 
     return executor.submit(plan, quote(name, safe=""))
 
 
-def _ended(running: Mapping["Future[Outcome]", tuple[Cell, int, int]], show: Show) -> "list[Future[Outcome]]":
-    """Wait until runs have ended and return them; meanwhile show which ones go on."""
-    names = ", ".join(
-        f"{cell.scenario} {cell.configuration}" if cell.configuration else cell.text for cell, _, _ in running.values()
-    )
-    every_s = LIVE_PROGRESS_S if isinstance(show, Live) else LOGGED_PROGRESS_S
-    while not (ended := wait(running, every_s, FIRST_COMPLETED).done):
-        show.progress(f"running: {names}")
+def _ended(executor: Executor, running: Collection["Future[Outcome]"]) -> "list[Future[Outcome]]":
+    """Wait briefly, and return the runs that have ended."""
+    if isinstance(executor, ForkingExecutor) and not any(future.done() for future in running):
+        executor.collect()
+    ended = wait(running, TICK_S, FIRST_COMPLETED).done
     return [future for future in running if future in ended]
 
 
@@ -234,10 +312,7 @@ def _outcome(future: "Future[Outcome]") -> Outcome:
 
 
 def _due(
-    cell: Cell,
-    results: ResultFile[CellRun],
-    repeat: int | None,
-    running: Mapping["Future[Outcome]", tuple[Cell, int, int]],
+    cell: Cell, results: ResultFile[CellRun], repeat: int | None, running: Collection[_Running]
 ) -> tuple[int, int] | None:
-    seeds = [seed for running_cell, seed, _ in running.values() if running_cell.key == cell.key]
+    seeds = [run.seed for run in running if run.cell.key == cell.key]
     return next_run(cell, runs_of(cell, results), repeat, seeds)

@@ -2,7 +2,7 @@
 
 import itertools
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
@@ -10,6 +10,7 @@ import msgspec
 
 from checkers.reasons import SentenceKind
 from checkers.verdict import Validity
+from lab.batch.admission import Demand
 from lab.stored.outcome import Outcome
 
 VALID: Final = Validity.VALID.word
@@ -37,6 +38,9 @@ class Cell:
     """Additional runs while the result is inconclusive."""
     fingerprint: str = ""
     """Identifies the plan where the key does not. Stored runs with another fingerprint are not runs of this cell."""
+    demand: Demand = field(default_factory=Demand)
+    is_alone: bool = False
+    """No other run goes on beside its runs."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -57,6 +61,7 @@ class CellRun(msgspec.Struct, frozen=True, kw_only=True):
     rate: int
     outcome: Outcome
     fingerprint: str = ""
+    had_company: bool = False  # other runs of the table went on at the same time on its machine
 
     @property
     def key(self) -> tuple[str, str]:

@@ -41,10 +41,16 @@ class _WithEvents(click.Command):
 @click.option("--only", multiple=True, metavar="EVENT,…", help="Only these events; repeatable.")
 @click.option("--accept", multiple=True, metavar="EVENT,…", help="These rows do not count for the exit code.")
 @click.option("--downtime", metavar="TIME", help="The longest allowed standstill of producers or consumers: 30s.")
+@click.option(
+    "--thorough",
+    is_flag=True,
+    help="Give each event a new cluster and more load, search for the smallest advice, try every event with all of it, "
+    "and measure its latency in runs without faults.",
+)
 @click.option("--no-advice", is_flag=True, help="Try only your settings, and search for no changes.")
 @click.option("--no-latency", is_flag=True, help="Do not measure the latency of the advice and of each candidate.")
 @click.option("--dry-run", is_flag=True, help="Print what was read and assumed; start nothing.")
-@click.option("--jobs", type=click.IntRange(1), default=1, metavar="N", help="Number of parallel runs.")
+@click.option("--jobs", type=click.IntRange(1), metavar="N", help="Number of parallel runs; by default as many as fit.")
 @click.option("--scheduler", metavar="ADDRESS", help="Run on the machines of a Dask cluster.")
 @click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted call.")
 @click.option("--markdown", "as_markdown", is_flag=True, help="Print the result as Markdown.")
@@ -54,7 +60,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     """Say what can lose the messages of your cluster, and what to change.
 
     A CANDIDATE is a folder or file with settings, Kubernetes manifests or dumps, - for standard input, a compose file
-    or a plan; several stand side by side. Each event is tried by itself on a new cluster.
+    or a plan; several stand side by side. The events run in parallel.
     The result is a table and one page.
 
     Exits with 1 if a row with your settings is invalid or exceeds --downtime; else with 3 if one is unknown or this
@@ -89,6 +95,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         out,
         masked_command(lab_command(*sys.argv[1:])),
         asked["upgrade_to"],
+        is_thorough=asked["thorough"],
     )
     configurations = read_candidates(
         sources,

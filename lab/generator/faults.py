@@ -43,6 +43,7 @@ class FaultPlan:
     delay_ns: int = 0
     until: str = ""
     await_service_ns: int | None = None
+    await_recovery: bool = False
 
     @property
     def kind(self) -> str:
@@ -78,6 +79,7 @@ def written_fault(plan: Plan, number: int, earlier: dict[str, FaultPlan]) -> lis
         at_ns=at_ns,
         heal_ns=None if step.lasting is None else at_ns + step.lasting.ns,
         until=step.until,
+        await_recovery=step.await_recovery,
         await_service_ns=None if step.await_service is None else step.await_service.ns,
     )
     turns = again(first, None if step.every is None else step.every.ns)

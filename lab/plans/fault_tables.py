@@ -69,6 +69,10 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             without="it does not wait",
         ),
     ] = None
+    await_recovery: Annotated[
+        bool,
+        key_doc("when it is due, it first waits until no send fails any more and all replicas have caught up", True),
+    ] = False
 
 
 class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -117,7 +121,7 @@ def waits_for_cluster(steps: tuple[FaultStep, ...], nemesis: Nemesis) -> bool:
     """Return whether one of these faults begins or ends when the cluster has reached a state, as a roll does."""
     texts = (*(step.kind for step in steps), *(() if nemesis.adaptive else nemesis.faults))
     takes_long = any(effects_of(text).has(Effect.RESTARTS_PROCESS, Need.BROKER_GROUPS) for text in texts)
-    return takes_long or any(step.until or step.await_service is not None for step in steps)
+    return takes_long or any(step.until or step.await_recovery or step.await_service is not None for step in steps)
 
 
 def spec_of(step: FaultStep) -> str:

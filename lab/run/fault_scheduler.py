@@ -30,6 +30,9 @@ class Service(Protocol):
     async def before_fault(self, clock: LoadClock, longest_ns: int, *, is_first: bool) -> Mapping[str, object]:
         """Wait until the cluster serves. If no other fault is open (``is_first``), wait for consumers, too."""
 
+    async def recovery(self, clock: LoadClock) -> bool:
+        """Wait until all clients are served and all replicas are level; return whether that came in time."""
+
     def leaders(self) -> frozenset[tuple[str, str]]:
         """Return each group and role with the nodes that lead it."""
 
@@ -308,11 +311,13 @@ class FaultScheduler:
         return overdue
 
     async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
-        service, notes = self._service, None
+        service, notes = self._service, dict[str, object]()
+        if service is not None and fault.await_recovery:
+            notes["recovered"] = await service.recovery(load_clock)
         if service is not None and fault.await_service_ns is not None:
-            notes = {"service": await service.before_fault(load_clock, fault.await_service_ns, is_first=not self._open)}
-            if load_clock.stopped.is_set():
-                return
+            notes["service"] = await service.before_fault(load_clock, fault.await_service_ns, is_first=not self._open)
+        if notes and load_clock.stopped.is_set():
+            return
         leaders = service.leaders() if service is not None and fault.until else frozenset()
         course = self._courses[fault.id]
         record = await self.inject_now(fault, notes, lambda step: course.begun.reach(self.done_ns(step, load_clock)))

@@ -143,6 +143,7 @@ def _render_wait(fault: FaultPlan) -> str:
 
 def _render_service_waits(fault: FaultPlan) -> str:
     begins = "" if fault.await_service_ns is None else f", waits up to {_seconds(fault.await_service_ns)} for service"
+    begins = f", waits for the recovery{begins}" if fault.await_recovery else begins
     return begins + (f", ends earlier with {fault.until}" if fault.until else "")
 
 

@@ -121,9 +121,9 @@ class ServiceWatch:
         for done in await self._cluster.operator.demote_strays():
             self._report(done)
 
-    async def recovery(self, clock: LoadClock) -> None:
-        """Wait after the last fault until the cluster serves, no producer's sends fail any more, consumers get
-        messages, and all replicas are level."""
+    async def recovery(self, clock: LoadClock) -> bool:
+        """Wait after a fault until the cluster serves, no producer's sends fail any more, consumers get messages, and
+        all replicas are level. Return whether that came in time."""
         cluster = self._cluster
         longest_s = min(max(cluster.system.declaration.recover_s, cluster.plan.drain.recover_within.s), LONGEST_S)
         sends, deliveries = self._sends(clock), self._deliveries(clock)
@@ -131,7 +131,8 @@ class ServiceWatch:
             routes_ns = cluster.plan.load.route_poll.ns if cluster.topology.namesrvs else 0
             deadline_ns = clock.now() + STRAGGLERS_NS + routes_ns + int(self._redelivery_s() * 1e9)
             tests = (sends, deliveries, self._no_failures(clock), self._state.is_level)
-            await _await(clock, lambda: all([test() for test in tests]), deadline_ns)  # noqa: C419 - each takes in counts
+            return await _await(clock, lambda: all([test() for test in tests]), deadline_ns)  # noqa: C419 - each takes in counts
+        return False
 
     def _no_failures(self, clock: LoadClock) -> Callable[[], bool]:
         """Return a test of whether no send has failed for long enough. Some producers may still ask the old leader

@@ -1,5 +1,6 @@
 """Tells a difference between two series of measurements from the noise of the machine."""
 
+import math
 import statistics
 from dataclasses import dataclass
 from typing import Any, Final, Literal
@@ -42,16 +43,27 @@ class Difference:
     label: str
     first: Spread
     second: Spread
+    is_rough: bool = False  # the runs did not take turns, and the second ones came later, on an emptier machine
 
     @property
     def finding(self) -> Finding:
         """How the second setting compares with the first. It differs only if the ranges of their runs are disjoint."""
         first, second = self.first.values, self.second.values
+        if self.is_rough and first and second:
+            return self._rough_finding()
         if min(len(first), len(second)) < ENOUGH_RUNS:
             return "too few runs"
         if min(second) > max(first):
             return "slower"
         return "faster" if max(second) < min(first) else "within the noise"
+
+    def _rough_finding(self) -> Finding:
+        """The series may differ in length, if chance separates them as seldom as two series of `ENOUGH_RUNS`."""
+        first, second = self.first.values, self.second.values
+        if min(second) <= max(first):
+            return "within the noise"
+        orders = math.comb(len(first) + len(second), len(first))
+        return "slower" if orders >= math.comb(2 * ENOUGH_RUNS, ENOUGH_RUNS) else "too few runs"
 
     @property
     def finding_text(self) -> str:

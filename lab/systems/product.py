@@ -50,6 +50,12 @@ class Choices(NamedTuple):
     faults: Sequence[str]
 
 
+ARCHIVED_START: Final = (
+    "The downtime includes the start of a node. The lab's JVMs start from a class archive once it has one, so yours "
+    "may need some seconds more."
+)
+
+
 class IdleFeature(NamedTuple):
     """A feature of the servers that the load does not use, and whose work would distort the measured times."""
 
@@ -267,6 +273,12 @@ class Assessing(Protocol):
 
     has_costly_start: bool = False
     """Whether a node needs seconds of CPU time and hundreds of megabytes to start, as a JVM does."""
+    start_note: str = ""
+    """A sentence for each downtime that includes the start of a node, if the lab's nodes start sooner than a user's."""
+
+    def light_load_suffices(self, plan: Plan) -> bool:
+        """Return whether a few producers are known to put messages at risk in every event. This needs no server."""
+        return False
 
     def known_losses(self) -> Sequence[KnownLoss]:
         """Return the losses that the lab has reproduced, in all versions."""

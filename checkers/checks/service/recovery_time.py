@@ -56,8 +56,8 @@ TITLE: Final = "time to recover"
 
 ALL_SENDS: Final = "send"
 
-NOTABLE_WAIT_S: Final = 3.0
-NOTABLE_WAIT_SHARE: Final = 0.25
+NOTABLE_WAIT_S: Final = 1.5
+NOTABLE_WAIT_SHARE: Final = 0.2
 """A node's wait for a processor is told with an outage if it is that long, and that share of the outage."""
 
 

@@ -28,9 +28,10 @@ class AdviceEffect:
 
     valid: list[Row]
     still_losing: list[Row]
-    unconfirmed: list[Row]  # the user's rows whose events are in neither of these lists
+    unconfirmed: list[Row]  # the user's rows whose events were run again, and are in neither of these lists
     worse: list[Row]
     only_needed_for: Row | None  # if confirmed advice against the vendor's view serves a single event: its row
+    skipped: list[Row]  # not run with the advice
 
 
 def advice_state(candidate: Candidate, *, is_interrupted: bool = False) -> AdviceState:
@@ -53,12 +54,12 @@ def remedy_of_rows(candidate: Candidate) -> Remedy:
 def effect_of_advice(candidate: Candidate) -> AdviceEffect:
     """Compare the table with all the advice with that of the user's settings."""
     advised = Table(candidate.advised_rows)
-    shown = {row.event for row in (*advised.valid, *advised.losing)}
+    shown = {row.event for row in (*advised.valid, *advised.losing, *advised.skipped)}
     unconfirmed = [row for row in candidate.rows if row.verdict != NOT_TRIED and row.event not in shown]
     worse = [row for row in candidate.rows if row.event in candidate.worsenings]
     is_disputed = any(change.vendor for change in candidate.changes)
     only = _only_unsafe_row(candidate) if is_disputed and not advised.losing and not unconfirmed else None
-    return AdviceEffect(advised.valid, advised.losing, unconfirmed, worse, only)
+    return AdviceEffect(advised.valid, advised.losing, unconfirmed, worse, only, advised.skipped)
 
 
 def _why_none_is_found(needing: list[Row], is_interrupted: bool) -> AdviceState:

@@ -47,11 +47,15 @@ def is_safe_and_serves(row: Row) -> bool:
 
 
 class Table:
-    """The rows of one cluster, grouped by what they have shown. Each list keeps the order of the rows."""
+    """The rows of one cluster, grouped by what they have shown. Each list keeps the order of the rows.
+
+    An event that was not run again with the advice needs no result if it was survived before and is promised now.
+    """
 
     def __init__(self, rows: Iterable[Row]) -> None:
         self.rows = list(rows)
-        self.applicable = [row for row in self.rows if row.is_applicable]
+        self.applicable = [row for row in self.rows if row.is_applicable and not (row.is_skipped and row.is_promised)]
+        self.skipped = [row for row in self.rows if row.is_skipped]
         self.losing = self._with(Result.LOSS)
         self.unrecovered = self._with(Result.NO_RECOVERY)
         self.failed_checks = self._with(Result.FAILED_CHECK)

@@ -37,6 +37,7 @@ def _of_roles(family: Family, target: Target, _: Upgrade | None) -> Iterator[Eve
             promise=promises.always(f"No {noun} holds a message."),
             evidence=(evidence.queue_had_messages,),
             operator=Operator.WAITS,
+            may_share_cluster=True,
         )
 
 
@@ -69,6 +70,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         promise=promises.on_one_node(faults.KILL),
         evidence=_OF_FAILOVER,
         operator=Operator.PROMOTES,
+        may_share_cluster=True,
     ),
     Event(
         name="pause-leader",
@@ -79,6 +81,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         promise=promises.on_one_node(faults.PAUSE),
         evidence=_OF_FAILOVER,
         operator=Operator.PROMOTES,
+        may_share_cluster=True,
     ),
     Event(
         name="isolate-leader",
@@ -89,6 +92,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         promise=promises.on_one_node(faults.ISOLATION),
         evidence=_OF_FAILOVER,
         operator=Operator.PROMOTES,
+        may_share_cluster=True,
     ),
     Event(
         name="power-leader",
@@ -99,6 +103,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         promise=promises.on_one_node(faults.POWER),
         evidence=_OF_FAILOVER,
         operator=Operator.PROMOTES,
+        may_share_cluster=True,
     ),
     Event(
         name="power-all",
@@ -120,6 +125,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         promise=promises.on_one_node(faults.DESTRUCTION),
         evidence=_OF_FAILOVER,
         operator=Operator.PROMOTES,
+        may_share_cluster=True,
     ),
     Event(
         name="disk-full",
@@ -139,6 +145,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         promise=promises.always("A late request must not change what was acknowledged since."),
         evidence=(evidence.queue_had_messages,),
         operator=Operator.WAITS,
+        may_share_cluster=True,
     ),
     Event(
         name="kill-consumer",
@@ -151,7 +158,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         operator=Operator.WAITS,
         victim=Victim.CONSUMER,
         preparations=(faults.BACKLOG,),
-        load={"consumers": 1, "handling": "10ms"},
+        load={"consumers": 1},
         repeats=3,  # about one kill in five falls between two batches
     ),
     Family("kill-ROLE", "one node of each further role is killed: controller, sentinel, namesrv, …", _of_roles),

@@ -249,7 +249,7 @@ def _effect_of_advice(candidate: Candidate) -> str:
     if effect.still_losing:
         clauses = [f"With {what}, messages were still lost {named_events(effect.still_losing)}"]
     elif effect.valid:
-        where = f" {named_events(effect.valid)}" if effect.unconfirmed else ""
+        where = f" {named_events(effect.valid)}" if effect.unconfirmed or effect.skipped else ""
         clauses = [f"With {what}, no message was lost{where}"]
     else:
         return f"The lab advises {what}, but no run with all of the advice has confirmed it."

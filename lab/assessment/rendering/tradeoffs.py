@@ -15,7 +15,7 @@ from lab.stored.spread import SEND_FIGURES, Spread
 TITLE: Final = "Safety and its cost"
 HEAD: Final = ("candidate", "result", "producers stood still", *(f"send: {label}" for label in SEND_FIGURES.values()))
 METHOD: Final = (
-    "A send takes so long until it is acknowledged, in runs without faults; the lowest and the highest run are in "
+    "A send takes so long until it is acknowledged, while there is no fault; the lowest and the highest run are in "
     "brackets; where they overlap, the difference is within the noise. The times include each system's client library, "
     f"and throughput was not measured. {LIMITS}"
 )
@@ -64,7 +64,7 @@ def _has_latency(candidates: Sequence[Candidate]) -> bool:
 def _line(name: str, rows: Sequence[Row], latency: Sequence[Spread]) -> tuple[str, ...]:
     results: dict[str, list[Row]] = {}
     for row in rows:
-        if row.is_applicable:
+        if row.is_applicable and not row.is_skipped:
             results.setdefault(_RESULTS[result_of(row, with_limit=False)], []).append(row)
     clauses = [f"{result} in {_events(results[result])}" for result in sorted(results)]
     if operated := Table(rows).needing_operator:

@@ -1,7 +1,7 @@
 """The search for the smallest change with which an event loses nothing. It chooses what to try, and runs nothing.
 
 One run without a loss may be luck. So the search aims at the fewest settings with which the claims promise to survive
-the event. It tries a single setting first only after a large loss, whose absence is no luck.
+the event. A thorough search tries a single setting first, but only after a large loss, whose absence is no luck.
 """
 
 from collections.abc import Callable, Iterator
@@ -47,9 +47,14 @@ class Trial:
 
 
 class AdviceSearch:
-    """The search for one event, which has cost messages in the `users` cluster with this `outcome`."""
+    """The search for one event, which has cost messages in the `users` cluster with this `outcome`.
 
-    def __init__(self, event: Event, users: Variant, outcome: Outcome) -> None:
+    With `claimed`, the advice of the claims for all events, each trial has these settings, too. It then serves as the
+    event's run with all the advice, and no single setting is tried.
+    """
+
+    def __init__(self, event: Event, users: Variant, outcome: Outcome, claimed: Changes | None = None) -> None:
+        self._claimed = claimed
         self.event = event
         self._users = users
         self._outcome = outcome
@@ -63,12 +68,20 @@ class AdviceSearch:
         if len(self._trials) >= MOST_TRIALS or (self._trials and not needs_advice(self._trials[-1].outcome)):
             return None
         tried = [trial.changes for trial in self._trials]
-        untried = (changes for changes in self._candidates() if changes and changes not in tried)
-        return next(filter(None, map(self._variant, untried)), None)
+        variants = filter(None, map(self._with_claimed, filter(None, self._candidates())))
+        return next((variant for variant in variants if variant.changes not in tried), None)
+
+    def _with_claimed(self, changes: Changes) -> Variant | None:
+        return self._variant({**(self._claimed or {}), **changes}) or self._variant(changes)
+
+    @property
+    def last_changes(self) -> Changes:
+        """What the last trial had; empty without one."""
+        return self._trials[-1].changes if self._trials else {}
 
     def note(self, trial: Trial) -> None:
-        """Take in the run of the last variant."""
-        self._trials.append(trial)
+        """Take in the run of the last variant, or a worse run of the same variant."""
+        self._trials = [*(each for each in self._trials if each.changes != trial.changes), trial]
 
     @property
     def changes(self) -> dict[str, str]:
@@ -94,8 +107,17 @@ class AdviceSearch:
         if last.avoids_loss and last.outcome.verdict == INVALID:
             findings = findings_of(last.outcome) or last.outcome.why[1:2]
             sentences.append(f"That run failed another check: {'; '.join(findings)}")
-        changes = tuple(describe(key, value) for key, value in last.changes.items())
+        if of_others := self._of_other_events(last.changes):
+            sentences.append(f"That run also had the advice for other events: {_listed(of_others)}.")
+        changes = tuple(describe(key, value) for key, value in last.changes.items() if key not in of_others)
         return Advice(changes, " ".join(filter(None, sentences)), last.avoids_loss, False, *_run_of(last))
+
+    def _of_other_events(self, changes: Changes) -> Changes:
+        """Return the settings of a trial that neither the promise of this event nor the causes of its losses need."""
+        needed = {*(self._promising or self._blamed or self._remedies)}
+        for trial in self._trials:
+            needed.update(self._users.lacking(_remedy_of_causes(trial.outcome).settings))
+        return {key: value for key, value in changes.items() if key in (self._claimed or {}) and key not in needed}
 
     def _without_change(self, describe: Describe) -> Advice:
         needed = self._promising or self._blamed
@@ -138,7 +160,7 @@ class AdviceSearch:
     def _candidates(self) -> Iterator[Changes]:
         """Yield the changes to try, the smallest first. Each run that loses messages may blame further settings."""
         goal = self._promising or self._blamed
-        if lost_in(self._outcome) >= LARGE_LOSS:
+        if self._claimed is None and lost_in(self._outcome) >= LARGE_LOSS:
             # If the goal needs the disk, copies alone cannot help.
             to_sync = self._users.lacking((self._users.claims.to_sync or Remedy()).settings)
             first = [key for key in goal if key in to_sync] or list(goal)

@@ -1,31 +1,33 @@
-"""The runs of one candidate: its cells in the table of runs, their plan files, and the `Candidate` that follows."""
+"""The runs of one candidate: the cells of its events and of its advice, and the `Candidate` that follows."""
 
 import hashlib
+import math
 import os
-import shlex
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, cast
 
-import msgspec
-
-from checkers.safe_files import replace_file
-from lab.assessment.events import Event, NotApplicableError, events_of
+from lab.assessment.claimed_advice import claimed_advice
+from lab.assessment.events import Event, NotApplicableError, Victim, events_of
 from lab.assessment.exposures import exposures_of
-from lab.assessment.result import Candidate, Change, Row
+from lab.assessment.result import VALID, Candidate, Change, Row
 from lab.assessment.trials.advice import AdviceSearch, Trial
+from lab.assessment.trials.costs import Work, demand_of, expected_s, needs_all_cpus, runs_at_once
+from lab.assessment.trials.event_cells import EventCell
+from lab.assessment.trials.latency_cost import TURNS
+from lab.assessment.trials.row_runs import RowRun, RowRuns
 from lab.assessment.trials.rows import needs_advice, row_of, row_of_runs, untried_row
+from lab.assessment.trials.shared_clusters import SharedCluster, shared_clusters
 from lab.assessment.trials.worsening import new_copies_text, what_got_worse
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
-from lab.batch.suite_cells import Cell, CellRun, worst_run
-from lab.cluster.privileges.sudo_user import lab_command
+from lab.batch.suite_cells import Cell
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.upgrade import first_version
 from lab.plans.plan import Plan
-from lab.plans.planfile import write_plan, write_short_plan
+from lab.plans.planfile import write_plan
 from lab.settings.assignments import role_and_key
 from lab.stored.outcome import Outcome
 from lab.stored.spread import Spread
@@ -33,6 +35,9 @@ from lab.systems.configuration import Configuration, Location
 from lab.systems.registry import product_of
 
 INTERRUPTED: Final = "The assessment ended before this event."
+SKIPPED: Final = "Not run with the advice; --thorough runs it."
+ALWAYS_ADVISED: Final = "kill-leader"
+"""It is run with the advice even if it has lost nothing, to show what the advice costs in the commonest failure."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,35 +49,13 @@ class Gate:
 
 
 @dataclass(frozen=True, slots=True)
-class EventCell:
-    """An event with one variant of a cluster. Without a plan the cell's obstacle says why it cannot be tried."""
+class Method:
+    """Which runs a candidate gets."""
 
-    event: Event
-    variant: Variant
-    cell: Cell
-    plan: Plan | None = None
-    file: Path | None = None
-    is_applicable: bool = True
-
-    @property
-    def longest_s(self) -> float:
-        """How long its faults and their waits may last together."""
-        faults = () if self.plan is None else self.plan.fault
-        return sum(time.s for fault in faults for time in (fault.lasting, fault.await_service) if time is not None)
-
-    def command(self, seed: int) -> str:
-        """Return the command that repeats the run with this seed."""
-        return shlex.join(lab_command("run", str(self.file), *(() if seed == SEED else ("--seed", str(seed)))))
-
-    def write_plan(self) -> None:
-        """Store the plan that `command` names. Raises SetupError."""
-        if self.plan is None or self.file is None:
-            return
-        try:
-            self.file.parent.mkdir(parents=True, exist_ok=True)
-            replace_file(self.file, write_short_plan(self.plan).encode())
-        except OSError as error:
-            raise SetupError(f"cannot write {self.file}: {error.strerror}") from None
+    with_advice: bool = True
+    with_latency_runs: bool = False
+    is_thorough: bool = False
+    cpus: float = math.inf  # of this machine, if its load decides how many runs go on
 
 
 class CandidateRuns:
@@ -100,6 +83,13 @@ class CandidateRuns:
         self.advised: Variant | None = None
         self.latency_cost: Any = None
         self.latency: tuple[Spread, ...] = ()
+        self.latency_runs = 0  # those without faults that have begun
+        self.shared: list[SharedCluster] = []
+        self._method = Method()
+        self._claimed: Changes = {}
+        self._trials: dict[str, EventCell] = {}  # by event: the cell that its search waits for
+        self._is_table_complete = False
+        self._conflict = ""
         self._upgrade_to = upgrade_to or ""
         given = {**configuration.tables, "load": {**configuration.tables.get("load", {}), **load}}
         self._as_given = Variant(given, origins=configuration.value_origins)
@@ -121,19 +111,108 @@ class CandidateRuns:
             self._cells[key] = self._new_cell(event, variant)
         return self._cells[key]
 
-    def begin_searches(self, runs: TableRuns) -> None:
-        """Begin a search for each event that has cost messages with the user's settings."""
-        for cell in self.cells(self.users):
-            if (trial := trial_of(cell, runs)) is not None and needs_advice(trial.outcome):
-                self.searches[cell.event.name] = AdviceSearch(cell.event, self.users, trial.outcome)
+    def prepare(self, method: Method) -> None:
+        """Decide how the events are tried, once they are selected."""
+        self._method = method
+        tried = [cell.event for cell in self.cells(self.users) if cell.plan is not None]
+        if method.with_advice:
+            self._claimed = claimed_advice(self.users, tried)
+        if not method.is_thorough and len(tried) > runs_at_once(self.users, method.cpus):
+            clusters = shared_clusters(self.users, tried)
+            self.shared = [each for each in clusters if self.cell(each.event, self.users).plan is not None]
 
-    def combine_advice(self) -> None:
+    def runs_of(self, cell: EventCell, runs: TableRuns) -> RowRuns:
+        """Return the runs of a cell's row."""
+        for cluster in self.shared if cell.variant is self.users else ():
+            if cell.event.name in cluster.own_ids:
+                sharing = [each for each in self.cells(self.users) if each.event.name in cluster.own_ids]
+                return RowRuns(runs, cell, self.cell(cluster.event, self.users), sharing)
+        return RowRuns(runs, cell)
+
+    def advance(self, runs: TableRuns) -> None:
+        """Take in the runs that have ended: begin a search for each row that has lost, and let the searches go on."""
+        if not self._method.with_advice:
+            return
+        claimed = None if self._method.is_thorough else self._claimed
+        self._is_table_complete = True
+        for cell in self.cells(self.users):
+            row = self.runs_of(cell, runs)
+            if row.needed_for_verdict() is not None:
+                self._is_table_complete = False
+            elif cell.event.name not in self.searches and (trial := row.trial()) and needs_advice(trial.outcome):
+                self.searches[cell.event.name] = AdviceSearch(cell.event, self.users, trial.outcome, claimed)
+        trials = (self._next_trial(search, runs) for search in self.searches.values())
+        self._trials = {cell.event.name: cell for cell in trials if cell is not None}
+        self._combine_advice()
+
+    def wanted(self, runs: TableRuns) -> Iterator[tuple[EventCell, EventCell | None]]:
+        """Yield the cell of each row that is known to be needed, with the cell whose next run it waits for, if any."""
+        for cell in self.cells(self.users):
+            yield cell, self.runs_of(cell, runs).needed()
+        for event in self.events:
+            if self.advised is not None and self._is_advice_final and self._is_tried_again(event):
+                yield (cell := self.cell(event, self.advised)), self.runs_of(cell, runs).needed()
+            elif (early := self._early_cell(event)) is not None:
+                yield early, self.runs_of(early, runs).needed_for_verdict()
+
+    def expects_trial_after(self, cell: EventCell) -> bool:
+        """Return whether a run with advice will probably have to wait for a run of this cell."""
+        is_open = cell.variant is self.users and cell.event.name not in self.searches
+        return is_open and bool(self._claimed) and not cell.event.is_promised(self.users.claims)
+
+    def later_work(self) -> Iterator[Work]:
+        """Yield what will probably follow when all the advice is known."""
+        expects_advice = bool(self.advised) if self._is_advice_final else bool(self._claimed or self.searches)
+        if expects_advice and self._method.is_thorough and not self._is_advice_final:
+            yield from (Work(cell.expected_s, cell.cell.is_alone) for cell in self.cells(self.users))
+        if expects_advice and self._method.with_latency_runs:
+            yield Work((len(TURNS) - self.latency_runs) * expected_s(self.users, self.users.plan), is_alone=True)
+
+    def outcomes_of(self, variant: Variant, runs: TableRuns) -> list[Outcome]:
+        """Return the outcomes of all runs with these settings."""
+        cells = [cell for cell in self._cells.values() if cell.variant.changes == variant.changes]
+        return [run.outcome for cell in cells for each in (cell, cell.alone) for run in runs.of(each.cell)]
+
+    @property
+    def _is_advice_final(self) -> bool:
+        return self._is_table_complete and not self._trials
+
+    def _is_tried_again(self, event: Event) -> bool:
+        return self._method.is_thorough or event.name in self.searches or event.name == ALWAYS_ADVISED
+
+    def _early_cell(self, event: Event) -> EventCell | None:
+        """Return the cell with advice that an event has while other rows may still add to the advice."""
+        if event.name in self._trials:
+            return self._trials[event.name]
+        if (search := self.searches.get(event.name)) is not None:
+            return self.cell(event, self.users.changed(search.last_changes)) if search.last_changes else None
+        variants = [*(cell.variant for cell in self._trials.values()), *filter(None, [self.advised])]
+        claimed = [variant for variant in variants if variant.changes == self._claimed]
+        is_early = claimed and event.name == ALWAYS_ADVISED and not self._method.is_thorough
+        return self.cell(event, claimed[0]) if is_early else None
+
+    def _next_trial(self, search: AdviceSearch, runs: TableRuns) -> EventCell | None:
+        """Give a search its runs that have ended, and return the cell that it waits for; None if it is over."""
+        if search.last_changes:  # a repetition of its last trial may have lost messages
+            last = self.runs_of(self.cell(search.event, self.users.changed(search.last_changes)), runs)
+            search.note(cast(Trial, last.trial()))
+        while (variant := search.next_variant()) is not None:
+            row = self.runs_of(self.cell(search.event, variant), runs)
+            if row.needed_for_verdict() is not None:
+                return row.own
+            if (trial := row.trial()) is None:  # the changed cluster cannot have the event
+                return None
+            search.note(trial)
+        return None
+
+    def _combine_advice(self) -> None:
         """Make `advised` the cluster with the advice of all rows, if there is any."""
-        changes = {key: value for search in self.searches.values() for key, value in search.changes.items()}
+        searches = (self.searches[event.name] for event in self.events if event.name in self.searches)
+        changes = {key: value for search in searches for key, value in search.changes.items()}
         try:
-            self.advised = self.users.changed(changes) if changes else None
+            self.advised, self._conflict = self.users.changed(changes) if changes else None, ""
         except PlanError as error:
-            self._notes.append(f"The advice of the rows cannot be combined: {error}")
+            self.advised, self._conflict = None, f"The advice of the rows cannot be combined: {error}"
 
     def row(self, cell: EventCell, outcome: Outcome, command: str = "") -> Row:
         """Return the row of one run of a cell."""
@@ -145,11 +224,11 @@ class CandidateRuns:
         users, plan = self.users, self.users.plan
         rows = [self._row_with_advice(cell, runs) for cell in self.cells(users)]
         advised = [] if self.advised is None else self.cells(self.advised)
-        advised_rows = [self._final_row(cell, runs) for cell in advised]
+        advised_rows = [self._advised_row(cell, row, runs) for cell, row in zip(advised, rows, strict=False)]
         worse = {before.event: what_got_worse(before, after) for before, after in zip(rows, advised_rows, strict=False)}
         changes: Changes = {} if self.advised is None else self.advised.changes
         title, version = _title_and_version(plan)
-        notes = [*users.claims.caveats, *self._notes, new_copies_text(rows, advised_rows)]
+        notes = [*users.claims.caveats, *self._notes, self._conflict, new_copies_text(rows, advised_rows)]
         return Candidate(
             self.configuration,
             self.name,
@@ -178,6 +257,7 @@ class CandidateRuns:
         settings = ", ".join(f"{key}={value}" for key, value in sorted(variant.changes.items()))
         column = f"{self.name} with {settings}" if settings else self.name
         cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=event.repeats)
+        cell = replace(cell, demand=demand_of(variant), is_alone=needs_all_cpus(variant, event, self._method.cpus))
         try:
             plan = variant.plan_of(event)
             if self._is_local:
@@ -193,19 +273,34 @@ class CandidateRuns:
         fingerprint = _digest(write_plan(plan) + self._programs_digest)
         return EventCell(event, variant, replace(cell, fingerprint=fingerprint), plan, file)
 
-    def _final_row(self, cell: EventCell, runs: TableRuns) -> Row:
-        if own := _worst_first(runs.of(cell.cell)):
-            chosen, *others = (
-                replace(self.row(cell, run.outcome, cell.command(run.seed)), is_resumed=runs.is_earlier(run))
-                for run in own
-            )
+    def final_row(self, cell: EventCell, runs: TableRuns) -> Row:
+        """Return the row of a cell, from all its runs that have ended."""
+        if found := self.runs_of(cell, runs).worst_first():
+            chosen, *others = (self._row_of_run(cell, each) for each in found)
             return row_of_runs(chosen, others)
         row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
         return replace(row, is_accepted=cell.event.name in self._gate.accepted)
 
+    def _row_of_run(self, cell: EventCell, found: RowRun) -> Row:
+        row = self.row(cell, found.run.outcome, found.command)
+        notes = [*row.notes, *found.notes]
+        includes_start = row.needs_promotion or cell.event.victim is Victim.ALL_BROKERS or row.stalls
+        if includes_start and found.run.outcome.ran:
+            notes += filter(None, [product_of(self.users.plan).start_note])
+        return replace(row, notes=tuple(notes), is_resumed=found.is_resumed, shared_with=found.shared_with)
+
+    def _advised_row(self, cell: EventCell, users: Row, runs: TableRuns) -> Row:
+        """A row that is skipped counts as promised only if its run with the user's settings speaks for that, too."""
+        row = self.final_row(cell, runs)
+        if cell.plan is None or self._is_tried_again(cell.event):
+            return row
+        is_kept = users.verdict == VALID and (users.is_promised or not cell.event.is_promised(self.users.claims))
+        is_promised = bool(is_kept) and cell.event.is_promised(cell.variant.claims)
+        return replace(row, reason=SKIPPED, is_skipped=True, is_promised=is_promised)
+
     def _row_with_advice(self, cell: EventCell, runs: TableRuns) -> Row:
         search = self.searches.get(cell.event.name)
-        return replace(self._final_row(cell, runs), advice=None if search is None else search.advice(self._change))
+        return replace(self.final_row(cell, runs), advice=None if search is None else search.advice(self._change))
 
     def _locations(self, key: str) -> tuple[Location, ...]:
         """Return where the user's files have a setting, under this key or else under another one."""
@@ -217,27 +312,6 @@ class CandidateRuns:
         claims, places = self.users.claims, self._locations(setting)
         edit, vendor = claims.edits.get(setting, ""), claims.vendor_advice.get(setting, "")
         return Change(setting, value, self.users.given_value(setting), places, edit, vendor)
-
-
-def trial_of(cell: EventCell, runs: TableRuns) -> Trial | None:
-    """Return the run that stands for a cell; None if it has none."""
-    if not (own := _worst_first(runs.of(cell.cell))):
-        return None
-    return Trial(cell.variant.changes, own[0].outcome, cell.command(own[0].seed))
-
-
-def _worst_first(runs: Sequence[CellRun]) -> list[CellRun]:
-    """Return the runs that took place, beginning with the one that stands for their cell; else the last refused one."""
-    if not (ended := [run for run in runs if run.outcome.ran]):
-        return [*runs[-1:]]
-    worst = worst_run(ended)
-    return [worst, *(run for run in ended if run is not worst)]
-
-
-def seeded_plan(cell: EventCell, seed: int) -> Plan:
-    """Return the plan of a cell that can be tried, with another seed."""
-    assert cell.plan is not None, "a cell with an obstacle gets no run"
-    return msgspec.structs.replace(cell.plan, seed=seed)
 
 
 def _title_and_version(plan: Plan) -> tuple[str, str]:

@@ -1,7 +1,8 @@
-"""Measures what advice costs in latency: short runs without faults, in turns with and without the advice."""
+"""Tells what advice costs in latency: from the sends before the fault in the runs of events, or more exactly from short
+runs without faults, in turns with and without the advice."""
 
 import hashlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -10,11 +11,14 @@ from lab.batch.suite_cells import Cell
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.stored.outcome import LATENCY, Outcome
-from lab.stored.spread import ENOUGH_RUNS, Difference, Spread, has_latency, milliseconds, send_differences
+from lab.stored.spread import ENOUGH_RUNS, SEND_FIGURES, Difference, Spread, has_latency, milliseconds, send_differences
 
 LIMITS: Final = "The servers had just started. Warm servers, your disks and your network give other figures."
 TURNS: Final = (False, True, True, False) * (ENOUGH_RUNS // 2)
 """For each run, whether it has the advice. In this order a machine that gets steadily slower affects both alike."""
+CALM_SENDS: Final = "calm sends"
+"""Under this key an examined outcome has the result of `calm_sends_in`."""
+ENOUGH_SENDS: Final = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,9 +32,11 @@ class LatencyCost:
     def summary(self) -> str:
         """The cost as a clause for a sentence about the advice."""
         median = self.differences[0]
+        if median.finding == "too few runs" and median.is_rough and median.first.values and median.second.values:
+            return "the runs were too few to tell its cost in latency from the noise"
         if median.finding == "too few runs":
             return "its cost in latency could not be measured"
-        found = [each for each in self.differences if each.finding != "within the noise"]
+        found = [each for each in self.differences if each.finding in ("slower", "faster")]
         if not found:
             return f"its cost in latency is within the noise of {self.machine}"
         shown = min(found, key=lambda each: each.finding != "slower")
@@ -41,8 +47,9 @@ class LatencyCost:
     def method(self) -> str:
         """Sentences that say how the figures were measured, and how far they hold."""
         median = self.differences[0]
+        runs = "before the faults of the events' runs" if median.is_rough else "in alternating runs without faults"
         return (
-            f"Measured on {self.machine} in alternating runs without faults, {len(median.first.values)} without the "
+            f"Measured on {self.machine} {runs}, {len(median.first.values)} without the "
             f"advice and {len(median.second.values)} with it; the lowest and the highest run are in brackets. Where "
             f"these ranges overlap, the difference is within the noise. {LIMITS}"
         )
@@ -50,6 +57,27 @@ class LatencyCost:
     def to_json(self) -> dict[str, Any]:
         """Return the cost as plain JSON values."""
         return {"machine": self.machine, "text": self.summary, "sends": [each.to_json() for each in self.differences]}
+
+
+def calm_sends_in(verdict: Mapping[str, Any]) -> list[float]:
+    """Return the `SEND_FIGURES` of the sends before the first fault, from verdict.json; none if they were too few."""
+    details = next((record["details"] for record in verdict["records"] if record["checker"] == LATENCY), {})
+    for row in details.get("quantiles ms", ()):
+        if (row["what"], row["phase"]) == ("send", "before") and row["count"] >= ENOUGH_SENDS:
+            return [row["p50"], row["p99"]]
+    return []
+
+
+def latency_in(outcomes: Sequence[Outcome]) -> tuple[Spread, ...]:
+    """Return the figures of examined runs of events, the median first."""
+    runs = [figures for each in outcomes if not each.simulated and (figures := each.examined.get(CALM_SENDS))]
+    return tuple(Spread(tuple(figures[at] for figures in runs)) for at in range(len(SEND_FIGURES)))
+
+
+def latency_cost_in(users: Sequence[Outcome], advised: Sequence[Outcome], machine: str) -> LatencyCost:
+    """Return the cost of the advice from the runs of events without it and with it."""
+    figures = zip(SEND_FIGURES.values(), latency_in(users), latency_in(advised), strict=True)
+    return LatencyCost(tuple(Difference(*each, is_rough=True) for each in figures), machine)
 
 
 def measure_latency_cost(runs: TableRuns, name: str, plan_of: Callable[[bool, int], Plan]) -> LatencyCost:

@@ -12,7 +12,6 @@ from checkers.claims import Claims
 from checkers.explanation.formatting import first_clause, many
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
-from checkers.safe_files import read_regular
 from checkers.summary import RecoveryState, outage_text
 from lab.assessment.events import Event, Victim
 from lab.assessment.events.evidence import Proof, evidence_of, missing_proof
@@ -33,8 +32,6 @@ from lab.assessment.result import (
 )
 from lab.assessment.timeline import timeline_of
 from lab.assessment.trials.standstills import consumers_standstill, producers_standstill, standstill_notes
-from lab.plans.planfile import read_plan
-from lab.recording.rundir import RunDir
 from lab.stored.outcome import Outcome
 from nemesis.restarting import Handover
 
@@ -72,20 +69,13 @@ _HANDOVERS: Final = {
 Faults = Mapping[str, ObservedFault]
 
 
-def examined(evidence: Mapping[str, Sequence[Proof]], outcome: Outcome) -> Outcome:
-    """Return the outcome with what its faults saw of the cluster. `evidence` is that of each event, by its name.
+def with_evidence(outcome: Outcome, verdict: Mapping[str, Any], evidence: Sequence[Proof]) -> Outcome:
+    """Return the outcome with what its faults saw of the cluster, by the content of its verdict.json.
 
     A valid run becomes unknown if its event put nothing at risk, so that it is repeated and never counts as survived.
     """
-    if not outcome.ran or outcome.folder is None:
-        return outcome
-    folder = RunDir(Path(outcome.folder))
-    plan = read_plan(folder.plan)
-    if not plan.get("fault"):  # it measures latencies
-        return outcome
-    observed = observed_from(msgspec.json.decode(read_regular(folder.verdict, folder.path)))
-    outcome = replace(outcome, examined=msgspec.to_builtins(observed))
-    if outcome.verdict != VALID or (no_risk := missing_proof(evidence[plan["name"]], outcome)) is None:
+    outcome = replace(outcome, examined=msgspec.to_builtins(observed_from(verdict)))
+    if outcome.verdict != VALID or (no_risk := missing_proof(evidence, outcome)) is None:
         return outcome
     sentences = distinct_sentences([no_risk.text, *outcome.sentences])
     return replace(outcome, verdict=UNKNOWN, passed=False, why=texts_of(sentences), sentences=sentences)

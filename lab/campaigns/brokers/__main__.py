@@ -57,7 +57,7 @@ def _current_columns(path: Path) -> dict[str, Column]:
 def _assessed(name: str, out: Path, jobs: int) -> Column:
     """Assess one cluster, or continue its assessment. Raises LabError, and KeyboardInterrupt after Ctrl-C."""
     cluster, load_before = CLUSTERS[name], os.getloadavg()[0]
-    assessment = assess(cluster.write_plan(out / f"{name}.toml"), latency=False, jobs=jobs, out=out)
+    assessment = assess(cluster.write_plan(out / f"{name}.toml"), latency=False, jobs=jobs, out=out, thorough=True)
     circumstances = (
         f"The runs ended on {datetime.now(UTC):%Y-%m-%d}, on {os.cpu_count()} processors, {jobs} at a time; "
         f"the load average before them was {load_before:.1f}."

@@ -158,6 +158,9 @@ class ShippedProduct(FileProduct):
         module = f"lab.systems.{self._name}.dump_commands"
         return import_module(module).DUMP_COMMANDS if find_spec(module) else ()
 
+    def light_load_suffices(self, plan: Plan) -> bool:
+        return True
+
     def known_losses(self) -> Sequence[KnownLoss]:
         module = f"lab.systems.{self._name}.known_losses"
         return import_module(module).KNOWN_LOSSES if find_spec(module) else ()

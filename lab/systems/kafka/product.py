@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Load
 from lab.systems.files.product import ShippedProduct
+from lab.systems.product import ARCHIVED_START
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -22,6 +23,7 @@ class Kafka(ShippedProduct):
 
     topic_punctuation = "_-."
     has_costly_start = True
+    start_note = ARCHIVED_START
 
     def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
         from lab.systems.kafka.setting_names import class_archive

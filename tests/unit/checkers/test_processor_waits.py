@@ -34,7 +34,7 @@ def test_a_long_wait_stands_beside_the_outage():
     assert any("had no processor for broker-a-1 for 6 s" in sentence for sentence in verdict.told)
 
 
-@pytest.mark.parametrize(("waited_s", "fault"), [(2, "pause"), (6, "starve")])
+@pytest.mark.parametrize(("waited_s", "fault"), [(1.7, "pause"), (6, "starve")])
 def test_a_short_wait_and_one_that_a_fault_has_caused_are_not_told(waited_s, fault):
     verdict = verdict_of(waited_s, fault)
     assert verdict.faults[0]["rto"]["rto"][0] > 9

@@ -105,7 +105,7 @@ def advised(row):
 
 
 def test_each_losing_row_gets_the_fewest_settings_and_the_second_table_all_of_them(runs):
-    (candidate,) = assess().candidates
+    (candidate,) = assess(thorough=True).candidates
     rows = {row.event: row for row in candidate.rows}
     assert advised(rows["isolate-leader"]) == ["acks=all"]
     assert "only with `unclean=false` as well" in rows["isolate-leader"].advice.text
@@ -141,13 +141,6 @@ def test_a_change_after_which_the_cluster_does_not_recover_is_no_advice(runs):
     (candidate,) = assess(only="power-all").candidates
     assert (candidate.rows[0].advice.is_confirmed, candidate.changes) == (False, ())
     assert "alone it did not recover" in candidate.rows[0].advice.text
-
-
-def test_with_several_jobs_the_longest_events_start_after_the_first_rows(runs):
-    runs.slots = 2
-    assess(advice=False)
-    started = [plan.name for plan in runs.plans]
-    assert started[:4] == ["kill-leader", "pause-leader", "late-requests", "lag-then-lose-leader"]
 
 
 def test_a_change_that_still_loses_is_no_advice(runs):
@@ -283,9 +276,9 @@ def test_an_interrupted_assessment_continues_without_repeating_a_run(runs):
     only = "isolate-leader,power-all"
     runs.outcome_of = interrupted
     with pytest.raises(KeyboardInterrupt):
-        assess(only=only)
+        assess(only=only, thorough=True)
     runs.outcome_of = in_sync_system
-    assert all(row.advice.is_confirmed for row in assess(only=only).rows)
+    assert all(row.advice.is_confirmed for row in assess(only=only, thorough=True).rows)
     assert len(runs.plans) == len({(plan.name, *plan.broker.items()) for plan in runs.plans}) == 6
 
 
@@ -303,7 +296,7 @@ def test_side_by_side_a_candidate_without_advice_has_a_latency_too(runs):
 
     runs.outcome_of = outcome_of
     Path("safe.toml").write_text(Path("now.toml").read_text() + 'flush = "true"\n')
-    result = brokerlab.assess("now.toml", "safe.toml", only="power-all")
+    result = brokerlab.assess("now.toml", "safe.toml", only="power-all", thorough=True)
     assert [(*line[:2], line[3]) for line in tradeoffs(result.candidates)] == [
         ("now", "a loss in power-all", "1.0 ms (1.0–1.0)"),
         ("now with the advice", "no loss in power-all", "4.0 ms (4.0–4.0)"),

@@ -7,7 +7,8 @@ import pytest
 
 from lab.assessment.events import CATALOGUE, EVENTS, events_of
 from lab.assessment.events.evidence import Gap, consumer_held_messages, missing_proof
-from lab.assessment.trials.rows import examined, row_of
+from lab.assessment.trials.examination import Examination
+from lab.assessment.trials.rows import row_of
 from lab.assessment.variant import Variant
 from lab.run.restarts import NodeRestarts
 from lab.stored.outcome import read_outcome
@@ -79,9 +80,9 @@ def test_the_row_of_a_whole_run_has_its_handover_and_needs_its_evidence(handover
     cluster, event = Variant({**SMALL, "simulated": True}), EVENT["restart"]
     folder = simulate(cluster.plan_of(event), tmp_path).folder
     outcome = replace(read_outcome(folder.verdict), folder=str(folder.path))
-    row = row_of(event, cluster.claims, examined({"restart": event.evidence}, outcome), "", None)
+    row = row_of(event, cluster.claims, Examination({"restart": event.evidence}, {})(outcome), "", None)
     assert (row.verdict, row.handover, row.to_json()["handover"]) == ("valid", handover, handover.value)
-    unproven = examined({"restart": [consumer_held_messages]}, replace(outcome, redelivered=0))
+    unproven = Examination({"restart": [consumer_held_messages]}, {})(replace(outcome, redelivered=0))
     row = row_of(event, cluster.claims, unproven, "", None)
     assert row.verdict == "unknown"
     assert row.reason.startswith(missing_proof([consumer_held_messages], unproven).text)

@@ -13,7 +13,7 @@ from lab.plans.mistakes import Mistake
 from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.settings.declared import Declarations
 from lab.systems.known_losses import KnownLoss
-from lab.systems.product import RELEASE_TIME_LIMIT, Choices, IdleFeature, Review
+from lab.systems.product import ARCHIVED_START, RELEASE_TIME_LIMIT, Choices, IdleFeature, Review
 from lab.systems.rocketmq.apache.download import ReleaseDownload
 from lab.systems.rocketmq.apache.jvm_programs import TIMER_WHEEL
 from lab.systems.rocketmq.apache.known_losses import KNOWN_LOSSES
@@ -44,6 +44,7 @@ class ApacheRocketMQ(RocketMQProduct):
 
     default_mode = MASTER_SLAVE  # as most users run releases
     has_costly_start = True
+    start_note = ARCHIVED_START
 
     def title(self, plan: Plan) -> str:
         return "Apache RocketMQ"
@@ -62,6 +63,9 @@ class ApacheRocketMQ(RocketMQProduct):
     def assessment_notes(self, plan: Plan) -> Sequence[str]:
         applies = {DEPRECATED: self.is_deprecated(plan), OWN_CLIENT: plan.load.client == "python"}
         return [note for note in applies if applies[note]]
+
+    def light_load_suffices(self, plan: Plan) -> bool:
+        return True
 
     def is_deprecated(self, plan: Plan) -> bool:
         return plan.cluster.mode == DLEDGER

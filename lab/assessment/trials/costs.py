@@ -1,0 +1,70 @@
+"""Estimates what runs need of the machine, and how long they take. No verdict depends on these figures."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from lab.assessment.events import Event, Victim
+from lab.assessment.events.faults import ROLL
+from lab.assessment.variant import Variant
+from lab.batch.admission import USABLE_SHARE, Demand
+from lab.plans.fault_tables import FAILOVER, SERVICE, FaultStep
+from lab.plans.plan import Plan
+from nemesis.catalogue import kind_of
+
+COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8, start_s=4.0)
+AROUND_FAULTS_S: Final = 14.0
+"""Warm-up, drain and judging."""
+RECOVERY_S: Final = 7.0
+COSTLY_START_S: Final = 8.0
+SHARES_OF_LIMIT: Final = {FAILOVER: 0.5, SERVICE: 0.15}
+"""A fault that ends with a reaction of the cluster usually lasts for this share of its limit."""
+
+
+def demand_of(variant: Variant) -> Demand:
+    """Return what a run of this cluster is expected to need."""
+    if not variant.has_costly_start:
+        return Demand()
+    nodes, one = len(variant.checked.topology.nodes), COSTLY_NODE
+    return Demand(nodes * one.cpus, nodes * one.memory_bytes, nodes * one.start_cpus, one.start_s)
+
+
+def runs_at_once(variant: Variant, cpus: float) -> float:
+    """Return how many runs of this cluster are expected to fit on an idle machine."""
+    return max(1.0, USABLE_SHARE * cpus / demand_of(variant).cpus)
+
+
+def needs_all_cpus(variant: Variant, event: Event, cpus: float) -> bool:
+    """Return whether the outage of an event includes so many costly starts that any other run would lengthen it."""
+    starts_all = variant.has_costly_start and event.victim is Victim.ALL_BROKERS
+    return starts_all and len(variant.checked.topology.brokers) >= cpus
+
+
+def expected_s(variant: Variant, plan: Plan) -> float:
+    """Return how long a run of this cluster is expected to take."""
+    start_s = COSTLY_START_S if variant.has_costly_start else 0.0
+    return start_s + AROUND_FAULTS_S + sum(_fault_s(variant, step, start_s) for step in plan.fault)
+
+
+def _fault_s(variant: Variant, step: FaultStep, start_s: float) -> float:
+    if kind_of(step.kind) == ROLL:
+        return len(variant.checked.topology.nodes) * (start_s + RECOVERY_S)
+    lasting_s = 0.0 if step.lasting is None else step.lasting.s * SHARES_OF_LIMIT.get(step.until, 1.0)
+    if step.during:
+        return lasting_s + (0.0 if step.await_service is None else step.await_service.s)
+    return lasting_s + RECOVERY_S + start_s / 2
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """Runs that must follow each other: that of a row, and perhaps its run with the advice."""
+
+    seconds: float
+    is_alone: bool = False
+
+
+def time_left_s(work: Sequence[Work], at_once: float) -> float:
+    """Return how long all this work takes if so many runs go on at a time."""
+    side_by_side = [each.seconds for each in work if not each.is_alone]
+    alone_s = sum(each.seconds for each in work if each.is_alone)
+    return alone_s + max([sum(side_by_side) / at_once, *side_by_side])

@@ -1,0 +1,59 @@
+"""An event with one variant of a cluster, as a cell in the table of runs and as a plan file."""
+
+import shlex
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import msgspec
+
+from checkers.safe_files import replace_file
+from lab.assessment.events import Event
+from lab.assessment.trials.costs import expected_s
+from lab.assessment.variant import SEED, Variant
+from lab.batch.suite_cells import Cell
+from lab.cluster.privileges.sudo_user import lab_command
+from lab.errors import SetupError
+from lab.plans.plan import Plan
+from lab.plans.planfile import write_short_plan
+
+
+@dataclass(frozen=True, slots=True)
+class EventCell:
+    """Without a plan the cell's obstacle says why it cannot be tried."""
+
+    event: Event
+    variant: Variant
+    cell: Cell
+    plan: Plan | None = None
+    file: Path | None = None
+    is_applicable: bool = True
+
+    @property
+    def expected_s(self) -> float:
+        """How long one run is expected to take."""
+        return 0.0 if self.plan is None else expected_s(self.variant, self.plan)
+
+    @property
+    def alone(self) -> "EventCell":
+        """The cell for one more run of this plan, beside which no other goes on."""
+        cell = replace(self.cell, configuration=f"{self.cell.configuration}, alone", more_runs=0, is_alone=True)
+        return replace(self, cell=cell)
+
+    def seeded_plan(self, seed: int) -> Plan:
+        """Return the plan of a cell that can be tried, with another seed."""
+        assert self.plan is not None, "a cell with an obstacle gets no run"
+        return msgspec.structs.replace(self.plan, seed=seed)
+
+    def command(self, seed: int) -> str:
+        """Return the command that repeats the run with this seed."""
+        return shlex.join(lab_command("run", str(self.file), *(() if seed == SEED else ("--seed", str(seed)))))
+
+    def write_plan(self) -> None:
+        """Store the plan that `command` names. Raises SetupError."""
+        if self.plan is None or self.file is None:
+            return
+        try:
+            self.file.parent.mkdir(parents=True, exist_ok=True)
+            replace_file(self.file, write_short_plan(self.plan).encode())
+        except OSError as error:
+            raise SetupError(f"cannot write {self.file}: {error.strerror}") from None

@@ -1,0 +1,38 @@
+"""Reads from the folder of a run what its rows need. This happens on the machine that has carried it out."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import msgspec
+
+from checkers.safe_files import read_regular
+from lab.assessment.events.evidence import Proof
+from lab.assessment.trials.latency_cost import CALM_SENDS, calm_sends_in
+from lab.assessment.trials.rows import with_evidence
+from lab.assessment.trials.shared_clusters import with_parts
+from lab.plans.planfile import read_plan
+from lab.recording.rundir import RunDir
+from lab.stored.outcome import Outcome
+
+
+@dataclass(frozen=True, slots=True)
+class Examination:
+    """The `Examine` of an assessment."""
+
+    evidence: Mapping[str, Sequence[Proof]]  # by event
+    shared: Mapping[str, Mapping[str, str]]  # by the name of each plan with several events: its `own_ids`
+
+    def __call__(self, outcome: Outcome) -> Outcome:
+        if not outcome.ran or outcome.folder is None:
+            return outcome
+        folder = RunDir(Path(outcome.folder))
+        plan = read_plan(folder.plan)
+        if not plan.get("fault"):  # it measures latencies
+            return outcome
+        verdict = msgspec.json.decode(read_regular(folder.verdict, folder.path))
+        if own_ids := self.shared.get(plan["name"]):
+            outcome = with_parts(outcome, verdict, own_ids, self.evidence)
+        else:
+            outcome = with_evidence(outcome, verdict, self.evidence[plan["name"]])
+        return replace(outcome, examined=outcome.examined | {CALM_SENDS: calm_sends_in(verdict)})

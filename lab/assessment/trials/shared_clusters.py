@@ -1,0 +1,127 @@
+"""Lets events that the claims promise follow each other on one cluster, which spares costly starts.
+
+Such a run stands for its events only if it is valid. After any finding, each is repeated on a new cluster.
+"""
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+
+from checkers.explanation.formatting import many
+from checkers.summary import worst_recovery
+from lab.assessment.events import Event, Step, Target
+from lab.assessment.events.evidence import Proof
+from lab.assessment.events.observed import observed_from
+from lab.assessment.result import INVALID, VALID
+from lab.assessment.trials.rows import lost_in, with_evidence
+from lab.assessment.trials.standstills import SAME_OUTAGE_S
+from lab.assessment.variant import Variant
+from lab.batch.suite_cells import suggests_failure
+from lab.stored.outcome import RECOVERY, Outcome
+
+MOST_EVENTS: Final = 4
+"""A longer run would go on alone at the end of the assessment."""
+_PARTS: Final = "parts"
+
+
+@dataclass(frozen=True, slots=True)
+class SharedCluster:
+    """Several events as one. In its plan, the id of each fault is the name of its event."""
+
+    event: Event
+    own_ids: Mapping[str, str]  # by the name of each event: the id that its fault has in a plan of its own
+
+
+def shared_clusters(variant: Variant, events: Sequence[Event]) -> list[SharedCluster]:
+    """Return clusters of about equal size for those of these events that can share one. All can be tried."""
+    if not variant.has_costly_start or variant.needs_backlog:  # a backlog would grow from event to event
+        return []
+    fitting = [
+        event
+        for event in events
+        if event.may_share_cluster and event.is_promised(variant.claims) and len(event.steps(variant.target)) == 1
+    ]
+    count = math.ceil(len(fitting) / MOST_EVENTS) if len(fitting) > 1 else 0
+    return [_shared(fitting[first::count], variant.target) for first in range(count)]
+
+
+def _shared(events: Sequence[Event], target: Target) -> SharedCluster:
+    names = [event.name for event in events]
+    title = f"On one cluster: {', '.join(names)}"
+    whole = replace(events[0], name="_".join(names), title=title, faults=partial(_in_turn, events), repeats=0)
+    return SharedCluster(whole, {event.name: event.steps(target)[0]["id"] for event in events})
+
+
+def _in_turn(events: Sequence[Event], target: Target) -> list[Step]:
+    steps: list[Step] = []
+    for event in events:
+        waits = {"after": steps[-1]["id"], "await_recovery": True} if steps else {}
+        steps.append(event.steps(target)[0] | {"id": event.name} | waits)
+    return steps
+
+
+def with_parts(
+    outcome: Outcome, verdict: Mapping[str, Any], own_ids: Mapping[str, str], evidence: Mapping[str, Sequence[Proof]]
+) -> Outcome:
+    """Return the examined outcome of a shared run. Unless it has a finding, it keeps a part for each event that began
+    on a recovered cluster and has all its proofs. `verdict` is the content of its verdict.json."""
+    parts = {}
+    for fault in () if _has_finding(outcome) else verdict["faults"]:
+        name, injection = fault["id"], fault["evidence"].get("inject") or {}
+        alone = {**verdict, "faults": [{**fault, "id": own_ids[name]}]}
+        part = with_evidence(_of_one_fault(outcome, fault), alone, evidence[name])
+        if part.verdict == VALID and injection.get("recovered", True):
+            parts[name] = msgspec.to_builtins(part)
+    return replace(outcome, examined={**msgspec.to_builtins(observed_from(verdict)), _PARTS: parts})
+
+
+def part_for(event: str, shared: Outcome) -> Outcome | None:
+    """Return what a shared run has shown of one event; None if that has to be repeated on a new cluster."""
+    part = shared.examined.get(_PARTS, {}).get(event)
+    return None if part is None else msgspec.convert(part, Outcome)
+
+
+def _has_finding(outcome: Outcome) -> bool:
+    """A standstill that no single fault explains counts, too, since it would be in no row."""
+    if outcome.verdict != VALID or lost_in(outcome) or outcome.consumer_standstill_s:
+        return True
+    explained_s = (outcome.rto_s or (0.0, 0.0))[1]
+    return explained_s is None or (outcome.check(RECOVERY).figure("largest gap s") or 0.0) > explained_s + SAME_OUTAGE_S
+
+
+def _of_one_fault(outcome: Outcome, fault: Mapping[str, Any]) -> Outcome:
+    """Duplicates are counted for the whole run, so an event has a figure for them only if there are none."""
+    return replace(
+        outcome,
+        rto_s=worst_recovery([fault]),
+        consumer_rto_s=worst_recovery([fault], "consumer rto"),
+        second_copies=None if outcome.second_copies else outcome.second_copies,
+        redelivered=None if outcome.redelivered else outcome.redelivered,
+        why=outcome.why[:1],
+        faults=(),
+        records=(),
+    )
+
+
+def duplicates_text(shared: Outcome) -> str:
+    """Return a sentence with the figures that the parts of a shared run lack; empty if they lack none."""
+    counts = {"stored twice": shared.second_copies, "delivered again": shared.redelivered}
+    figures = " and ".join(f"{many(count, 'message')} {what}" for what, count in counts.items() if count)
+    return figures and f"The events on this row's cluster had {figures} in all."
+
+
+def keeper_of_finding(shared: Outcome, repeated: Mapping[str, Sequence[Outcome]]) -> str | None:
+    """Return the event whose row shows the failure of a shared run, since the runs on new clusters lack it; None if no
+    row has to. It is the event that the largest cause names, or else the first one."""
+    causes = sorted(shared.causes, key=lambda cause: -cause.messages)
+    blamed = [name for cause in causes for name in cause.faults if name in repeated] or list(repeated)
+    worst_again = max((_harm(again) for name in blamed for again in repeated[name]), default=(False, False, False))
+    return blamed[0] if _harm(shared) > worst_again else None
+
+
+def _harm(outcome: Outcome) -> tuple[bool, bool, bool]:
+    return bool(lost_in(outcome)), outcome.verdict == INVALID, suggests_failure(outcome)

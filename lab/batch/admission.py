@@ -1,0 +1,73 @@
+"""Decides whether one more run fits on this machine, from what all its processes use at present."""
+
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from lab.batch.machine_load import MachineLoad, machine_load
+
+USABLE_SHARE: Final = 0.9
+"""Of the CPUs. The rest is for the nodes that a run starts again."""
+WINDOW_S: Final = 1.0
+"""The use of CPUs is the mean over at least so long."""
+SPARE_BYTES: Final = 512 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class Demand:
+    """What a run is expected to need. It stands in for the measurement where that cannot show the run yet."""
+
+    cpus: float = 0.15  # on average
+    memory_bytes: int = 400 << 20
+    start_cpus: float = 0.7
+    start_s: float = 1.0  # after this time the measurement shows its start
+
+
+class Admission:
+    """Follows the load of the machine while runs go on."""
+
+    def __init__(
+        self, measure: Callable[[], MachineLoad] = machine_load, now: Callable[[], float] = time.monotonic
+    ) -> None:
+        self._measure = measure
+        self._now = now
+        self._samples = deque([(now(), measure())])
+        self._free_without_runs = self._samples[0][1].free_bytes
+        self._starts: list[tuple[float, Demand]] = []
+
+    def sample(self) -> None:
+        """Measure the load. Call it a few times a second."""
+        self._samples.append((self._now(), self._measure()))
+        while self._samples[1][0] <= self._samples[-1][0] - WINDOW_S:
+            self._samples.popleft()
+
+    def admit(self, demand: Demand, running: Sequence[Demand]) -> bool:
+        """Return whether a run may start beside others, and count it as started if so. A single run always may."""
+        starting = [each for began_s, each in self._starts if self._now() < began_s + each.start_s]
+        if not running:
+            self._free_without_runs = self._samples[-1][1].free_bytes
+        elif not (self._has_cpus(demand, running, starting) and self._has_memory(demand, running, len(starting))):
+            return False
+        self._starts.append((self._now(), demand))
+        return True
+
+    def _has_cpus(self, demand: Demand, running: Sequence[Demand], starting: Sequence[Demand]) -> bool:
+        """Runs that all wait for a timer seem to need nothing, so their expected averages must fit, too."""
+        (first_s, first), (last_s, last) = self._samples[0], self._samples[-1]
+        if last_s - first_s < WINDOW_S or sum(each.cpus for each in (demand, *running)) > USABLE_SHARE * last.cpus:
+            return False
+        free = min(
+            USABLE_SHARE * budget.cpus - (budget.used_s - first.budgets.get(name, budget).used_s) / (last_s - first_s)
+            for name, budget in last.budgets.items()
+        )
+        return free >= demand.cpus + sum(each.start_cpus for each in starting)
+
+    def _has_memory(self, demand: Demand, running: Sequence[Demand], starting: int) -> bool:
+        """The new run and those that still start may grow as large as the others are."""
+        free = self._samples[-1][1].free_bytes
+        taken = self._free_without_runs - free
+        size = max(demand.memory_bytes, taken // max(1, len(running) - starting))
+        growth = max(starting * size, sum(each.memory_bytes for each in running) - taken)
+        return free - growth >= size + SPARE_BYTES

@@ -1,0 +1,82 @@
+"""A run starts beside others only if the machine and its cgroups have room for it."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from lab.batch.admission import Admission, Demand
+from lab.batch.machine_load import CpuBudget, MachineLoad, machine_load
+from lab.cluster.processes.thread_waits import ThreadWaits
+
+GIB = 1 << 30
+RUN = Demand(cpus=0.5, memory_bytes=GIB, start_cpus=2.0, start_s=4.0)
+
+
+def admits_second(*, after_s=5.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(16, 15), running=1):
+    now = SimpleNamespace(s=0.0)
+
+    def measure():
+        budgets = {"machine": CpuBudget(4, busy * now.s), "cgroup": CpuBudget(quota, used_of_quota * now.s)}
+        return MachineLoad(budgets, int(free[now.s > 0] * GIB))
+
+    admission = Admission(measure, lambda: now.s)
+    assert admission.admit(RUN, []), "a single run starts on any machine"
+    now.s = after_s
+    admission.sample()
+    return admission.admit(RUN, [RUN] * running)
+
+
+@pytest.mark.parametrize(
+    ("with_room", "without"),
+    [
+        ({"busy": 3.0}, {"busy": 3.5}),
+        ({"quota": 2.0}, {"quota": 2.0, "used_of_quota": 1.5}),
+        ({"busy": 1.5}, {"busy": 1.5, "after_s": 2.0}),
+        ({"running": 6}, {"running": 7}),
+        ({"free": (3, 2)}, {"free": (2, 1)}),
+        ({"free": (9, 5)}, {"free": (7, 3)}),
+    ],
+    ids=["other processes", "quota", "a start is ahead", "runs that wait", "memory", "runs are larger than expected"],
+)
+def test_what_keeps_a_run_waiting(with_room, without):
+    assert (admits_second(**with_room), admits_second(**without)) == (True, False)
+
+
+VERSION_2 = {
+    "cpu.max": "50000 100000",
+    "cpu.stat": "usage_usec 7000000",
+    "memory.max": "1000",
+    "memory.current": "900",
+    "memory.stat": "inactive_file 30\nactive_file 20",
+    "own/cpu.max": "max 100000",
+    "own/memory.max": "max",
+}
+VERSION_1 = {
+    "cpu.cfs_quota_us": "50000",
+    "cpu.cfs_period_us": "100000",
+    "cpuacct.usage": "7000000000",
+    "memory.limit_in_bytes": "1000",
+    "memory.usage_in_bytes": "900",
+    "memory.stat": "total_inactive_file 30\ntotal_active_file 20",
+    "own/cpu.cfs_quota_us": "-1",
+}
+
+
+@pytest.mark.parametrize(("kind", "names", "files"), [("cgroup2", "", VERSION_2), ("cgroup", "cpu,memory", VERSION_1)])
+def test_the_limits_of_a_cgroup_above_the_process_count(tmp_path, kind, names, files):
+    (tmp_path / "own").mkdir()
+    for name, text in {**files, "cgroup": f"0:{names}:/own", "mounts": f"x {tmp_path} {kind} rw,{names} 0 0"}.items():
+        (tmp_path / name).write_text(text)
+    load = machine_load(tmp_path)
+    assert (load.cpus, load.budgets[str(tmp_path)].used_s, load.free_bytes) == (0.5, 7.0, 150)
+
+
+def test_without_a_cgroup_the_wait_for_a_cpu_is_that_of_the_slowest_thread_in_each_interval(tmp_path):
+    waits = ThreadWaits(tmp_path)
+    totals = [waits.total_ns()]
+    for of_threads in ((50, 10), (55, 40)):
+        for thread, waited in enumerate(of_threads):
+            (tmp_path / f"task/{thread}").mkdir(parents=True, exist_ok=True)
+            (tmp_path / f"task/{thread}/schedstat").write_text(f"999 {waited} 3\n")
+        totals.append(waits.total_ns())
+    assert totals == [None, 50, 80]

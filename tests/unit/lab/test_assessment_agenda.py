@@ -1,0 +1,153 @@
+"""Which runs an assessment makes, and in which order. A function of the plan stands in for each run."""
+
+from concurrent.futures import Future
+from dataclasses import replace
+from pathlib import Path
+
+import msgspec
+import pytest
+
+import brokerlab
+from lab.assessment.assess import Request, carry_out_assessment, read_candidates
+from lab.assessment.progress import Stage
+from lab.assessment.trials.latency_cost import CALM_SENDS
+from lab.assessment.trials.shared_clusters import part_for, with_parts
+from lab.batch.machine_load import CpuBudget, MachineLoad
+from lab.batch.suite import Execution
+from lab.show import Silent
+from lab.stored.outcome import RECOVERY, Check
+from lab.stored.spread import Difference, Spread
+from lab.systems.files.product import UsersFile
+from tests.unit.lab.test_assess import FAULT, SERVED, SURVIVED, TO_COPY, advised, assess, in_sync_system, losing
+from tests.unit.lab.test_assess import runs as runs
+
+
+def test_the_advice_of_the_claims_runs_only_on_the_losing_rows_and_on_kill_leader(runs):
+    def outcome_of(plan):
+        outcome = SURVIVED if plan.name == "kill-leader" else in_sync_system(plan)
+        return replace(outcome, examined=outcome.examined | {CALM_SENDS: [4.0 if "flush" in plan.broker else 1.0, 9.0]})
+
+    runs.outcome_of = outcome_of
+    (candidate,) = brokerlab.assess("now.toml").candidates
+    again = ["kill-leader", "isolate-leader", "power-all", "lag-then-lose-leader"]
+    assert [(plan.name, plan.broker) for plan in runs.plans[10:]] == [
+        (one, TO_COPY | {"flush": "true"}) for one in again
+    ]
+    assert [row.event for row in candidate.advised_rows if row.is_applicable and not row.is_skipped] == again
+    assert {row.verdict for row in candidate.advised_rows if row.is_skipped} == {"not tried"}
+    assert advised(candidate.rows[2]) == ["acks=all", "unclean=false"]
+    assert [each.finding for each in candidate.latency_cost.differences] == ["slower", "within the noise"]
+
+
+def test_a_row_that_still_loses_adds_to_the_advice_of_all(runs):
+    def outcome_of(plan):
+        lacks_flush = plan.name == "isolate-leader" and plan.broker["acks"] == "all" and "flush" not in plan.broker
+        return losing(5, {"flush": "true"}) if lacks_flush else in_sync_system(plan)
+
+    runs.outcome_of = outcome_of
+    (candidate,) = assess(only="kill-leader,isolate-leader").candidates
+    assert [plan.name for plan in runs.plans if "flush" in plan.broker] == ["isolate-leader", "kill-leader"]
+    assert [row.verdict for row in candidate.advised_rows] == ["valid", "valid"]
+
+
+@pytest.mark.parametrize(
+    ("users", "second", "finding"),
+    [(11, (3.0, 4.0), "slower"), (10, (3.0, 4.0), "too few runs"), (11, (1.0, 1.5), "within the noise")],
+)
+def test_runs_that_did_not_take_turns_show_only_a_clear_cost(users, second, finding):
+    assert Difference("", Spread((2.0,) * users), Spread(second), is_rough=True).finding == finding
+
+
+def test_the_longest_row_starts_first_and_the_advice_does_not_wait_for_it(runs):
+    slow, submit, seen = Future(), runs.submit, []
+
+    def with_slow_first(plan, name):
+        done = submit(plan, name)
+        if len(runs.plans) == 3:
+            slow.set_result(SURVIVED)
+        return slow if len(runs.plans) == 1 else done
+
+    runs.slots, runs.submit = 2, with_slow_first
+    request = Request(("power-all", "lag-then-lose-leader"), execution=Execution(2))
+    carry_out_assessment(read_candidates([Path("now.toml")], None, None, [], None), request, Silent(), seen.append)
+    assert [plan.name for plan in runs.plans] == ["lag-then-lose-leader", "power-all", "power-all"]
+    stages = [[row.stage for row in progress.rows] for progress in seen]
+    assert [Stage.DONE, Stage.RUNNING, Stage.RUNNING] in stages
+    assert [(row.with_advice, row.row.lost) for row in seen[-1].rows] == [(False, 150), (False, 0), (True, 0)]
+    assert seen[0].left_s > seen[-1].left_s == 0
+
+
+@pytest.mark.parametrize(
+    ("jobs", "lost", "down_s"), [(2, (0, 0), 4.0), (2, (7, 0), 4.0), (2, (0, 7), 4.0), (1, (0,), 9.0)]
+)
+def test_a_row_that_waited_for_a_cpu_beside_others_is_repeated_alone_and_keeps_its_loss(runs, jobs, lost, down_s):
+    waited = {"faults": {"leader": FAULT | {"processor_wait": {"node": "broker-a-1", "s": 5.0}}}}
+    first, *later = (losing(count, {}) if count else SURVIVED for count in lost)
+    outcomes = [replace(first, rto_s=(9.0, 9.1), examined=waited), *later]
+    runs.slots, runs.outcome_of = jobs, lambda plan: outcomes.pop(0) if plan.name == "kill-leader" else SURVIVED
+    row, *_ = assess(only="kill-leader,pause-leader", advice=False, jobs=jobs).rows
+    assert (outcomes, row.lost, row.producers_down_s[0], bool(row.processor_wait_s)) == (
+        [],
+        max(lost),
+        down_s,
+        jobs == 1,
+    )
+
+
+BOTH = "kill-leader_pause-leader"
+PAUSE_LOSES = replace(losing(3, {}), causes=(replace(losing(3, {}).causes[0], faults=("pause-leader",)),))
+
+
+@pytest.fixture
+def sharing(runs, monkeypatch):
+    """Returns the rows of two events of a costly system, and the names of the plans that ran."""
+    monkeypatch.setattr(UsersFile, "has_costly_start", True)
+    monkeypatch.setattr("lab.assessment.assess.machine_load", lambda: MachineLoad({"": CpuBudget(1, 0)}, 0))
+
+    def assessed(outcomes, settings=TO_COPY, **options):
+        runs.outcome_of = lambda plan: outcomes.get(plan.name, SURVIVED)
+        rows = assess(only="kill-leader,pause-leader", settings=settings, advice=False, **options).rows
+        return rows, [plan.name for plan in runs.plans]
+
+    return assessed
+
+
+def test_promised_events_share_a_cluster_and_one_without_its_proofs_is_repeated(sharing, runs):
+    rows, ran = sharing({BOTH: replace(SURVIVED, examined={"parts": {"kill-leader": msgspec.to_builtins(SURVIVED)}})})
+    assert ran == [BOTH, "pause-leader"]
+    assert [(row.verdict, row.shared_with) for row in rows] == [("valid", ("pause-leader",)), ("valid", ())]
+    assert [(step.after, step.await_recovery) for step in runs.plans[0].fault] == [("", False), ("kill-leader", True)]
+
+
+@pytest.mark.parametrize("options", [{"settings": {}}, {"thorough": True}, {"jobs": 1}])
+def test_when_no_cluster_is_shared(sharing, options):
+    assert sharing({}, **options)[1] == ["kill-leader", "pause-leader"]
+
+
+@pytest.mark.parametrize(
+    ("again", "lost"),
+    [({}, [0, 3]), ({"pause-leader": losing(1, {})}, [0, 1]), ({"kill-leader": losing(1, {})}, [1, 3])],
+)
+def test_a_finding_is_repeated_on_new_clusters_and_counts_even_if_it_does_not_recur(sharing, again, lost):
+    rows, ran = sharing({BOTH: PAUSE_LOSES, **again})
+    assert (ran, [row.lost for row in rows]) == ([BOTH, "kill-leader", "pause-leader"], lost)
+
+
+def downtimes_of_parts(*, recovered=True, gap_s=8.0, **changes):
+    def fault(name, down_s, **seen):
+        times = {"from": [0, 0], "to": [9, 9], "rto": {"state": "recovered", "rto": [down_s, down_s]}}
+        evidence = {"inject": {"service": SERVED, **seen}}
+        return {"id": name, "kind": "kill", "targets": ["a"], "consumer rto": None, "evidence": evidence, **times}
+
+    verdict = {"records": [], "faults": [fault("first", 8.0), fault("second", 2.0, recovered=recovered)]}
+    whole = replace(SURVIVED, rto_s=(8.0, 8.0), records=(Check(RECOVERY, metrics={"largest gap s": gap_s}),), **changes)
+    names = ("first", "second")
+    examined = with_parts(whole, verdict, dict.fromkeys(names, "leader"), dict.fromkeys(names, ()))
+    return [None if part is None else part.rto_s[0] for part in (part_for(name, examined) for name in names)]
+
+
+def test_each_event_of_a_shared_run_has_its_own_downtime_unless_something_is_amiss():
+    assert downtimes_of_parts() == [8.0, 2.0]
+    assert downtimes_of_parts(recovered=False) == [8.0, None]
+    for finding in ({"verdict": "unknown"}, {"never_handled": 1}, {"gap_s": 20.0}, {"consumer_standstill_s": (9, 9)}):
+        assert downtimes_of_parts(**finding) == [None, None]
