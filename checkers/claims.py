@@ -129,6 +129,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     # --- Where messages are.
     storing_roles: list[str] | None = None
     """The roles whose nodes keep data on their disks; None if all do."""
+    ephemeral: bool = False
+    """Some nodes return from a planned restart with an empty store, as replaced pods do."""
     consuming_removes: bool = False
     """The consumer group takes messages out of the queue, so the final read finds only those that are left."""
     retention_setting: str = ""
@@ -190,6 +192,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     def to_json(self) -> dict[str, Any]:
         """Return the claims as a history stores them."""
         stored = msgspec.to_builtins(self)
+        if not self.ephemeral:
+            del stored["ephemeral"]
         if not self.min_in_sync:
             del stored["min_in_sync"], stored["to_copy_despite_lag"]
         return {**stored, **{name: getattr(self, name).to_table() for name in _FLAT_REMEDIES}}

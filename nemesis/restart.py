@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
 from nemesis.fault import Done, Proof
 from nemesis.process import await_port
 from nemesis.restarting import Change, Handover, Reported, Restarts
+from nemesis.vocabulary import EPHEMERAL_STEP
 from nemesis.world import GracefulTermination, LeverError, NodeState, PortState, World
 
 CONNECT_S = 0.2
@@ -26,6 +28,7 @@ class Restart:
 
     kind = "roll"
     permanent = False
+    mark = ""  # what the history has behind the options, so that the effects of the step follow from its text
 
     def __init__(
         self,
@@ -36,7 +39,7 @@ class Restart:
         has_other_faults: Callable[[], bool],
     ) -> None:
         self.node = node
-        self.asked = f"{node},{options}" if options else node
+        self.asked = ",".join(filter(None, (node, options, self.mark)))
         self.has_open_port = asyncio.Event()
         self.failure = ""  # the sentences that say that the node did not come back
         self.version = ""  # with which it was to start
@@ -177,6 +180,24 @@ class Restart:
             return True
         _restarts(world).report_failed_start(self.node, self._fault_id, is_final=not self._has_other_faults())
         return False
+
+
+class Replacement(Restart):
+    """The restart of a node with ephemeral storage: it returns empty, as a pod does that is replaced."""
+
+    mark = EPHEMERAL_STEP
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """End the node in order, and delete its store."""
+        ended = await super().inject(world, fault_id)
+        deleted = await _restarts(world).delete_store(self.node)
+        return replace(ended, what=f"{ended.what}; {deleted}")
+
+    async def prove_injected(self, world: World) -> Proof:
+        """The node has ended, and its store is gone."""
+        if not await world.processes.store_gone(self.node):
+            return Proof.of(False, reason="its store is still there")
+        return await super().prove_injected(world)
 
 
 def _restarts(world: World) -> Restarts:

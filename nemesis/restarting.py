@@ -105,6 +105,14 @@ class Restarts(Protocol):
         if there is no such signal. The node is killed ``grace_s`` after the time that it may take for that."""
         ...
 
+    def is_ephemeral(self, node: str) -> bool:
+        """Return whether the node's store ends with a planned restart, as an emptyDir does with its pod."""
+        ...
+
+    async def delete_store(self, node: str) -> str:
+        """Delete the store of a node that is not running, and return what was done."""
+        ...
+
     def is_supervised(self, node: str) -> bool:
         """Return whether the node is started again whenever it exits."""
         ...

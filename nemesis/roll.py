@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from nemesis.fault import Action, Done, FaultError, FaultRun, MissedError, Proof, Record, UnsupportedError, Verified
-from nemesis.restart import Restart
+from nemesis.restart import Replacement, Restart
 from nemesis.restarting import Change, Restarts
 from nemesis.targets import BROKER_ROLES, resolve
 from nemesis.waiting import roles_for
@@ -125,7 +125,8 @@ class Roll:
             remaining.remove(node)
             successors = [restart.node for restart, _ in self._steps] if self._is_patient else None
             options = self.asked.partition(",")[2]
-            restart = Restart(node, options, self._change, successors, self.surroundings.has_other_faults)
+            kind = Replacement if restarts.is_ephemeral(node) else Restart
+            restart = kind(node, options, self._change, successors, self.surroundings.has_other_faults)
             step = FaultRun(f"{fault_id}.{len(self._steps) + 1}", restart, world)
             self._steps.append((restart, step))
             await self.surroundings.half(step, Action.INJECT)

@@ -93,6 +93,8 @@ class ShapeWord:
 
 
 _POWER_CUT: Final = (Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED, Need.OWN_DISK, Need.RUNNING_TARGET)
+EPHEMERAL_STEP: Final = "store=ephemeral"
+"""Marks the step of a roll that deletes a store. It follows from the cluster, so no plan writes it."""
 _DESTRUCTION: Final = (Effect.ENDS_PROCESS, Effect.LOSES_STORE, Need.SPARE_NODE)
 _DISK_NEEDS: Final = (Need.OWN_DISK, Need.FAILING_DISK, Need.RUNNING_TARGET)
 _ADDITION: Final = (Effect.ADDS_MEMBER, Need.MEMBERSHIP, Need.SPARE_NODE, Need.RUNNING_TARGET)
@@ -344,7 +346,8 @@ KINDS: Final = (
         "the targets are stopped with SIGTERM, or with their vendor's signal for planned restarts, "
         "and started again, one after the other and as an operator would: other "
         "roles before brokers, leaders last and after a handover, each when all replicas have caught up. A node that "
-        "does not come back stops the roll. The load goes on until the roll is over",
+        "does not come back stops the roll. The load goes on until the roll is over. The nodes of cluster.ephemeral "
+        "return empty, and their steps are recorded with store=ephemeral",
         "",
         "each node's process is gone and then another one answers, which reports the new version and settings",
         "roll:cluster",
@@ -370,6 +373,7 @@ KINDS: Final = (
             ),
         ),
         effects=Effects.of(Effect.RESTARTS_PROCESS, Need.RUNNING_TARGET, permanent=True),
+        effects_with={EPHEMERAL_STEP: Effects.of(Effect.RESTARTS_PROCESS, Effect.LOSES_STORE, Need.RUNNING_TARGET)},
         drawn=Drawn(11, "rolls", joins_every=4),
     ),
     Kind(

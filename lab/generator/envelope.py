@@ -103,6 +103,7 @@ def _may_destroy_a_copy(claims: Claims, effects: Effects) -> bool:
         effects.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE, Effect.FAILS_DISK)
         or (effects.has(Effect.LOSES_UNSYNCED) and not keeps_synced)
         or (effects.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) and not claims.written)
+        or (effects.has(Effect.RESTARTS_PROCESS) and claims.ephemeral)
     )
 
 
@@ -149,4 +150,6 @@ def _premises(claims: Claims) -> tuple[str, ...]:
         premises.append("The system does not promise that a new leader has every acknowledged message.")
     elif claims.successor != "leaderless":
         premises.append("No other node takes over from a leader that fails.")
+    if claims.ephemeral:
+        premises.append("A node with ephemeral storage is empty after a planned restart.")
     return tuple(premises)

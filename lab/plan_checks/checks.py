@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from lab.plan_checks.adaptive import adaptive_mistakes
-from lab.plan_checks.cluster_shape import wrong_sites
+from lab.plan_checks.cluster_shape import wrong_ephemeral_roles, wrong_sites
 from lab.plan_checks.demands import unmeasured_demands
 from lab.plan_checks.faults import impossible_faults
 from lab.plan_checks.simulation import not_simulated
@@ -30,6 +30,7 @@ CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "webhook": wrong_webhook,
     "times": wrong_times,
     "sites": wrong_sites,
+    "ephemeral": wrong_ephemeral_roles,
     "clients": contradictory_clients,
     "topic and group names": refused_names,
     "adaptive faults": adaptive_mistakes,

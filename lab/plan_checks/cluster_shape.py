@@ -1,4 +1,4 @@
-"""Checks of the data centres of a plan."""
+"""Checks of the data centres and the storage of a plan."""
 
 import re
 from collections.abc import Iterator
@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from lab.plan_checks.faults import NAMED_BY
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import (
+    BROKER,
     FARTHEST,
     Plan,
 )
@@ -48,3 +49,14 @@ def wrong_sites(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(mistake, place, (("sites", "hosts"),))
         if not 0 <= latency.ns <= FARTHEST.ns:
             yield Mistake(f"{pair!r} = {latency}: {FARTHEST} at most", place)
+
+
+def wrong_ephemeral_roles(plan: Plan) -> Iterator[Mistake]:
+    """Yield a mistake for each role in cluster.ephemeral that has no nodes with a store."""
+    if not plan.cluster.ephemeral or not product_of(plan).knows_nodes(plan):
+        return
+    topology = topology_of(plan)
+    roles = [*dict.fromkeys((BROKER, topology.broker_role, *topology.others))]
+    for role in (role for role in plan.cluster.ephemeral if role not in roles):
+        words = f"cluster.ephemeral: no nodes with a store have the role {role!r}{nearest(role, roles)}"
+        yield Mistake(words, ("cluster", "ephemeral", role))

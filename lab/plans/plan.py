@@ -214,6 +214,14 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             without="ext4 where a fault cuts power or fails disks, else folder",
         ),
     ] = ""
+    ephemeral: Annotated[
+        dict[str, Annotated[int, Meta(ge=0, le=64)]],
+        key_doc(
+            "how many nodes of each role have storage like a pod's emptyDir, which survives a kill and is empty after "
+            "a roll; of brokers, the last ones of each group",
+            {"broker": 3},
+        ),
+    ] = {}
     ready_within: Annotated[Duration, key_doc("how soon after its start the cluster must serve requests", "90s")] = (
         Duration.seconds(30)
     )
@@ -257,6 +265,11 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     def nodes(self) -> tuple[int, ...]:
         """The number of nodes in each group."""
         return self.sizes or (self.replicas,) * self.groups
+
+    @property
+    def has_ephemeral_stores(self) -> bool:
+        """Whether a roll deletes the store of some node."""
+        return any(self.ephemeral.values())
 
     @property
     def names_file(self) -> bool:

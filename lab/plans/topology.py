@@ -178,6 +178,16 @@ def topology_of(plan: Plan) -> Topology:
     )
 
 
+def ephemeral_nodes(plan: Plan, topology: Topology) -> set[str]:
+    """Return the nodes that ``cluster.ephemeral`` means."""
+    nodes: set[str] = set()
+    for role, count in plan.cluster.ephemeral.items():
+        is_broker = role in (BROKER, topology.broker_role)
+        for members in [group.nodes for group in topology.groups] if is_broker else [topology.others.get(role, ())]:
+            nodes.update(members[::-1][:count])
+    return nodes
+
+
 def controller_parts(topology: Topology, leader: str | None) -> dict[str, tuple[Part, ...]]:
     """Return what each name server is among the controllers while ``leader`` leads them, if there are any."""
     hosts = topology.namesrvs if topology.has_controllers else ()

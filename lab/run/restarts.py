@@ -13,6 +13,7 @@ from lab.errors import LabError
 from lab.infrastructure import NodeExit
 from lab.plans.plan import Plan
 from lab.plans.planfile import plan_tables
+from lab.plans.topology import ephemeral_nodes
 from lab.recording.rundir import RunDir
 from lab.run.members import Members
 from lab.run.node_watch import USUAL_LOG_FILES
@@ -212,6 +213,14 @@ class NodeRestarts:
         return any(view.leads for view in (await self._roles.ask(node) or {}).values())
 
     # --- nodes that do not come back
+
+    def is_ephemeral(self, node: str) -> bool:
+        """See `Restarts`."""
+        return node in ephemeral_nodes(self._cluster.plan, self._cluster.topology)
+
+    async def delete_store(self, node: str) -> str:
+        """See `Restarts`."""
+        return await self._cluster.supervisor.delete_store(node)
 
     def is_supervised(self, node: str) -> bool:
         """See `Restarts`."""

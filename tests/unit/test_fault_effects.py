@@ -12,7 +12,7 @@ from checkers.facts.earlier_faults import effects_by_name
 from checkers.judgement import judge
 from nemesis import Action, Effect, Need, effects_of, parse
 from nemesis.fault import start_value
-from nemesis.vocabulary import BY_WORD, KINDS
+from nemesis.vocabulary import BY_WORD, EPHEMERAL_STEP, KINDS
 from tests.unit.checkers.files import write_lines
 
 ROOT = Path(__file__).parents[2]
@@ -43,7 +43,8 @@ def test_the_checkers_know_every_effect():
 def test_every_kind_declares_effects_for_options_that_it_has(kind):
     assert kind.effects.does
     assert kind.effects.permanent == (not kind.healing)
-    assert {word.partition("=")[0] for word in kind.effects_with} <= {option.word for option in kind.options}
+    written = kind.effects_with.keys() - {EPHEMERAL_STEP}
+    assert {word.partition("=")[0] for word in written} <= {option.word for option in kind.options}
 
 
 @pytest.mark.parametrize("text", EXAMPLES)

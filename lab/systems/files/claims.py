@@ -55,6 +55,7 @@ def claims_of(
         written=promise.written or promise.synced,
         synced=promise.synced,
         leader_synced=promise.synced,
+        ephemeral=plan.cluster.has_ephemeral_stores,
         successor=successor,
         restarted_need_leader=promise.restarted_need_leader,
         resends=file.resends if promise.resends is None else promise.resends,

@@ -41,6 +41,7 @@ def claims_of(plan: Plan) -> Claims:
         written=leader_synced or (waits and not is_transient),
         synced=leader_synced and (mode == DLEDGER or (copies == 1 and not (all_in_sync and replicas > 1))),
         leader_synced=leader_synced,
+        ephemeral=plan.cluster.has_ephemeral_stores,
         successor=_successor(plan, settings),
         election_s=failover_s(plan, settings),
         recovery_s=recovery_s(plan, settings),
