@@ -3,11 +3,20 @@
 import posixpath
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Final
 
-from lab.settings.formats.containers import AnyContainer, Mount
-from lab.settings.formats.yaml_documents import count_of, line_of, list_of, table_of, words_of
+from lab.settings.deployment import Fact, NodeSet, Spread, Storage
+from lab.settings.formats.compose_projects import Projects, environment_of, path_of, variables_in
+from lab.settings.formats.containers import NOWHERE, AnyContainer, Container, Mount, Workload
+from lab.settings.formats.kubernetes_resources import count_at
+from lab.settings.formats.placed_texts import Placed, whole_text
+from lab.settings.formats.shell_commands import split_words
+from lab.settings.formats.text_files import Place, TextFile
+from lab.settings.formats.yaml_documents import count_of, line_of, words_of
+from lab.settings.formats.yaml_tables import Table, Text
 
 VOLUME: Final = re.compile(r"(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):(?P<target>/[^:]*)(?::[\w,]+)?")
 """`source:target:options`. The source may begin with a drive of Windows."""
@@ -19,34 +28,115 @@ FLAGS: Final = frozenset(
 """Options of `docker run` without a value."""
 
 
-def composed_containers(document: Mapping[Any, Any], file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
+def composed_containers(document: Table, file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
     """Yield the containers of a compose file. ``file`` is its name in reports; paths in the result begin where its path
     does."""
-    services = table_of(document.get("services")) or (table_of(document) if "version" not in document else {})
-    deploys = [table_of(table_of(service).get("deploy")) for service in services.values()]
-    machine = "" if any(key in deploy for deploy in deploys for key in SWARM) else f"the machine that runs {file}"
+    services = document.table("services") if "version" in document or document.table("services") else document
+    machine = "" if _is_swarm(services) else f"the machine that runs {file}"
     for name, service in services.items():
-        if not isinstance(service, dict):
+        if not isinstance(service, Table):
             continue
-        deploy = table_of(service.get("deploy"))
-        replicas = count_of(deploy.get("replicas", service.get("scale", 1)))
-        addresses = [
-            str(table_of(network).get("ipv4_address", "")) for network in table_of(service.get("networks")).values()
-        ]
-        host_name = str(service.get("hostname") or service.get("container_name") or name)
+        replicas = count_of(service.text("deploy", "replicas") or service.text("scale"))
+        container = replace(_container(name, service, file), machine=machine)
         for number in range(replicas):
-            yield kind(
-                host_name if replicas == 1 else f"{host_name}-{number + 1}",
-                f"{file}:{line_of(service)}",
-                " ".join(map(words_of, (service.get("entrypoint"), service.get("command")))),
-                str(service.get("image", "")),
-                str(service.get("user", "")),
-                _environment(service.get("environment")),
-                tuple(_mounts(service, posixpath.dirname(file))),
-                machine,
-                tuple(filter(None, (str(name), str(service.get("container_name", "")), host_name, *addresses))),
-                own_network=service.get("network_mode") != "host",
+            yield container.in_replica(container.name if replicas == 1 else f"{container.name}-{number + 1}", kind)
+
+
+def services_in(projects: Projects) -> Iterator[Workload]:
+    """Yield the services of all compose projects."""
+    for project, document in projects.documents.items():
+        services = document.table("services")
+        is_swarm = _is_swarm(services)
+        for name in services:
+            service = services.table(name)
+            container = _with_files_of_variables(_container(name, service, project), service, projects, project)
+            place, host_name = container.place, service.text("hostname")
+            together = None if is_swarm else Fact(Spread.TOGETHER, place)
+            is_stable = Fact(
+                bool(host_name) or not container.own_network, host_name.placed.place if host_name else place
             )
+            yield Workload(
+                nodes=NodeSet(name, hosts=together, zones=together, has_stable_names=is_stable),
+                place=place,
+                containers=[container],
+                count=partial(_count, service, place),
+                files_at=partial(_files_at, projects.files, document),
+                scope=project,
+                names=container.names,
+                fixed_name=container.name,
+                sources=projects.parts[project],
+            )
+
+
+def _is_swarm(services: Table) -> bool:
+    return any(key in services.table(name, "deploy") for name in services for key in SWARM)
+
+
+def _count(service: Table, place: Place) -> Fact[int] | None:
+    if service.text("deploy", "mode") == "global":
+        return None
+    if "replicas" in service.table("deploy"):
+        return count_at(service.table("deploy"), "replicas")
+    return count_at(service, "scale") if "scale" in service else Fact(1, place)
+
+
+def _container(name: str, service: Table, file: str) -> Container:
+    networks = [service.table("networks", network) for network in service.table("networks")]
+    addresses = [str(one) for network in networks for one in (network.text("ipv4_address"), *network.texts("aliases"))]
+    host_name = str(service.text("hostname") or service.text("container_name") or name)
+    environment = environment_of(service)
+    return Container(
+        host_name,
+        f"{file}:{line_of(service)}",
+        " ".join(map(words_of, (service.get("entrypoint"), service.get("command")))),
+        str(service.text("image")),
+        str(service.text("user")),
+        {key: str(environment.text(key)) for key in environment},
+        tuple(_mounts(service, file)),
+        names=tuple(filter(None, (name, str(service.text("container_name")), host_name, *addresses))),
+        own_network=service.get("network_mode") != "host",
+        place=service.file.place(line_of(service)),
+        image_place=service.text("image").placed.place,
+        words=(*_words(service, "entrypoint"), *_words(service, "command")),
+    )
+
+
+def _words(service: Table, key: str) -> list[Placed]:
+    is_line = isinstance(service.get(key), Text)
+    return split_words(service.text(key).placed) if is_line else [word.placed for word in service.texts(key)]
+
+
+def _with_files_of_variables(container: Container, service: Table, projects: Projects, project: str) -> Container:
+    variables: dict[str, Placed] = {}
+    missing = []
+    for path in (*service.texts("env_file"), *(one.text("path") for one in service.tables("env_file"))):
+        if path_of(path) in projects.files:
+            variables |= variables_in(projects.files[path_of(path)])
+        else:
+            missing.append(path.placed)
+    for name, value in environment_of(service).items():
+        if isinstance(value, Text):
+            variables[name] = value.placed
+        else:
+            variables[name] = projects.variables(project).get(name, Placed(f"${{{name}}}", service.place))
+    spelled = {name: value.spelled(name) for name, value in variables.items()}
+    return replace(container, variables=spelled, missing_variables=tuple(missing))
+
+
+def _files_at(files: Mapping[str, TextFile], document: Table, mount: Mount) -> dict[str, Placed] | None:
+    source = mount.source
+    if mount.storage is None:
+        definition = document.table(*source.split("/", 1))
+        if "content" in definition:
+            return {"": definition.text("content").placed}
+        source = path_of(definition.text("file")) if "file" in definition else source
+    elif mount.storage.value is not Storage.HOST:
+        return {}
+    if source in files:
+        return {"": whole_text(files[source])}
+    folder = "" if source == "." else f"{source}/"
+    below = {name.removeprefix(folder): whole_text(file) for name, file in files.items() if name.startswith(folder)}
+    return below or None
 
 
 def run_containers(text: str, file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
@@ -78,6 +168,7 @@ def _run_container(words: list[str], where: str, kind: type[AnyContainer]) -> It
     entrypoint = options.get("--entrypoint", [])
     name = (options.get("--hostname") or options.get("-h") or options.get("--name") or [""])[0]
     volumes = [*options.get("-v", []), *options.get("--volume", [])]
+    variables = [*options.get("-e", []), *options.get("--env", [])]
     if image:
         yield kind(
             name or where,
@@ -85,37 +176,40 @@ def _run_container(words: list[str], where: str, kind: type[AnyContainer]) -> It
             " ".join([*entrypoint, *rest]),
             image,
             (options.get("-u") or options.get("--user") or [""])[0],
-            _environment([*options.get("-e", []), *options.get("--env", [])]),
-            tuple(_mounts({"volumes": volumes}, "")),
+            {key: value for key, _, value in (one.partition("=") for one in variables)},
+            tuple(mount for volume in volumes for mount in _short_mount(volume, "", NOWHERE)),
             names=tuple(options.get("--name", [])),
             own_network="host" not in (*options.get("--network", []), *options.get("--net", [])),
         )
 
 
-def _mounts(service: Mapping[Any, Any], folder: str) -> Iterator[Mount]:
-    for volume in list_of(service.get("volumes")):
-        if isinstance(volume, str):
-            match = VOLUME.fullmatch(volume)
-            if match is not None:
-                yield Mount(match["target"], _source(match["source"], folder))
-            elif volume.startswith("/"):
-                yield Mount(volume, "")
-        elif isinstance(volume, dict) and volume.get("target"):
-            is_kept = volume.get("type", "volume") != "tmpfs" and bool(volume.get("source"))
-            yield Mount(str(volume["target"]), _source(str(volume.get("source")), folder) if is_kept else "")
-    for target in list_of(service.get("tmpfs")) or [service.get("tmpfs")]:
-        if target:
-            yield Mount(str(target).partition(":")[0], "")
+def _mounts(service: Table, file: str) -> Iterator[Mount]:
+    for text in service.texts("volumes"):
+        yield from _short_mount(text, text.file.name or file, text.placed.place)
+    for volume in (volume for volume in service.tables("volumes") if volume.text("target")):
+        if volume.text("type") == "tmpfs":
+            yield Mount(str(volume.text("target")), "", Fact(Storage.MEMORY, volume.place))
+        else:
+            yield _mount(volume.text("target"), volume.text("source"), volume.file.name or file, volume.place)
+    for text in service.texts("tmpfs"):
+        yield Mount(text.partition(":")[0], "", Fact(Storage.MEMORY, text.placed.place))
+    for kind, folder in (("configs", "/"), ("secrets", "/run/secrets")):
+        named = [(one.text("source"), one.text("target")) for one in service.tables(kind)]
+        for source, target in (*named, *((name, name) for name in service.texts(kind))):
+            yield Mount(posixpath.join(folder, str(target or source)), f"{kind}/{source}")
 
 
-def _source(source: str, folder: str) -> str:
-    """Return the path of a volume's source. Relative paths begin in the folder of the compose file."""
-    path = source.replace("\\", "/")
-    return posixpath.normpath(posixpath.join(folder, path)) if path.startswith(".") else path
+def _short_mount(volume: str, file: str, place: Place) -> Iterator[Mount]:
+    if match := VOLUME.fullmatch(volume):
+        yield _mount(match["target"], match["source"], file, place)
+    elif volume.startswith("/"):
+        yield _mount(volume, "", file, place)
 
 
-def _environment(value: Any) -> dict[str, str]:
-    if isinstance(value, dict):
-        return {str(key): "" if item is None else str(item) for key, item in table_of(value).items()}
-    pairs: Iterable[tuple[str, str, str]] = (str(item).partition("=") for item in list_of(value))
-    return {key: text for key, _, text in pairs}
+def _mount(target: str, source: str, file: str, place: Place) -> Mount:
+    """Relative paths begin in the folder of the compose file. A volume without a name ends with `compose down`."""
+    path = re.sub(r"^\$\{?PWD\}?", ".", source.replace("\\", "/"))
+    storage = Storage.HOST if re.search(r"^\.|/", path) else Storage.PERSISTENT if path else Storage.CONTAINER
+    if path.startswith("."):
+        path = posixpath.normpath(posixpath.join(posixpath.dirname(file), path))
+    return Mount(str(target), path, Fact(storage, place))

@@ -2,10 +2,20 @@
 
 import posixpath
 import re
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field, fields, replace
+from pathlib import Path
 from typing import Final, TypeVar
 
+from lab.settings.deployment import Fact, NodeSet, Storage
+from lab.settings.formats.kubernetes_resources import Resource
+from lab.settings.formats.placed_texts import Placed
+from lab.settings.formats.text_files import Place
+
+HOST_NAME: Final = "HOSTNAME"
+ORDINAL: Final = "POD_INDEX"
+"""The variables by which the replicas of a workload differ."""
+NOWHERE: Final = Place("", Path())
 POD_NAMES: Final = ("HOSTNAME", "MY_POD_NAME", "POD_NAME")
 
 
@@ -15,6 +25,8 @@ class Mount:
 
     target: str
     source: str
+    storage: Fact[Storage] | None = None  # None for files that are only read, such as those of a ConfigMap
+    volume: str = ""  # its path from the name of the pod's volume on, which is the same for all containers
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,17 +52,53 @@ class Container:
     """Whether something else may write files before the program starts, as init containers do."""
     resource: str = ""
     """The resource from which an operator makes such containers, in words."""
+    place: Place = NOWHERE
+    image_place: Place = NOWHERE
+    words: tuple[Placed, ...] = ()  # of the command
+    variables: Mapping[str, Placed] = field(default_factory=dict)  # the environment
+    missing_variables: tuple[Placed, ...] = ()
+    """The names of the ConfigMaps, Secrets and files with further variables that are not among the user's files."""
+    readiness: Fact[str] | None = None
+    hooks: tuple[Place, ...] = ()  # scripts that run beside the program
+
+    @property
+    def image_name(self) -> str:
+        """The name of the image without its registry, its owner and its tag."""
+        return self.image.partition("@")[0].rpartition("/")[2].partition(":")[0].lower()
+
+    @property
+    def image_tag(self) -> str:
+        """The tag of the image; empty if it has none."""
+        return self.image.partition("@")[0].rpartition("/")[2].partition(":")[2]
+
+    def in_replica(self, name: str, kind: "type[AnyContainer]") -> "AnyContainer":
+        """Return the container of the replica with this host name, as an instance of a reader's subclass."""
+        own = f"$({HOST_NAME})"
+        return replace(
+            kind(**{one.name: getattr(self, one.name) for one in fields(self)}),
+            name=name,
+            environment={key: value.replace(own, name) for key, value in self.environment.items()},
+            mounts=tuple(replace(mount, source=mount.source.replace(own, name)) for mount in self.mounts),
+        )
+
+    def mount_of(self, path: str) -> Mount | None:
+        """Return the innermost mount that has a path; of several with one target, the last."""
+        folder = f"{posixpath.normpath(path)}/"
+        around = [one for one in self.mounts if folder.startswith(f"{posixpath.normpath(one.target).rstrip('/')}/")]
+        return max(reversed(around), key=lambda mount: len(mount.target.rstrip("/")), default=None)
+
+    def storage_at(self, path: str) -> Fact[Storage]:
+        """Return what holds a folder."""
+        mount = self.mount_of(path)
+        return mount.storage if mount and mount.storage else Fact(Storage.CONTAINER, self.place)
 
     def source_of(self, path: str) -> str | None:
         """Return where a path in the container really is. Empty if it is lost with the container, and None if it is a
         part of the image or written there."""
-        absolute = posixpath.normpath(path)
-        for mount in sorted(self.mounts, key=lambda mount: -len(mount.target)):
-            target = posixpath.normpath(mount.target)
-            if absolute == target or absolute.startswith(f"{target.rstrip('/')}/"):
-                rest = absolute.removeprefix(target).lstrip("/")
-                return f"{mount.source}/{rest}".rstrip("/") if mount.source else ""
-        return None
+        if (mount := self.mount_of(path)) is None:
+            return None
+        rest = posixpath.normpath(path).removeprefix(posixpath.normpath(mount.target)).lstrip("/")
+        return f"{mount.source}/{rest}".rstrip("/") if mount.source else ""
 
     def filled_in(self, path: str) -> str:
         """Return a path with variables of the environment replaced. In a replica the name of its pod is known."""
@@ -60,6 +108,42 @@ class Container:
 
 AnyContainer = TypeVar("AnyContainer", bound=Container)
 """A reader builds the subclass in which a broker says what its containers do."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Workload:
+    """Replicas with the same containers: a workload of Kubernetes, or a service of a compose file.
+
+    Its functions raise FormatError. They are called only for a broker, so that another program's mistake stops nothing.
+    """
+
+    nodes: NodeSet  # the facts that do not depend on the program
+    place: Place
+    containers: Sequence[Container]
+    init_containers: Sequence[Container] = ()
+    count: Callable[[], Fact[int] | None]
+    files_at: Callable[[Mount], Mapping[str, Placed] | None]
+    """Returns the files of a mount by their paths in it, a single one under ""; None if the user has not given them."""
+    scope: str  # its namespace or its compose file
+    names: Collection[str]  # by which others reach it
+    fixed_name: str = ""  # its host name, if that has no ordinal
+    resource: Resource | None = None  # None in a compose file
+    sources: Collection[str] = ()  # further files that were read for it
+
+    @property
+    def name(self) -> str:
+        """The name of the workload or service."""
+        return self.nodes.name
+
+    @property
+    def release(self) -> str:
+        """The release of Helm to which it belongs, if any."""
+        resource = self.resource
+        return str(resource.label("app.kubernetes.io/instance") or resource.label("release")) if resource else ""
+
+    def host_name(self, ordinal: int) -> str:
+        """Return the host name of a replica."""
+        return self.fixed_name or f"{self.name}-{ordinal}"
 
 
 def _value(match: re.Match[str], values: Mapping[str, str]) -> str:

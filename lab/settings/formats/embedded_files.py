@@ -2,13 +2,12 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Final
+from typing import Any
 
-import yaml
-
-from lab.settings.formats.yaml_documents import LOADER, MISTAKES
-
-CONFIG_MAP: Final = "ConfigMap"
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.kubernetes_resources import CONFIG_MAP as CONFIG_MAP
+from lab.settings.formats.text_files import TextFile
+from lab.settings.formats.yaml_tables import Table, Text, values_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,32 +28,23 @@ class EmbeddedFile:
 def embedded_files(text: str) -> Iterator[EmbeddedFile]:
     """Yield the files inside of a YAML file, or none if it has a mistake."""
     try:
-        documents = [*yaml.compose_all(text, LOADER)]
-    except MISTAKES:
+        documents = [*values_in(TextFile("", text))]
+    except FormatError:
         return
-    for document in documents:
-        yield from _files_of(document, "")
+    yield from _files_of(documents, "")
 
 
-def _files_of(node: yaml.Node | None, config_map: str) -> Iterator[EmbeddedFile]:
-    """Yield the texts below a node that have a name and several lines."""
-    if isinstance(node, yaml.SequenceNode):
-        for item in node.value:
+def _files_of(value: Any, config_map: str) -> Iterator[EmbeddedFile]:
+    """Yield the texts below a value that have a name and several lines."""
+    if isinstance(value, list):
+        for item in value:
             yield from _files_of(item, config_map)
-    if not isinstance(node, yaml.MappingNode):
+    if not isinstance(value, Table):
         return
-    values = {key.value: value for key, value in node.value if isinstance(key, yaml.ScalarNode)}
-    if _text(values.get("kind")) == CONFIG_MAP and isinstance(values.get("metadata"), yaml.MappingNode):
-        names = {key.value: _text(value) for key, value in values["metadata"].value}
-        config_map = names.get("name", "")
-    for name, value in values.items():
-        if not isinstance(value, yaml.ScalarNode):
-            yield from _files_of(value, config_map)
-        elif "\n" in value.value.strip() or value.style in ("|", ">"):
-            is_block = value.style in ("|", ">")
-            line = value.start_mark.line + (2 if is_block else 1)
-            yield EmbeddedFile(str(name), value.value, line, config_map, in_one_line=not is_block)
-
-
-def _text(node: yaml.Node | None) -> str:
-    return str(node.value) if isinstance(node, yaml.ScalarNode) else ""
+    if value.text("kind") == CONFIG_MAP:
+        config_map = str(value.text("metadata", "name"))
+    for name, member in value.items():
+        if not isinstance(member, Text):
+            yield from _files_of(member, config_map)
+        elif (is_block := member.style in ("|", ">")) or "\n" in member.strip():
+            yield EmbeddedFile(name, str(member), member.placed.place.line, config_map, in_one_line=not is_block)

@@ -1,21 +1,34 @@
-"""Reads containers, and the names of ConfigMaps, from manifests of Kubernetes."""
+"""Reads workloads from manifests of Kubernetes: their containers, with variables and volumes."""
 
+import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
-from lab.settings.formats.containers import POD_NAMES, AnyContainer, Mount
-from lab.settings.formats.embedded_files import CONFIG_MAP
-from lab.settings.formats.yaml_documents import count_of, line_of, list_of, table_of, words_of
+from lab.settings.deployment import Fact, NodeSet, Spread, Storage
+from lab.settings.formats.containers import HOST_NAME, ORDINAL, AnyContainer, Container, Mount, Workload
+from lab.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at, resources_in
+from lab.settings.formats.placed_texts import Placed
+from lab.settings.formats.pod_facts import KUBERNETES, readiness_of, with_pod_facts
+from lab.settings.formats.yaml_documents import count_of
+from lab.settings.formats.yaml_tables import Table
 
-WORKLOADS: Final = ("StatefulSet", "Deployment", "ReplicaSet", "Pod")
+WORKLOADS: Final = ("StatefulSet", "Deployment", "DeploymentConfig", "DaemonSet", "ReplicaSet",
+                    "ReplicationController", "Pod")  # fmt: skip
+HOLDERS: Final = {"configMap": CONFIG_MAP, "secret": SECRET}
+FIELDS: Final = {
+    "metadata.name": HOST_NAME,
+    "metadata.labels['statefulset.kubernetes.io/pod-name']": HOST_NAME,
+    "metadata.labels['apps.kubernetes.io/pod-index']": ORDINAL,
+}
+NO_PASSWORD: Final = re.compile(r"-?\d+|true|false|yes|no|(broker|controller)(,broker|,controller)?")
+"""A variable from a Secret is read only if it has such a value."""
 
 
-def resources_of(document: Mapping[Any, Any]) -> Iterator[Mapping[Any, Any]]:
+def resources_of(document: Mapping[Any, Any]) -> Iterator[Table]:
     """Yield the resource of a document, or those of a list."""
-    if document.get("kind") == "List":
-        yield from (item for item in list_of(document.get("items")) if isinstance(item, dict))
-    else:
-        yield document
+    return (resource.body for resource in resources_in(document))
 
 
 def is_manifest(document: Mapping[Any, Any]) -> bool:
@@ -23,69 +36,149 @@ def is_manifest(document: Mapping[Any, Any]) -> bool:
     return "kind" in document and "apiVersion" in document
 
 
-def pod_containers(resource: Mapping[Any, Any], file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
+def pod_containers(resource: Table, file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
     """Yield the containers of a workload, for each of its replicas."""
     if resource.get("kind") not in WORKLOADS:
         return
-    specification = table_of(resource.get("spec"))
-    name = str(table_of(resource.get("metadata")).get("name", ""))
-    is_pod = resource.get("kind") == "Pod"
-    pod = specification if is_pod else table_of(table_of(specification.get("template")).get("spec"))
-    replicas = 1 if is_pod else count_of(specification.get("replicas", 1))
-    claims = {
-        str(table_of(table_of(claim).get("metadata")).get("name", ""))
-        for claim in list_of(specification.get("volumeClaimTemplates"))
-    }
-    volumes = {str(volume["name"]): volume for volume in map(table_of, list_of(pod.get("volumes"))) if "name" in volume}
-    for number in range(replicas):
-        pod_name = name if is_pod else f"{name}-{number}"
-        for container in list_of(pod.get("containers")):
-            if not isinstance(container, dict):
-                continue
-            mounts = (table_of(mount) for mount in list_of(container.get("volumeMounts")))
-            security = {**table_of(pod.get("securityContext")), **table_of(container.get("securityContext"))}
-            environment = {
-                str(variable["name"]): str(variable.get("value", f"$({variable['name']})"))  # valueFrom stays unknown
-                for variable in map(table_of, list_of(container.get("env")))
-                if "name" in variable and (variable.get("value") is not None or variable["name"] not in POD_NAMES)
-            }
-            yield kind(
-                pod_name,
-                f"{file}:{line_of(container) + 1}",
-                " ".join(map(words_of, (container.get("command"), container.get("args")))),
-                str(container.get("image", "")),
-                str(security.get("runAsUser", "")),
-                environment,
-                tuple(place for mount in mounts for place in _mounts(mount, volumes, claims, pod_name)),
-                names=(pod_name,),
-                has_scripts=bool(pod.get("initContainers")),
-            )
+    workload = _workload(Resource(resource), Resources(()))
+    for number in range(count_of(resource.at("spec", "replicas"))):
+        name = workload.host_name(number)
+        for container in workload.containers:
+            own = container.in_replica(name, kind)
+            yield replace(own, where=f"{file}:{container.place.line}", names=(name,))
 
 
-def _mounts(
-    mount: Mapping[Any, Any], volumes: Mapping[str, Mapping[Any, Any]], claims: set[str], pod_name: str
-) -> Iterator[Mount]:
+def workloads_in(resources: Resources, mark: str) -> Iterator[Workload]:
+    """Yield the workloads whose text has the pattern ``mark``, without those that another resource among the files has
+    made. Raises FormatError."""
+    for resource in (one for kind in WORKLOADS for one in resources.find(kind, mark)):
+        if not any(_has_owner(resources, resource, one) for one in resource.body.tables("metadata", "ownerReferences")):
+            yield _workload(resource, resources)
+
+
+def _has_owner(resources: Resources, resource: Resource, owner: Table) -> bool:
+    kind, name = owner.text("kind"), owner.text("name")
+    if kind == "ReplicaSet" and resources.named("Deployment", name.rpartition("-")[0], resource):
+        return True
+    return kind == "Job" or bool(resources.named(kind, name, resource))
+
+
+def _workload(resource: Resource, resources: Resources) -> Workload:
+    is_pod = resource.kind == "Pod"
+    template = resource.body if is_pod else resource.spec.table("template")
+    pod, place = template.table("spec"), resource.body.text("kind").placed.place
+    is_stable = is_pod or resource.kind == "StatefulSet" or bool(pod.text("hostname"))
+    nodes = NodeSet(resource.name, has_stable_names=Fact(is_stable, place))
+    if resource.kind == "DaemonSet":
+        nodes = replace(nodes, hosts=Fact(Spread.REQUIRED, place))
+    return Workload(
+        nodes=with_pod_facts(nodes, pod, template.table("metadata", "labels")),
+        place=place,
+        containers=[_container(one, pod, resource, resources) for one in pod.tables("containers")],
+        init_containers=[_container(one, pod, resource, resources) for one in pod.tables("initContainers")],
+        count=lambda: None if resource.kind == "DaemonSet" else count_at(resource.spec, "replicas", 1, KUBERNETES),
+        files_at=partial(_files_at, resources, resource),
+        scope=resource.namespace,
+        names=(resource.name, f"{resource.name}-0", str(resource.spec.text("serviceName"))),
+        fixed_name=resource.name if is_pod else "",
+        resource=resource,
+    )
+
+
+def _files_at(resources: Resources, user: Resource, mount: Mount) -> dict[str, Placed] | None:
+    kind, name, key = [*mount.source.split("/", 2), "", ""][:3]
+    if kind not in HOLDERS.values():
+        return {}
+    data = resources.data(kind, name, user)
+    if data is None or not key:
+        return data
+    return {"": data[key]} if key in data else None
+
+
+def _container(container: Table, pod: Table, resource: Resource, resources: Resources) -> Container:
+    words = tuple(word.placed for word in (*container.texts("command"), *container.texts("args")))
+    variables, missing = _variables(container, resource, resources)
+    hook = container.table("lifecycle", "postStart")
+    return Container(
+        str(container.text("name")),
+        str(container.place),
+        " ".join(word.text for word in words),
+        str(container.text("image")),
+        str(container.text("securityContext", "runAsUser") or pod.text("securityContext", "runAsUser")),
+        {name: value.text for name, value in variables.items()},
+        tuple(mount for one in container.tables("volumeMounts") for mount in _mounts(one, pod, resource)),
+        has_scripts=bool(pod.get("initContainers")),
+        place=container.place,
+        image_place=container.text("image").placed.place,
+        words=words,
+        variables=variables,
+        missing_variables=tuple(missing),
+        readiness=readiness_of(container),
+        hooks=(hook.place,) if hook else (),
+    )
+
+
+def _variables(container: Table, user: Resource, resources: Resources) -> tuple[dict[str, Placed], list[Placed]]:
+    """Return the variables, of which an unknown one has a placeholder, and the names of missing sets of them."""
+    variables: dict[str, Placed] = {}
+    missing = []
+    for source in container.tables("envFrom"):
+        for key, kind in HOLDERS.items():
+            if name := source.text(f"{key}Ref", "name"):
+                if (data := resources.data(kind, name, user)) is None:
+                    missing.append(Placed(f"{kind}/{name}", source.place))
+                variables |= {source.text("prefix") + inner: value for inner, value in (data or {}).items()}
+    for variable in container.tables("env"):
+        variables[str(variable.text("name"))] = _value(variable, user, resources)
+    for label, value in variables.items():
+        is_hidden = value.place.is_secret and not NO_PASSWORD.fullmatch(value.text.strip())
+        variables[label] = (value.with_text(f"$({label})") if is_hidden else value).spelled(label)
+    return variables, missing
+
+
+def _value(variable: Table, user: Resource, resources: Resources) -> Placed:
+    if not (source := variable.table("valueFrom")):
+        return variable.text("value").placed
+    for key, kind in HOLDERS.items():
+        if reference := source.table(f"{key}KeyRef"):
+            data = resources.data(kind, reference.text("name"), user) or {}
+            if reference.text("key") in data:
+                return data[reference.text("key")]
+    return Placed(f"$({FIELDS.get(source.text('fieldRef', 'fieldPath'), variable.text('name'))})", variable.place)
+
+
+def _mounts(mount: Table, pod: Table, resource: Resource) -> Iterator[Mount]:
     """Yield the folder that a container mounts, or each file of a ConfigMap that it takes under another name."""
-    name, target, inner = str(mount.get("name", "")), str(mount.get("mountPath", "")), str(mount.get("subPath", ""))
-    volume = volumes.get(name, {})
-    if name in claims:
-        yield Mount(target, _joined(f"{name}-{pod_name}", inner))
-    elif "configMap" in volume:
-        config_map = table_of(volume["configMap"])
-        source = f"{CONFIG_MAP}/{config_map.get('name', '')}"
-        for item in map(table_of, list_of(config_map.get("items"))):
-            path, key = str(item.get("path", "")), str(item.get("key", ""))
-            if inner in ("", path):
-                yield Mount(target if inner else f"{target}/{path}", f"{source}/{key}")
-        if not config_map.get("items"):
+    name, target = str(mount.text("name")), str(mount.text("mountPath"))
+    inner = str(mount.text("subPath") or mount.text("subPathExpr"))
+    claims = [one for one in resource.spec.tables("volumeClaimTemplates") if one.text("metadata", "name") == name]
+    volume = next((one for one in pod.tables("volumes") if one.text("name") == name), mount.with_members({}))
+    holders = [(kind, one.table(key)) for one in (volume, *volume.tables("projected", "sources"))
+               for key, kind in HOLDERS.items() if key in one]  # fmt: skip
+    if claims:
+        storage = Fact(Storage.PERSISTENT, claims[0].place)
+        yield Mount(target, _joined(f"{name}-$({HOST_NAME})", inner), storage, _joined(name, inner))
+    elif not holders:
+        storage = storage_of(volume)
+        source = volume.text("persistentVolumeClaim", "claimName") or volume.text("hostPath", "path") or name
+        yield Mount(target, _joined(source, inner) if storage.value.outlives_pod else "", storage, _joined(name, inner))
+    for kind, holder in holders:
+        source = f"{kind}/{holder.text('name') or holder.text('secretName')}"
+        for item in holder.tables("items"):
+            if inner in ("", item.text("path")):
+                yield Mount(target if inner else f"{target}/{item.text('path')}", f"{source}/{item.text('key')}")
+        if not holder.tables("items"):
             yield Mount(target, _joined(source, inner))
-    elif "persistentVolumeClaim" in volume:
-        yield Mount(target, _joined(str(table_of(volume["persistentVolumeClaim"]).get("claimName", "")), inner))
-    elif "hostPath" in volume:
-        yield Mount(target, _joined(str(table_of(volume["hostPath"]).get("path", "")), inner))
-    else:
-        yield Mount(target, "" if "emptyDir" in volume or not volume else _joined(name, inner))
+
+
+def storage_of(volume: Table) -> Fact[Storage]:
+    """Return what a volume of a pod is. One without a source is an emptyDir, and an "ephemeral" one is like that."""
+    if volume.text("emptyDir", "medium") == "Memory":
+        return Fact(Storage.MEMORY, volume.place)
+    if volume.keys() <= {"name", "emptyDir", "ephemeral"}:
+        return Fact(Storage.POD, volume.place)
+    return Fact(Storage.HOST if "hostPath" in volume else Storage.PERSISTENT, volume.place)
 
 
 def _joined(source: str, inner: str) -> str:
-    return f"{source}/{inner}" if inner else source
+    return f"{source}/{inner}" if inner else str(source)

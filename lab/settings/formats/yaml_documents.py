@@ -1,55 +1,24 @@
 """Reads YAML as tables or as dotted keys, with their lines for reports."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import yaml
 
 from lab.settings.formats.entries import Entry, FormatError
 from lab.settings.formats.text_files import TextFile
-
-LINE: Final = "\0line"
-"""The key of a table's line in the file."""
-
+from lab.settings.formats.yaml_tables import Table, values_in
 
 REPLICAS_MAX: Final = 100
 ENTRIES_MAX: Final = 50_000
 """Of one file. YAML's aliases can make a short file stand for millions of values."""
-MISTAKES: Final = (yaml.YAMLError, ValueError, TypeError, RecursionError)
 
 
-LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-"""Builds plain values only. The compiled one is ten times as fast."""
-
-
-class LineLoader(LOADER):  # type: ignore[misc]
-    """Builds plain values, and adds its line to each table."""
-
-    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
-        """Return the table with its line: that of its name, which stands above its first key."""
-        table: dict[Any, Any] = super().construct_mapping(node, deep=deep)
-        table[LINE] = node.start_mark.line + bool(node.flow_style)
-        return table
-
-
-def _untagged(loader: LineLoader, node: yaml.Node) -> Any:
-    """Return a value without a tag that only its own program knows, such as `!reset` of compose or `!vault`."""
-    if isinstance(node, yaml.MappingNode):
-        return loader.construct_mapping(node, deep=True)
-    return loader.construct_sequence(node, deep=True) if isinstance(node, yaml.SequenceNode) else node.value
-
-
-LineLoader.add_constructor(None, _untagged)
-
-
-def documents_of(text: str) -> Iterator[dict[Any, Any]]:
+def documents_of(text: str, name: str = "") -> Iterator[Table]:
     """Yield the tables at the top of a YAML file, without those behind a mistake. Templates are no YAML yet."""
-    try:
-        for document in yaml.load_all(text, LineLoader):
-            if isinstance(document, dict):
-                yield document
-    except MISTAKES:
-        return
+    with suppress(FormatError):
+        yield from (document for document in values_in(TextFile(name, text)) if isinstance(document, Table))
 
 
 def entries_of(file: TextFile) -> list[list[Entry]]:
@@ -93,15 +62,15 @@ def _flattened(file: TextFile, root: yaml.Node) -> list[Entry]:
 def is_yaml(text: str) -> bool:
     """Return whether `documents_of` reads a text to its end."""
     try:
-        list(yaml.load_all(text, LineLoader))
-    except MISTAKES:
+        list(values_in(TextFile("", text)))
+    except FormatError:
         return False
     return True
 
 
 def table_of(value: Any) -> dict[Any, Any]:
-    """Return a table without its line, or an empty one if the value is none."""
-    return {key: item for key, item in value.items() if key != LINE} if isinstance(value, dict) else {}
+    """Return a table, or an empty one if the value is none."""
+    return value if isinstance(value, dict) else {}
 
 
 def list_of(value: Any) -> Sequence[Any]:
@@ -110,8 +79,8 @@ def list_of(value: Any) -> Sequence[Any]:
 
 
 def line_of(value: Any) -> int:
-    """Return the line of a table, or 0."""
-    return int(value.get(LINE, 0)) if isinstance(value, dict) else 0
+    """Return the line of a table's name, which stands above its first key, or 0."""
+    return value.line - (not value.is_flow) if isinstance(value, Table) else 0
 
 
 def words_of(value: Any) -> str:
@@ -121,4 +90,4 @@ def words_of(value: Any) -> str:
 
 def count_of(value: Any) -> int:
     """Return a number of replicas. It is 1 if the value is none, and limited, since each has a row of its own."""
-    return min(value, REPLICAS_MAX) if isinstance(value, int) and value > 0 else 1
+    return max(1, min(int(str(value)[:9]), REPLICAS_MAX)) if str(value).isdecimal() else 1

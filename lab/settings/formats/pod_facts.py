@@ -1,0 +1,85 @@
+"""What the specification of a pod says about its place, its end and its probe. Operators use the same keys."""
+
+from dataclasses import replace
+from typing import Final
+
+from lab.settings.deployment import Fact, NodeSet, Spread
+from lab.settings.formats.text_files import Place
+from lab.settings.formats.yaml_tables import Table
+
+KUBERNETES: Final = "Kubernetes"
+GRACE_S: Final = 30.0
+HOST: Final = "hostname"
+ZONE: Final = "zone"
+"""The ends of the labels that name a node's host and its zone."""
+REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
+PROBES: Final = {"tcpSocket": "a port opens", "httpGet": "an HTTP request succeeds", "exec": "a command succeeds"}
+
+
+def with_pod_facts(nodes: NodeSet, pod: Table, labels: Table | None = None) -> NodeSet:
+    """Return the nodes with what a pod says. The facts that they have already are an operator's defaults.
+
+    If the pod's ``labels`` are known, a rule that selects only other pods does not count.
+    """
+    anywhere = Fact(Spread.NONE, pod.place, KUBERNETES)
+    hosts, zones = _spread(pod, HOST, labels), _spread(pod, ZONE, labels)
+    if hosts and hosts.value is Spread.TOGETHER:
+        zones = hosts
+    elif zones and (zones.value is Spread.REQUIRED or (zones.value is Spread.PREFERRED and not hosts)):
+        hosts = zones
+    grace = pod.text("terminationGracePeriodSeconds")
+    usual_grace = nodes.grace_s or Fact(GRACE_S, pod.place, KUBERNETES)
+    return replace(
+        nodes,
+        hosts=hosts or nodes.hosts or anywhere,
+        zones=zones or nodes.zones or anywhere,
+        grace_s=Fact(float(grace), grace.placed.place) if grace.isdecimal() else usual_grace,
+    )
+
+
+def readiness_of(container: Table) -> Fact[str]:
+    """Return when a container counts as ready."""
+    probe = container.table("readinessProbe")
+    return Fact(next((phrase for key, phrase in PROBES.items() if key in probe), ""), probe.place)
+
+
+def _spread(pod: Table, domain: str, labels: Table | None) -> Fact[Spread] | None:
+    if place := _pinned(pod, domain):
+        return Fact(Spread.TOGETHER, place)
+    apart, constraints = pod.table("affinity", "podAntiAffinity"), pod.tables("topologySpreadConstraints")
+    strict = [one for one in constraints if one.text("whenUnsatisfiable") != "ScheduleAnyway"]
+    rules = {
+        Spread.REQUIRED: [*apart.tables(REQUIRED), *(one for one in strict if one.text("maxSkew") == "1")],
+        Spread.PREFERRED: [*(one.table("podAffinityTerm") for one in apart.tables(PREFERRED)), *constraints],
+    }
+    for spread, terms in rules.items():
+        for term in terms:
+            key = term.text("topologyKey")
+            if key.endswith(domain) and (labels is None or _selects(term, labels)):
+                return Fact(spread, key.placed.place)
+    return None
+
+
+def _selects(term: Table, labels: Table) -> bool:
+    selector = term.table("labelSelector")
+    choices = [one for one in selector.tables("matchExpressions") if one.text("operator") == "In"]
+    return (
+        "labelSelector" in term
+        and all(labels.get(key) == value for key, value in selector.table("matchLabels").items())
+        and all(labels.text(one.text("key")) in one.texts("values") for one in choices)
+    )
+
+
+def _pinned(pod: Table, domain: str) -> Place | None:
+    """Return the place that leaves the pods only one host, or only one zone."""
+    if domain == HOST and pod.text("nodeName"):
+        return pod.text("nodeName").placed.place
+    for key in pod.table("nodeSelector"):
+        if key.endswith(domain):
+            return pod.text("nodeSelector", key).placed.place
+    terms = pod.tables("affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms")
+    for rule in terms[0].tables("matchExpressions") if len(terms) == 1 else ():
+        if rule.text("key").endswith(domain) and rule.text("operator") == "In" and len(rule.texts("values")) == 1:
+            return rule.place
+    return None

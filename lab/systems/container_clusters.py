@@ -1,0 +1,178 @@
+"""Finds the clusters of one system among the workloads of Kubernetes and the services of compose files."""
+
+import re
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Final, TypeVar
+
+from lab.settings.deployment import BROKER, Deployment, NodeSet
+from lab.settings.formats.compose_files import services_in
+from lab.settings.formats.compose_projects import MAIN_NAMES, Projects
+from lab.settings.formats.container_start import Start
+from lab.settings.formats.containers import Container, Workload
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.kubernetes_files import workloads_in
+from lab.settings.formats.kubernetes_resources import Resource, Resources
+from lab.settings.formats.placed_texts import common_length
+from lab.settings.formats.text_files import TextFile
+from lab.systems.container_servers import Images, Server
+from lab.systems.unwrapping import Form, SourceFiles, Unwrapped
+
+WORKLOADS_MAX: Final = 500
+"""Of one system in one environment."""
+
+T = TypeVar("T")
+
+
+def container_clusters(files: SourceFiles, images: Images) -> Iterator[Unwrapped]:
+    """Yield the clusters whose containers the files describe. Raises FormatError."""
+    projects = files.parsed(Projects)
+    for name, error in projects.mistakes.items():
+        if re.search(images.mark, projects.files[name].text):
+            yield Unwrapped(Form.COMPOSE, name, [name], mistakes=[f"{error.where}: {error}"])
+    services = sorted(services_in(projects), key=lambda one: one.scope.rpartition("/")[2] not in MAIN_NAMES)
+    workloads = [*workloads_in(files.parsed(Resources), images.mark), *services]
+    workloads = [one for one in workloads if any(_may_run(container, images) for container in one.containers)]
+    if len(workloads) > WORKLOADS_MAX:
+        words = f"{len(workloads):,} workloads run one kind of broker, and the lab reads {WORKLOADS_MAX} at most"
+        raise FormatError(workloads[0].place.name, f"{words}; give it those of one namespace")
+    seen = set()
+    for neighbours in _neighbours(workloads):
+        for cluster in _clusters(neighbours, files.files, images):
+            content = (tuple(cluster.servers), cluster.deployment, tuple(cluster.mistakes))
+            if content not in seen:  # a compose file that is laid over another may leave the brokers as they are
+                seen.add(content)
+                yield cluster
+
+
+def operator_clusters(resources: Iterable[Resource], read: Callable[[Resource], Unwrapped]) -> Iterator[Unwrapped]:
+    """Yield the cluster of each resource of an operator. A FormatError of ``read`` stops only its own cluster."""
+    for resource in resources:
+        try:
+            yield with_sources(read(resource))
+        except FormatError as error:
+            yield Unwrapped(
+                Form.MANIFEST, resource.name, [resource.body.file.name], mistakes=[f"{error.where}: {error}"]
+            )
+
+
+def with_sources(cluster: Unwrapped) -> Unwrapped:
+    """Return a cluster whose sources include each file that has given it a line or a number of nodes."""
+    places = [place for file in (*cluster.servers, *cluster.topics) for place in (file.place(), *file.places)]
+    places += [nodes.count.place for nodes in cluster.deployment.nodes if nodes.count]
+    return replace(cluster, sources=[*dict.fromkeys([*cluster.sources, *(place.name for place in places)])])
+
+
+def grouped(items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
+    """Return the items with equal keys, in the order of their first ones."""
+    groups: dict[Hashable, list[T]] = {}
+    for item in items:
+        groups.setdefault(key(item), []).append(item)
+    return [*groups.values()]
+
+
+def _may_run(container: Container, images: Images) -> bool:
+    text = "\n".join([f"image: {container.image}", container.command, *container.variables])
+    return re.search(images.mark, text) is not None
+
+
+def _neighbours(workloads: Sequence[Workload]) -> Iterator[list[Workload]]:
+    """Yield the workloads that may be one cluster. Where names repeat, each folder or file is an alternative."""
+    for same in grouped(workloads, lambda one: (one.scope, one.release)):
+        for folder in grouped(same, lambda one: one.place.path.parent) if _repeats(same) else [same]:
+            for file in grouped(folder, lambda one: one.place.path) if _repeats(folder) else [folder]:
+                yield [*{one.name: one for one in file}.values()]
+
+
+def _repeats(workloads: Sequence[Workload]) -> bool:
+    return len({one.name for one in workloads}) < len(workloads)
+
+
+def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: Images) -> Iterator[Unwrapped]:
+    """A server that cannot be read may belong to any of these clusters, so it stops them all."""
+    servers: list[Server] = []
+    mistakes = []
+    for workload in workloads:
+        try:
+            servers += _servers(workload, files, images)
+        except FormatError as error:
+            mistakes.append(f"{error.where}: {error}")
+    form = Form.MANIFEST if workloads[0].resource else Form.COMPOSE
+    clusters = grouped(servers, lambda server: images.cluster_of(server, servers))
+    if mistakes:
+        name = workloads[0].scope if form is Form.COMPOSE else _name(workloads)
+        yield Unwrapped(form, name, [*dict.fromkeys(one.place.name for one in workloads)], mistakes=mistakes)
+        return
+    for members in clusters:
+        if brokers := [server.start.workload for server in members if BROKER in server.roles]:
+            name = workloads[0].scope if form is Form.COMPOSE and len(clusters) == 1 else _name(brokers)
+            yield _cluster(form, name, sorted(members, key=lambda server: server.is_follower), images)
+
+
+def _name(workloads: Sequence[Workload]) -> str:
+    names = [workload.name for workload in workloads]
+    common = names[0][: common_length(*names)].rstrip("-_.")
+    return common if len(common) > 2 else names[0]
+
+
+def _servers(workload: Workload, files: Sequence[TextFile], images: Images) -> Iterator[Server]:
+    for container in (container for container in workload.containers if _may_run(container, images)):
+        start = Start(workload, container)
+        if not images.runs_in(start):
+            continue
+        server = Server(start, files, workload.count())
+        if server.count is None or server.count.value:
+            images.read(server)
+            if server.roles:
+                yield server
+
+
+def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -> Unwrapped:
+    brokers = [server for server in servers if BROKER in server.roles]
+    nodes = [_nodes(of_pod, images) for of_pod in grouped(servers, lambda server: server.start.workload)]
+    if form is Form.COMPOSE and brokers[0].peers > sum(server.count.value for server in servers if server.count):
+        # Each host has a compose file of its own, so only the settings tell the size.
+        nodes = [replace(one, count=None, hosts=None, zones=None) for one in nodes]
+    sources = [name for one in servers for name in (one.place.name, *sorted(one.start.workload.sources))]
+    sources += [word.place.name for server in servers for word in server.start.script_words]
+    conditions = [text for server in servers for text in server.conditions]
+    cluster = Unwrapped(
+        form,
+        name,
+        sources,
+        servers=[file for server in servers for file in server.files],
+        topics=[*{file.text: file for server in servers for file in server.topics}.values()],
+        deployment=Deployment(brokers[0].version, brokers[0].product, tuple(nodes)),
+        assumed=[text for server in servers for text in server.assumed],
+        conditions=[*dict.fromkeys([*conditions, *_doubts(brokers)])],
+        left_out=[text for server in servers for text in server.left_out],
+    )
+    return with_sources(cluster)
+
+
+def _nodes(servers: Sequence[Server], images: Images) -> NodeSet:
+    """Return the facts of the servers in one pod."""
+    servers = sorted(servers, key=lambda server: BROKER not in server.roles)
+    main = servers[0]
+    return replace(
+        main.start.workload.nodes,
+        roles=tuple(dict.fromkeys(role for server in servers for role in server.roles)),
+        count=main.count,
+        storage=main.storage,
+        has_stable_names=main.has_stable_name or main.start.workload.nodes.has_stable_names,
+        readiness=main.start.container.readiness,
+        start_scripts=tuple(dict.fromkeys(place for one in servers for place in one.start.doubts(images.program))),
+    )
+
+
+def _doubts(brokers: Sequence[Server]) -> Iterator[str]:
+    """Yield a sentence for each source of settings that the lab has not seen."""
+    if own := next((server for server in brokers if not server.has_vendors_image), None):
+        yield f"The image in {own.start.container.image_place} is assumed to change no setting of the vendor's image."
+    if len(versions := [*dict.fromkeys(server.version.value for server in brokers if server.version)]) > 1:
+        yield f"The nodes run different versions ({', '.join(versions)}), and all get the same in the lab."
+    for server in brokers:
+        for missing in server.start.container.missing_variables:
+            yield f"The variables of {missing.text} are not among the files, and are assumed to change no setting."
+        if (resource := server.start.workload.resource) and resource.has_parameters:
+            yield "The parameters of the Template are assumed to have their defaults; `oc process` fills in yours."

@@ -1,0 +1,189 @@
+"""A broker in a container, as each system's module `manifests` describes it from the container's `Start`."""
+
+import posixpath
+import re
+from collections.abc import Callable, Container, Hashable, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from lab.settings.deployment import BROKER, Fact, Storage
+from lab.settings.formats.container_start import Start
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.placed_texts import Placed, common_length, native_file, whole_text
+from lab.settings.formats.text_files import Place, TextFile
+
+IMAGE_SCRIPT: Final = re.compile(r"entry|(^|/)(run|launch|start|setup)[\w-]*(\.sh)?$", re.IGNORECASE)
+VENDORS: Final = re.compile(
+    r"[^/]+|(.*/)?(library|docker\.io|apache(rocketmq)?|bitnami\w*|confluentinc|valkey|redis|wurstmeister)/[^/]+"
+)
+"""Images that have no settings beyond those which the lab knows."""
+
+
+@dataclass(eq=False)
+class Server:
+    """A container that runs a node. ``user_files`` are all files of its environment."""
+
+    start: Start
+    user_files: Sequence[TextFile]
+    count: Fact[int] | None
+    roles: tuple[str, ...] = (BROKER,)
+    files: list[TextFile] = field(default_factory=list)
+    topics: list[TextFile] = field(default_factory=list)
+    stores: Sequence[str] = ()  # the folders with its data
+    version: Fact[str] | None = None
+    product: str = ""  # as `Deployment.server`
+    link: str = ""
+    """What ties it to other nodes, such as the list of Kafka's voters. Empty if it runs alone."""
+    has_stable_name: Fact[bool] | None = None  # if its name is not that of its host
+    is_follower: bool = False
+    peers: int = 0  # how many nodes its settings name
+    assumed: list[str] = field(default_factory=list)
+    conditions: list[str] = field(default_factory=list)
+    left_out: list[str] = field(default_factory=list)
+
+    @property
+    def place(self) -> Place:
+        """The place of its container."""
+        return self.start.container.place
+
+    @property
+    def has_vendors_image(self) -> bool:
+        """Whether the lab knows what its image has."""
+        return VENDORS.fullmatch(self.start.container.image) is not None
+
+    @property
+    def storage(self) -> Fact[Storage] | None:
+        """What holds the least durable of its stores. None if a path is unknown."""
+        container, kinds = self.start.container, []
+        for path in self.stores:
+            known = path.partition("$")[0]
+            if not known.startswith("/") or (known != path and container.mount_of(known) is None):
+                return None
+            kinds.append(container.storage_at(known))
+        return min(kinds, key=lambda kind: kind.value.outlives_pod, default=None)
+
+    def add_file(self, name: str, lines: Sequence[Placed], origin: Place | None = None) -> None:
+        """Add a native file. Without ``origin``, a missing setting belongs beside the first that the user has given."""
+        origin = origin or next((line.place for line in lines if not line.place.default_of), self.place)
+        self.files.append(native_file(self.file_name(name), origin, lines))
+
+    def file_name(self, name: str) -> str:
+        """Return a name that no file of another container has."""
+        return f"{self.start.workload.name}/{self.start.container.name}/{name.lstrip('/')}"
+
+    def optional_file(self, path: str) -> list[Placed] | None:
+        """Return a file that the server reads if it exists. Raises FormatError if it may be in a missing mount."""
+        if (lines := self.start.file(path)) is not None:
+            return lines
+        targets = {posixpath.normpath(mount.target) for mount in self.start.missing_mounts}
+        return self.required_file(path) if targets & {path, posixpath.dirname(path)} else None
+
+    def required_file(self, path: str, start: Start | None = None) -> list[Placed]:
+        """Return a file with which the server starts. If the manifests do not have it, a file of that name beside
+        them is taken, from which an image or a ConfigMap may be made. Raises FormatError."""
+        start = start or self.start
+        if (lines := start.file(path)) is not None:
+            return lines
+        source = start.container.source_of(path) or path
+        if (file := _closest(source, self.user_files)) is not None:
+            self.conditions.append(f"{file.name} is taken for {path}, with which {self.place} starts.")
+            return whole_text(file).lines()
+        raise FormatError(str(self.place), f"this server reads {path}, which is not among the files; {_how(start)}")
+
+    def run_alone(self, reason: str) -> None:
+        """Note that the replicas of the workload do not know each other."""
+        if self.count and self.count.value > 1:
+            replicas = f"The {self.count.value} replicas in {self.count.place}"
+            self.conditions.append(f"{replicas} form no cluster, since {reason}. The lab assesses one of them.")
+            self.count = Fact(1, self.count.place)
+
+    def take_version(self, majors: Container[int]) -> None:
+        """Take the version from the tag of the image, or else from the label that Bitnami's charts add."""
+        container, resource = self.start.container, self.start.workload.resource
+        self.version = image_version(Placed(container.image, container.image_place), majors)
+        if self.version is None and resource and "bitnami" in container.image:
+            self.version = version_in(resource.label("app.kubernetes.io/version").placed, majors)
+
+
+def by_link(server: Server, _: Sequence[Server]) -> Hashable:
+    """Servers with the same link are one cluster, and one without a link is a cluster of its own."""
+    return server.link or server.start.workload
+
+
+@dataclass(frozen=True, slots=True)
+class Images:
+    """How the containers of one system are recognized and read. The texts are patterns."""
+
+    mark: str  # is found in the text of each workload that may run it
+    names: str  # of its images
+    program: str
+    read: Callable[[Server], None]
+    """Completes a server, or takes its roles if it is none. Raises FormatError."""
+    variables: str = ""  # those that only its servers have, whatever their image is called
+    cluster_of: Callable[[Server, Sequence[Server]], Hashable] = by_link
+    """Returns the same for all servers of one cluster. It gets the servers of one namespace or compose file."""
+
+    def runs_in(self, start: Start) -> bool:
+        """Return whether a container runs the server, and not a tool from the same image."""
+        if start.calls(self.program):
+            return True
+        has_variables = any(re.fullmatch(self.variables, name) for name in start.variables if name)
+        if not has_variables and not re.fullmatch(self.names, start.container.image_name):
+            return False
+        programs = [words[0].text for words in start.commands]
+        return not start.container.words or bool(self.arguments(start)) or any(map(IMAGE_SCRIPT.search, programs))
+
+    def arguments(self, start: Start) -> list[Placed]:
+        """Return the arguments of the server, which may also be given to the entry point of its image."""
+        if calls := start.calls(self.program):
+            return calls[-1][1:]
+        for words in reversed(start.commands):
+            if IMAGE_SCRIPT.search(words[0].text) and not words[0].text.startswith("-"):
+                return [word for word in words[1:] if not word.text.endswith(".sh")]
+        is_bare = start.container.words and re.search(r"^-|\.conf$", start.container.words[0].text)
+        return start.commands[0] if is_bare and start.commands else []
+
+
+def version_in(tag: Placed, majors: Container[int]) -> Fact[str] | None:
+    """Return the version with which a tag begins. One outside of ``majors`` counts the builds of somebody's image."""
+    found = re.match(r"(?:v|broker-)?((\d{1,2})(?:\.\d{1,3}){0,2})(?![\da-z])", tag.text)
+    return Fact(found[1], tag.place) if found and int(found[2]) in majors else None
+
+
+def image_version(image: Placed, majors: Container[int]) -> Fact[str] | None:
+    """Return the version in the tag of an image."""
+    return version_in(image.with_text(image.text.partition("@")[0].rpartition("/")[2].partition(":")[2]), majors)
+
+
+def option_of(words: Sequence[Placed], *names: str) -> Placed | None:
+    """Return the last value of an option, which may have one dash or two. That of a switch is empty."""
+    value = None
+    for at, word in enumerate(words):
+        name, sign, attached = word.text.lstrip("-").partition("=")
+        if word.text.startswith("-") and name in names:
+            following = [one for one in words[at + 1 : at + 2] if not sign and not one.text.startswith("-")]
+            value = following[0] if following else word.with_text(attached)
+    return value
+
+
+def property_of(lines: Sequence[Placed], key: str) -> str:
+    """Return the last value of a key in lines of the form key=value; empty if they do not have it."""
+    pattern = re.compile(rf"\s*{re.escape(key)}\s*[=:\s](.*)")
+    return next((found[1].strip() for line in reversed(lines) if (found := pattern.match(line.text))), "")
+
+
+def _closest(source: str, files: Sequence[TextFile]) -> TextFile | None:
+    """Return the file whose path ends most like another path, unless several with different texts do."""
+    steps = source.split("/")[::-1]
+    same = {file: common_length(steps, file.name.split("/")[::-1]) for file in files if file.path.name == steps[0]}
+    best = [file for file, length in same.items() if length == max(same.values())]
+    return best[0] if len({file.text for file in best}) == 1 else None
+
+
+def _how(start: Start) -> str:
+    """Return how the user gets a missing file."""
+    if start.workload.resource is None:
+        return f"add it, or assess the containers themselves with `lab assess {start.workload.scope}`"
+    if missing := dict.fromkeys("/".join(mount.source.split("/")[:2]).lower() for mount in start.missing_mounts):
+        return f"add the output of `kubectl get {' '.join(missing)} -o yaml`"
+    return "add a copy of it (`kubectl cp`), or a dump of the running cluster"

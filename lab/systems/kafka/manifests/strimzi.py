@@ -1,0 +1,127 @@
+"""Reads Strimzi's resources Kafka, KafkaNodePool and KafkaTopic.
+
+Source: Strimzi's API reference, and its class KafkaClusterSpec for the settings that it does not pass on.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from lab.settings.deployment import Deployment, Fact, NodeSet, Spread, Storage
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.kubernetes_resources import Resource, Resources, count_at, only_one
+from lab.settings.formats.placed_texts import Placed, defaults, native_file
+from lab.settings.formats.pod_facts import ZONE, with_pod_facts
+from lab.settings.formats.text_files import TextFile
+from lab.settings.formats.yaml_tables import Table
+from lab.systems.container_clusters import grouped, operator_clusters, with_sources
+from lab.systems.container_servers import version_in
+from lab.systems.kafka.manifests.images import MAJORS
+from lab.systems.kafka.settings import BROKER, CONTROLLER
+from lab.systems.unwrapping import Form, Unwrapped
+
+GROUP: Final = "kafka.strimzi.io"
+STRIMZI: Final = "Strimzi"
+CLUSTER_LABEL: Final = "strimzi.io/cluster"
+FORBIDDEN: Final = re.compile(
+    r"(broker|controller|advertised)\.|listener|node\.id|process\.roles|(metadata\.)?log\.dir|zookeeper\."
+)
+TIMERS: Final = re.compile(
+    r"controller\.(quorum\.(election\.(backoff\.max|timeout)|fetch\.timeout)|socket\.timeout)\.ms"
+    r"|broker\.(session\.timeout|heartbeat\.interval)\.ms"
+)
+ALL_RESOURCES: Final = "`kubectl get kafka,kafkanodepool,kafkatopic -o yaml | lab assess -` reads all resources"
+
+
+def strimzi_clusters(resources: Resources) -> Iterator[Unwrapped]:
+    """Yield the cluster of each resource Kafka; without one, the topics alone."""
+    kafkas, pools, topics = (resources.of_operator(GROUP, kind) for kind in ("Kafka", "KafkaNodePool", "KafkaTopic"))
+
+    def of(kafka: Resource, parts: Sequence[Resource]) -> list[Resource]:
+        namesakes = [one for one in kafkas if one.name == kafka.name]
+        own = (one for one in parts if one.label(CLUSTER_LABEL) == kafka.name and kafka in one.nearest(namesakes))
+        return [only_one(same) for same in grouped(own, lambda one: one.name)]
+
+    yield from operator_clusters(kafkas, lambda kafka: _cluster(kafka, of(kafka, pools), of(kafka, topics)))
+    if pools and not kafkas:
+        mistake = f"{pools[0].body.place}: the resource Kafka of this pool is missing; {ALL_RESOURCES}"
+        yield Unwrapped(Form.MANIFEST, pools[0].name, [pools[0].body.file.name], mistakes=[mistake])
+    elif topics and not kafkas:
+        yield with_sources(Unwrapped(Form.MANIFEST, topics[0].name, (), topics=_topic_files(topics)))
+
+
+def _cluster(resource: Resource, pools: Sequence[Resource], topics: Sequence[Resource]) -> Unwrapped:
+    kafka, config = resource.spec.table("kafka"), resource.spec.table("kafka").table("config")
+    ignored = [key for key in config if FORBIDDEN.match(key) and not TIMERS.fullmatch(key)]
+    settings = [_setting(config, key) for key in config if key not in ignored and config[key] is not None]
+    if "tieredStorage" in kafka:
+        settings.append(Placed("remote.log.storage.system.enable=true", kafka.table("tieredStorage").place))
+    is_kraft = resource.body.text("metadata", "annotations", "strimzi.io/kraft") == "enabled"
+    has_zookeeper = "zookeeper" in resource.spec and not is_kraft
+    if not pools and not has_zookeeper:
+        raise FormatError(str(kafka.place), f"no KafkaNodePool tells the nodes of {resource.name}; {ALL_RESOURCES}")
+    nodes, servers = [], []
+    for name, pool in [(one.name, one.spec) for one in pools] or [(resource.name, kafka)]:
+        if count_at(pool, "replicas").value:
+            nodes.append(_nodes(name, pool, kafka))
+            mode = Placed(f"process.roles={','.join(nodes[-1].roles)}", pool.place)
+            if has_zookeeper:
+                mode = Placed("zookeeper.connect=zookeeper:2181", resource.spec.table("zookeeper").place)
+            store = defaults(STRIMZI, pool.place, "log.dirs=/var/lib/kafka/data")
+            servers.append(native_file(f"{name}/node.properties", config.place, [mode, *store, *settings]))
+    for role in (BROKER,) if has_zookeeper else (BROKER, CONTROLLER):
+        if not any(role in one.roles for one in nodes):
+            raise FormatError(str(kafka.place), f"no KafkaNodePool has a {role} of {resource.name}; {ALL_RESOURCES}")
+    image = kafka.text("image")
+    tag = image.placed.with_text(image.rpartition("-kafka-")[2])
+    return Unwrapped(
+        Form.MANIFEST,
+        resource.name,
+        [resource.body.file.name],
+        servers,
+        _topic_files(topics),
+        Deployment(version_in(kafka.text("version").placed, MAJORS) or version_in(tag, MAJORS), nodes=tuple(nodes)),
+        left_out=[f"{key} ({config.text(key).placed.place}): Strimzi ignores this key." for key in ignored],
+    )
+
+
+def _nodes(name: str, pool: Table, kafka: Table) -> NodeSet:
+    """A pool that has a template takes nothing from that of its cluster."""
+    rack = kafka.text("rack", "topologyKey")
+    nodes = NodeSet(
+        name,
+        tuple(role for role in (BROKER, CONTROLLER) if role in pool.texts("roles")) or (BROKER,),
+        count_at(pool, "replicas"),
+        _storage(pool.table("storage")),
+        zones=Fact(Spread.PREFERRED, rack.placed.place) if rack.endswith(ZONE) else None,
+        has_stable_names=Fact(True, pool.place, STRIMZI),
+        readiness=Fact("the broker runs", pool.place, STRIMZI),
+    )
+    return with_pod_facts(nodes, (pool if "template" in pool else kafka).table("template", "pod"))
+
+
+def _storage(storage: Table) -> Fact[Storage] | None:
+    kinds = [volume.text("type") for volume in storage.tables("volumes") or [storage]]
+    for word, kind in (("ephemeral", Storage.POD), ("persistent-claim", Storage.PERSISTENT)):
+        if word in kinds:
+            return Fact(kind, kinds[kinds.index(word)].placed.place)
+    return None
+
+
+def _setting(config: Table, key: str) -> Placed:
+    items = [item.typed for item in config.texts(key)] or [config.text(key).placed]
+    return replace(items[0], text=",".join(item.text for item in items)).behind(f"{key}=")
+
+
+def _topic_files(topics: Sequence[Resource]) -> list[TextFile]:
+    return [native_file(f"topics/{at}.topic.properties", one.spec.place, _topic(one)) for at, one in enumerate(topics)]
+
+
+def _topic(topic: Resource) -> Iterator[Placed]:
+    spec, config = topic.spec, topic.spec.table("config")
+    yield (spec.text("topicName") or topic.body.text("metadata", "name")).placed.behind("name=")
+    for field, key in (("partitions", "partitions"), ("replicas", "replication.factor")):
+        if spec.text(field):
+            yield spec.text(field).typed.spelled(field).behind(f"{key}=")
+    yield from (_setting(config, key) for key in config if config[key] is not None)

@@ -1,0 +1,15 @@
+"""Finds RabbitMQ in manifests of Kubernetes and in compose files."""
+
+from collections.abc import Iterator
+
+from lab.settings.formats.kubernetes_resources import Resources
+from lab.systems.container_clusters import container_clusters
+from lab.systems.rabbitmq.manifests.images import IMAGES
+from lab.systems.rabbitmq.manifests.operators import operated_clusters
+from lab.systems.unwrapping import SourceFiles, Unwrapped
+
+
+def unwrap(files: SourceFiles) -> Iterator[Unwrapped]:
+    """Yield the clusters of containers, and those of RabbitMQ's operators."""
+    yield from container_clusters(files, IMAGES)
+    yield from operated_clusters(files.parsed(Resources))

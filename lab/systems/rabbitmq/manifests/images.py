@@ -1,0 +1,150 @@
+"""Finds the files with which RabbitMQ starts in a container: rabbitmq.conf, conf.d, advanced.config and definitions."""
+
+import posixpath
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from lab.settings.deployment import Fact
+from lab.settings.formats.container_start import REFERENCE
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
+from lab.systems.container_servers import Images, Server, property_of
+
+MAJORS: Final = (3, 4, 5)
+FOLDERS: Final = ("/etc/rabbitmq", "/bitnami/rabbitmq/conf", "/opt/bitnami/rabbitmq/etc/rabbitmq")
+DEFINITION_KEYS: Final = ("load_definitions", "management.load_definitions", "definitions.local.path")
+ERLANG_OPTION: Final = re.compile(r"-(rabbit|kernel|ra)\s+(\w+)\s+(\S+)")
+SAME_KEYS: Final = ("net_ticktime", "cluster_partition_handling", "consumer_timeout", "heartbeat")
+"""These are spelled alike as options of Erlang and in rabbitmq.conf."""
+JOINS: Final = re.compile(r"cluster_formation\.|cluster_nodes|join_cluster|CLUSTER(?!_NAME)|RABBITMQ_NODE_TYPE")
+
+
+def _read(server: Server) -> None:
+    start = server.start
+    lines = [
+        line.with_text(REFERENCE.sub(lambda found: start.public_value(found[1], found[0]), line.text))
+        for line in _conf(server)
+    ]
+    variables = [value for name, value in start.variables.items() if re.search(r"SERVER_\w+_ARGS$", name)]
+    settings, terms = erlang_options(variables)
+    server.add_file("rabbitmq.conf", [*lines, *settings])
+    paths = [start.value("RABBITMQ_ADVANCED_CONFIG_FILE"), f"{start.value('RABBITMQ_CONFIG_FILE')}.config"]
+    paths += [f"{folder}/{name}.config" for folder in FOLDERS for name in ("advanced", "rabbitmq")]
+    terms = [*(line for path in dict.fromkeys(paths) if path for line in start.file(path) or ()), *terms]
+    if terms:
+        server.add_file("advanced.config", terms)
+    _add_definitions(server, lines)
+    _link(server, [*lines, *terms])
+    _note_node_name(server)
+    usual = "/bitnami/rabbitmq/mnesia" if _is_bitnami(server) else "/var/lib/rabbitmq/mnesia"
+    server.stores = [start.value("RABBITMQ_MNESIA_DIR") or start.value("RABBITMQ_MNESIA_BASE") or usual]
+    server.take_version(MAJORS)
+
+
+def erlang_options(texts: Sequence[Placed]) -> tuple[list[Placed], list[Placed]]:
+    """Return options such as `-kernel net_ticktime 20` as lines of rabbitmq.conf, and the others as Erlang terms."""
+    settings, terms = [], []
+    for text in texts:
+        for application, key, value in ERLANG_OPTION.findall(text.text):
+            if key in SAME_KEYS:
+                settings.append(text.with_text(value.strip("\"'")).behind(f"{key} = "))
+            elif key != "cluster_nodes":
+                terms.append(Placed(f"[{{{application}, [{{{key}, {value}}}]}}].", text.place))
+    return settings, terms
+
+
+def _is_bitnami(server: Server) -> bool:
+    container = server.start.container
+    return any("bitnami" in text for text in (container.image, *(mount.target for mount in container.mounts)))
+
+
+def _conf(server: Server) -> Iterator[Placed]:
+    """Yield the lines of the main file, and then those of its fragments."""
+    start = server.start
+    yield from _main_file(server)
+    folders = [f"{folder}/conf.d" for folder in FOLDERS]
+    if named := start.value("RABBITMQ_CONFIG_FILES"):
+        folders = [named.removesuffix("*.conf").rstrip("/")]
+    paths = [path for folder in folders for path in start.paths(f"{folder}/*.conf")]
+    for mount in start.missing_mounts:
+        if mount.target.rstrip("/") in folders:
+            paths.append(posixpath.join(mount.target, "*.conf"))
+        elif posixpath.dirname(mount.target) in folders and "default_user" not in mount.target:
+            paths.append(mount.target)
+    for path in (*sorted(paths), *start.paths("/bitnami/rabbitmq/conf/custom.conf")):
+        yield from server.required_file(path)
+
+
+def _main_file(server: Server) -> list[Placed]:
+    start = server.start
+    if named := start.value("RABBITMQ_CONFIG_FILE"):
+        return [] if start.file(f"{named}.config") else server.required_file(f"{named.removesuffix('.conf')}.conf")
+    for folder in FOLDERS:
+        if (lines := server.optional_file(f"{folder}/rabbitmq.conf")) is not None:
+            return lines
+    is_copied = start.workload.init_containers and start.container.mount_of(FOLDERS[0])
+    is_built_in = not server.has_vendors_image and any(one.path.name == "rabbitmq.conf" for one in server.user_files)
+    for path in start.paths("*/rabbitmq.conf"):
+        if "/conf.d/" not in path and (start.script_words or not server.has_vendors_image):
+            server.conditions.append(f"The server in {server.place} is assumed to read {path}.")
+            return server.required_file(path)
+    if is_built_in or (is_copied and start.doubts(IMAGES.program)):
+        return server.required_file(f"{FOLDERS[0]}/rabbitmq.conf")
+    if not _is_bitnami(server):
+        return []
+    (usual,) = defaults("the image", server.place, "ignore")
+    return [start.variables.get("RABBITMQ_CLUSTER_PARTITION_HANDLING", usual).behind("cluster_partition_handling = ")]
+
+
+def _add_definitions(server: Server, lines: Sequence[Placed]) -> None:
+    start = server.start
+    named = [property_of(lines, key) for key in DEFINITION_KEYS]
+    if start.value("RABBITMQ_LOAD_DEFINITIONS") in ("yes", "true"):
+        named.append(start.value("RABBITMQ_DEFINITIONS_FILE") or "/app/load_definition.json")
+    paths = [path for name in filter(None, named) for path in start.paths(f"{name.rstrip('/')}/*.json") or [name]]
+    for path in dict.fromkeys(paths or start.paths("*definition*.json")):
+        try:
+            content = server.required_file(path)
+        except FormatError:
+            server.conditions.append(f"The definitions in {path} are not among the files; add them, or an export.")
+            continue
+        name = server.file_name(f"definitions-{len(server.topics)}.json")
+        server.topics.append(native_file(name, content[0].place if content else server.place, content))
+
+
+def _link(server: Server, lines: Sequence[Placed]) -> None:
+    """The replicas of a workload are a cluster of their own. Single nodes need the same cookie to be one."""
+    start = server.start
+    settings = text_of(line for line in lines if not line.text.lstrip().startswith("#"))
+    whole = "\n".join([settings, text_of(start.script_words), text_of(start.variables.values()), *start.variables])
+    is_joined = JOINS.search(whole) is not None
+    has_cookie = "cookie" in " ".join([whole, *(mount.target for mount in start.container.mounts)]).lower()
+    server.peers = settings.count(".classic_config.nodes.")
+    if not (is_joined or has_cookie or start.container.hooks) and server.has_vendors_image:
+        server.run_alone("no setting lets them find each other")
+    elif server.count and server.count.value == 1:
+        server.link = "single nodes"
+    if has_cookie and not is_joined:
+        server.assumed.append("Nodes with an Erlang cookie are taken to be joined into one cluster.")
+
+
+def _note_node_name(server: Server) -> None:
+    """The folder of a node's data has its name, which need not be that of its host."""
+    start = server.start
+    name = start.variables.get("RABBITMQ_NODENAME") or start.variables.get("RABBITMQ_NODE_NAME")
+    if name is None:
+        server.has_stable_name = Fact(True, server.place, "the image") if _is_bitnami(server) else None
+    elif re.search(r"@\$\(\w*POD_IP\)", name.text):
+        server.has_stable_name = Fact(False, name.place)
+    elif "@" in name.text and (start.workload.resource is None or start.value("HOSTNAME") not in name.text):
+        server.has_stable_name = Fact(True, name.place)
+
+
+IMAGES: Final[Images] = Images(
+    mark=r"image\W[^\n]{0,200}rabbitmq|rabbitmq-server|RABBITMQ_(ERLANG_COOKIE|NODENAME)",
+    names=r"(.*[-_])?rabbitmq(-(server|cluster|management|delayed.*|ha|plugins))?",
+    program=r"rabbitmq-server",
+    variables=r"RABBITMQ_(ERLANG_COOKIE|NODENAME)",
+    read=_read,
+)

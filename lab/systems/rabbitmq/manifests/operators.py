@@ -1,0 +1,115 @@
+"""Reads the resources of RabbitMQ's cluster operator, and those of its topology operator as exported definitions."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from lab.settings.deployment import Deployment, Fact, NodeSet, Spread, Storage
+from lab.settings.formats.kubernetes_files import storage_of
+from lab.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at
+from lab.settings.formats.placed_texts import Placed, defaults, json_file, native_file
+from lab.settings.formats.pod_facts import with_pod_facts
+from lab.settings.formats.text_files import TextFile
+from lab.settings.formats.yaml_tables import Table, json_of_value
+from lab.systems.container_clusters import operator_clusters, with_sources
+from lab.systems.container_servers import image_version
+from lab.systems.rabbitmq.manifests.images import MAJORS, erlang_options
+from lab.systems.unwrapping import Form, Unwrapped
+
+GROUP: Final = "rabbitmq.com"
+OPERATOR: Final = "RabbitMQ's operator"
+DEFAULTS: Final = ("cluster_partition_handling = pause_minority", "disk_free_limit.absolute = 2GB")
+GRACE_S: Final = 7 * 24 * 3600.0
+LISTS: Final = {"Queue": "queues", "Policy": "policies", "OperatorPolicy": "parameters", "Vhost": "vhosts"}
+"""Where exported definitions have each kind of resource."""
+SPELLINGS: Final = {"autoDelete": "auto_delete", "applyTo": "apply-to", "defaultQueueType": "default_queue_type"}
+REFERENCE: Final = "rabbitmqClusterReference"
+
+
+def operated_clusters(resources: Resources) -> Iterator[Unwrapped]:
+    """Yield the cluster of each RabbitmqCluster; without one, the queues and policies alone."""
+    clusters = resources.of_operator(GROUP, "RabbitmqCluster")
+    objects = [one for kind in LISTS for one in resources.of_operator(GROUP, kind)]
+
+    def read(cluster: Resource) -> Unwrapped:
+        namesakes = [one for one in clusters if one.name == cluster.name]
+        named = (one for one in objects if one.spec.text(REFERENCE, "name") == cluster.name)
+        own = [one for one in named if cluster in one.nearest(namesakes, one.spec.text(REFERENCE, "namespace"))]
+        return _cluster(cluster, own, resources)
+
+    yield from operator_clusters(clusters, read)
+    if objects and not clusters:
+        yield with_sources(Unwrapped(Form.MANIFEST, objects[0].name, (), topics=[*_definitions(objects)]))
+
+
+def _cluster(resource: Resource, objects: Sequence[Resource], resources: Resources) -> Unwrapped:
+    spec, rabbitmq = resource.spec, resource.spec.table("rabbitmq")
+    override = spec.table("override", "statefulSet", "spec")
+    pod = override.table("template", "spec")
+    container = next((one for one in pod.tables("containers") if one.text("name") == "rabbitmq"), pod.with_members({}))
+    variables = [one.text("value").placed for one in container.tables("env")]
+    settings, terms = erlang_options([*rabbitmq.text("envConfig").placed.lines(), *variables])
+    own = rabbitmq.text("additionalConfig").placed
+    lines = [*defaults(OPERATOR, spec.place, *DEFAULTS), *own.lines(), *settings]
+    servers = [native_file(f"{resource.name}/rabbitmq.conf", own.place, lines)]
+    if (advanced := rabbitmq.text("advancedConfig").placed).text or terms:
+        servers.append(native_file(f"{resource.name}/advanced.config", advanced.place, [*advanced.lines(), *terms]))
+    image = container.text("image") or spec.text("image")
+    version = image_version(image.placed, MAJORS)
+    mounts = container.tables("volumeMounts")
+    nodes = NodeSet(
+        resource.name,
+        count=count_at(override if "replicas" in override else spec, "replicas", 1, OPERATOR),
+        storage=_storage(spec, override),
+        zones=Fact(Spread.PREFERRED, spec.place, OPERATOR),
+        has_stable_names=Fact(True, spec.place, OPERATOR),
+        grace_s=Fact(GRACE_S, spec.place, OPERATOR),
+        readiness=Fact("a port opens", spec.place, OPERATOR),
+        start_scripts=tuple(one.place for one in mounts if re.search(r"\.conf(ig)?$|conf\.d", one.text("mountPath"))),
+    )
+    return Unwrapped(
+        Form.MANIFEST,
+        resource.name,
+        [resource.body.file.name],
+        servers,
+        [*_definitions(objects), *_mounted_definitions(resource, pod, resources)],
+        Deployment(version, nodes=(with_pod_facts(nodes, spec.with_members(spec | pod)),)),
+    )
+
+
+def _storage(spec: Table, override: Table) -> Fact[Storage]:
+    """A size of 0 asks for an emptyDir."""
+    for volume in override.tables("template", "spec", "volumes"):
+        if volume.text("name") == "persistence":
+            return storage_of(volume)
+    if not (size := spec.text("persistence", "storage")):
+        return Fact(Storage.PERSISTENT, spec.place, OPERATOR)
+    return Fact(Storage.POD if re.fullmatch(r"0+[A-Za-z]*", size) else Storage.PERSISTENT, size.placed.place)
+
+
+def _mounted_definitions(resource: Resource, pod: Table, resources: Resources) -> Iterator[TextFile]:
+    for volume in pod.tables("volumes"):
+        names = {CONFIG_MAP: volume.text("configMap", "name"), SECRET: volume.text("secret", "secretName")}
+        for kind, name in names.items():
+            data = resources.data(kind, name, resource) if name else None
+            for key, text in (data or {}).items():
+                if key.endswith(".json"):
+                    yield native_file(f"{kind}/{name}/{key}", text.place, text.lines())
+
+
+def _definitions(objects: Sequence[Resource]) -> Iterator[TextFile]:
+    """Yield a file for each resource, so that a missing argument is looked for in that resource."""
+    for number, resource in enumerate(objects):
+        definitions = {"queues": [], LISTS[resource.kind]: [_exported(resource)]}
+        yield json_file(f"definitions/{number}.json", resource.spec.place, definitions)
+
+
+def _exported(resource: Resource) -> dict[str, Any]:
+    spec = resource.spec
+    members = {SPELLINGS.get(key, key): value for key, value in json_of_value(spec).items() if key != REFERENCE}
+    if resource.kind == "Queue":
+        members.setdefault("durable", defaults(OPERATOR, spec.place, "false")[0])
+    if resource.kind == "OperatorPolicy":
+        head = {key: members[key] for key in ("name", "vhost") if key in members}
+        return head | {"component": Placed('"operator_policy"', spec.place), "value": members}
+    return members

@@ -1,0 +1,150 @@
+"""Makes the file of each broker that a workload runs, and finds the name servers and controllers beside it."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from lab.settings.deployment import BROKER
+from lab.settings.formats.container_start import Start
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.placed_texts import Placed, text_of
+from lab.settings.formats.yaml_documents import REPLICAS_MAX
+from lab.systems.container_servers import Images, Server, option_of, property_of
+from lab.systems.rocketmq.deployment.brokers import CONTROLLED, ELECTS, dledger_members
+from lab.systems.rocketmq.deployment.configuration_files import BROKER_KEYS
+from lab.systems.rocketmq.deployment.containers import Container
+from lab.systems.rocketmq.deployment.started_brokers import WITH_PROXY
+
+MAJORS: Final = (4, 5)
+NAMESRV: Final = "namesrv"
+CONTROLLER: Final = "controller"
+PROGRAMS: Final = {
+    BROKER: r"mqbroker|.*\.BrokerStartup",
+    NAMESRV: r"mqnamesrv|.*\.NamesrvStartup",
+    CONTROLLER: r"mqcontroller|.*\.ControllerStartup",
+}
+CHART_ROLE: Final = "ROCKETMQ_PROCESS_ROLE"
+CHART_PREFIX: Final = "ROCKETMQ_CONF_"
+"""The variables of the chart by itboon, whose script makes a group of each replica of a StatefulSet."""
+ASK: Final = "assess a dump of the running cluster (`mqadmin getBrokerConfig -n ADDR -c CLUSTER`)"
+
+
+def _read(server: Server) -> None:
+    start = server.start
+    container = start.container.in_replica(start.workload.name, Container)
+    role = _role(start, container)
+    server.roles, server.link = (role,) if role else (), "rocketmq"
+    server.take_version(MAJORS)
+    if role == BROKER:
+        _read_brokers(server, container)
+    elif role:
+        _read_name_server(server, role)
+
+
+def _role(start: Start, container: Container) -> str:
+    called = [role for role, program in PROGRAMS.items() if start.calls(program)]
+    if called and not start.value(CHART_ROLE):
+        return called[0]
+    named = start.value(CHART_ROLE) or f"{container.image} {container.name}"
+    if re.search("name-?s(er|r)v", named):
+        return NAMESRV
+    if CONTROLLER in named:
+        return CONTROLLER
+    return BROKER if named == BROKER or (container.hides_broker and not start.value(CHART_ROLE)) else ""
+
+
+def _option(start: Start, role: str, *names: str) -> Placed | None:
+    return option_of([word for call in start.calls(PROGRAMS[role]) for word in call], *names)
+
+
+def _read_name_server(server: Server, role: str) -> None:
+    start, key = server.start, "enableControllerInNamesrv"
+    path = _option(start, role, "c", "configFile")
+    if path is None or (role == NAMESRV and start.value(CHART_ROLE) and start.value(key) != "true"):
+        return
+    lines = server.required_file(path.text) if role == CONTROLLER else start.file(path.text) or []
+    server.add_file(f"{role}.conf", lines)
+    if role == NAMESRV and property_of(lines, key) == "true":
+        server.roles = (NAMESRV, CONTROLLER)
+
+
+def _read_brokers(server: Server, container: Container) -> None:
+    first, count = server.start, min(server.count.value if server.count else 1, REPLICAS_MAX)
+    starts = [first, *(Start(first.workload, first.container, ordinal) for ordinal in range(1, count))]
+    files = [_file(server, start, container) for start in starts]
+    is_edited = first.doubts(IMAGES.program) or not server.has_vendors_image
+    if is_edited and files[1:] and text_of(files[0]) == text_of(files[1]):
+        files = [*_members(server, files[0], count)]
+    for ordinal, lines in enumerate(files):
+        server.add_file(f"broker-{ordinal}.conf", lines)
+    lines = files[0]
+    server.is_follower = property_of(lines, "brokerRole") == "SLAVE"
+    server.peers = len(property_of(lines, "dLegerPeers").split(";"))
+    homes = [f"{home}/store" for home in container.homes]
+    root = property_of(lines, "storePathRootDir") or next(filter(container.source_of, homes), homes[-1])
+    if property_of(lines, ELECTS) == "true":
+        server.stores = [property_of(lines, "storePathDLedgerCommitLog") or root]
+    else:
+        server.stores = [property_of(lines, "storePathCommitLog") or f"{root}/commitlog"]
+
+
+def _members(server: Server, lines: list[Placed], count: int) -> Iterator[list[Placed]]:
+    """Yield the files of replicas whose ids a script fills in. Only in a group that elects do these not matter."""
+    members = dledger_members({"dLegerPeers": property_of(lines, "dLegerPeers")})
+    if property_of(lines, ELECTS) == "true" and len(members) == count:
+        yield from ([*lines, Placed(f"dLegerSelfId={member}", server.place)] for member in members)
+    elif property_of(lines, CONTROLLED) == "true":
+        yield from [lines] * count
+    else:
+        raise FormatError(str(server.place), f"a script gives these {count} brokers their names and roles; {ASK}")
+
+
+def _file(server: Server, start: Start, container: Container) -> list[Placed]:
+    lines = _given_file(server, start)
+    name = start.workload.host_name(start.ordinal)
+    if start.value(CHART_ROLE) and (start.script_words or not container.has_apache_image):
+        own = {key: value for key, value in start.variables.items() if key.startswith(CHART_PREFIX)}
+        lines = [*lines, Placed(f"brokerName=broker-g{start.ordinal}", server.place)]
+        lines += [value.behind(f"{key.removeprefix(CHART_PREFIX)}=") for key, value in own.items()]
+    elif unused := _unused_variables(start, container, lines):
+        if not container.has_apache_image or start.doubts(IMAGES.program):
+            raise FormatError(str(server.place), f"a script takes this broker's name or role from {unused}; {ASK}")
+        server.conditions.append(f"RocketMQ does not read {unused} from the environment.")
+    if not property_of(lines, "brokerName"):
+        lines = [*lines, Placed(f"brokerName={name}", server.place)]
+    variable = None if property_of(lines, "namesrvAddr") else start.variables.get("NAMESRV_ADDR")
+    addresses = _option(start, BROKER, "n", "namesrvAddr") or variable
+    return [*lines, addresses.behind("namesrvAddr=")] if addresses else lines
+
+
+def _unused_variables(start: Start, container: Container, lines: Sequence[Placed]) -> str:
+    """Return the variables for a name, id or role whose values the broker's file does not have, as a list."""
+    values = {property_of(lines, key) for key in ("brokerName", "brokerId", "brokerRole", "dLegerSelfId")}
+    unused = (name for name in container.identity_variables if start.value(name) not in values)
+    return ", ".join(name for name in unused if name not in container.command)
+
+
+def _given_file(server: Server, start: Start) -> list[Placed]:
+    if path := _option(start, BROKER, "c", "configFile"):
+        return server.required_file(path.text, start)
+    paths = [*start.paths("*.conf"), *start.paths("*.properties")]
+    mounted = [path for path in paths if any(property_of(start.file(path) or (), key) for key in BROKER_KEYS)]
+    if not start.calls(PROGRAMS[BROKER]):
+        mounted += [mount.target for mount in start.missing_mounts if mount.target.endswith((".conf", ".properties"))]
+        if len(mounted) != 1:
+            raise FormatError(str(server.place), f"the lab cannot tell with which file this image starts; {ASK}")
+        return server.required_file(mounted[0], start)
+    for unread in mounted:
+        if WITH_PROXY in start.container.command and unread.endswith("/conf/broker.conf"):
+            return server.required_file(unread, start)
+        server.conditions.append(f"{server.place}: mqbroker starts without -c, so RocketMQ reads no file at {unread}.")
+    return []
+
+
+IMAGES: Final[Images] = Images(
+    mark=rf"image\W[^\n]{{0,200}}rocketmq|mq(broker|namesrv|controller)|{CHART_ROLE}",
+    names=r"(.*[-_])?rocketmq(-(broker|namesrv|nameserver|controller).*)?",
+    program="|".join(PROGRAMS.values()),
+    variables=CHART_ROLE,
+    read=_read,
+)

@@ -1,0 +1,99 @@
+"""Reads the resources Broker, NameService and Controller of RocketMQ's operator.
+
+Source: apache/rocketmq-operator, whose image makes the file of each broker from broker-common.conf.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from lab.settings.deployment import Deployment, Fact, NodeSet, Storage
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.kubernetes_resources import CONFIG_MAP, Resource, Resources, count_at
+from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
+from lab.settings.formats.pod_facts import with_pod_facts
+from lab.settings.formats.yaml_tables import Table
+from lab.systems.container_clusters import operator_clusters
+from lab.systems.container_servers import image_version
+from lab.systems.rocketmq.manifests.images import CONTROLLER, MAJORS, NAMESRV
+from lab.systems.unwrapping import Form, Unwrapped
+
+GROUP: Final = "rocketmq.apache.org"
+OPERATOR: Final = "RocketMQ's operator"
+COMMON_FILE: Final = "broker-common.conf"
+BROKERS_MAX: Final = 1000
+STORAGE: Final = {"EmptyDir": Storage.POD, "StorageClass": Storage.PERSISTENT}
+"""Every other storageMode means a folder of the host."""
+
+
+def operated_clusters(resources: Resources) -> Iterator[Unwrapped]:
+    """Yield the cluster of each resource Broker."""
+    return operator_clusters(resources.of_operator(GROUP, "Broker"), partial(_cluster, resources))
+
+
+def _cluster(resources: Resources, broker: Resource) -> Unwrapped:
+    spec = broker.spec
+    groups, size = count_at(spec, "size"), 1 + count_at(spec, "replicaPerGroup", 0).value
+    if not 0 < groups.value * size <= BROKERS_MAX:
+        raise FormatError(str(groups.place), f"the lab reads clusters of 1 to {BROKERS_MAX:,} brokers")
+    common, is_controlled = _common_lines(resources, broker), spec.text("clusterMode") == "CONTROLLER"
+    if size > 1 and not is_controlled and not re.search(r"(?m)^\s*brokerRole=", text_of(common)):
+        raise FormatError(
+            str(common[0].place),
+            f"the operator makes slaves by rewriting a line `brokerRole=…`, which {COMMON_FILE} lacks, so each replica "
+            "starts as a second master; add `brokerRole=ASYNC_MASTER` or `brokerRole=SYNC_MASTER`",
+        )
+    nodes = [_nodes(NodeSet(broker.name, count=replace(groups, value=groups.value * size)), spec)]
+    if addresses := spec.text("nameServers"):
+        common.append(addresses.placed.behind("namesrvAddr="))
+    else:
+        nodes += _others(resources, broker, "NameService", NAMESRV)
+    if is_controlled:
+        common.append(Placed("enableControllerMode=true", spec.text("clusterMode").placed.place))
+        common += defaults(OPERATOR, spec.place, "controllerAddr=controller:9878")
+        nodes += _others(resources, broker, "Controller", CONTROLLER)
+    servers = [
+        native_file(
+            f"{broker.name}/broker-{group}-{number}.conf", common[0].place, _file(broker, common, group, number)
+        )
+        for group in range(groups.value)
+        for number in range(size)
+    ]
+    image = spec.text("brokerImage")
+    version = image_version(image.placed, MAJORS)
+    deployment = Deployment(version, nodes=tuple(nodes))
+    return Unwrapped(Form.MANIFEST, broker.name, [broker.body.file.name], servers, deployment=deployment)
+
+
+def _common_lines(resources: Resources, broker: Resource) -> list[Placed]:
+    """The operator mounts the file from the first volume."""
+    holder = [*broker.spec.tables("volumes"), broker.spec][0].table("configMap")
+    key = next((item.text("key") for item in holder.tables("items") if item.text("path") == COMMON_FILE), COMMON_FILE)
+    name = holder.text("name") or "NAME"
+    if key not in (data := resources.data(CONFIG_MAP, name, broker) or {}):
+        words = f"{key} is not among the files; add the output of `kubectl get configmap {name} -o yaml`"
+        raise FormatError(str(holder.place), words)
+    return data[key].lines()
+
+
+def _file(broker: Resource, common: Sequence[Placed], group: int, number: int) -> Iterator[Placed]:
+    for line in common:
+        if not re.search("broker(ClusterName|Name|Id)", line.text):
+            yield line.with_text(re.sub("brokerRole=.*", "brokerRole=SLAVE", line.text)) if number else line
+    identity = (f"brokerClusterName={broker.name}", f"brokerName={broker.name}-{group}", f"brokerId={number}")
+    yield from defaults(OPERATOR, broker.spec.place, *identity)
+
+
+def _others(resources: Resources, broker: Resource, kind: str, role: str) -> Iterator[NodeSet]:
+    for one in broker.nearest(resources.of_operator(GROUP, kind))[:1]:
+        nodes = _nodes(NodeSet(one.name, (role,), count_at(one.spec, "size", 1, OPERATOR)), one.spec)
+        yield replace(nodes, storage=None) if role == NAMESRV else nodes
+
+
+def _nodes(nodes: NodeSet, spec: Table) -> NodeSet:
+    mode = spec.text("storageMode")
+    storage = Fact(STORAGE.get(mode, Storage.HOST), mode.placed.place, "" if mode else OPERATOR)
+    is_stable, readiness = Fact(True, spec.place, OPERATOR), Fact("", spec.place, OPERATOR)
+    return with_pod_facts(replace(nodes, storage=storage, has_stable_names=is_stable, readiness=readiness), spec)

@@ -1,0 +1,15 @@
+"""Finds Valkey and Redis in manifests of Kubernetes and in compose files."""
+
+from collections.abc import Iterator
+
+from lab.settings.formats.kubernetes_resources import Resources
+from lab.systems.container_clusters import container_clusters
+from lab.systems.unwrapping import SourceFiles, Unwrapped
+from lab.systems.valkey.manifests.images import IMAGES
+from lab.systems.valkey.manifests.spotahome import failover_clusters
+
+
+def unwrap(files: SourceFiles) -> Iterator[Unwrapped]:
+    """Yield the clusters of containers, and those of Spotahome's operator."""
+    yield from container_clusters(files, IMAGES)
+    yield from failover_clusters(files.parsed(Resources))

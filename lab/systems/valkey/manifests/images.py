@@ -1,0 +1,166 @@
+"""Makes the file of a server or Sentinel in a container from its files, its options and Bitnami's variables."""
+
+import re
+import shlex
+from collections.abc import Hashable, Iterator, Sequence
+from typing import Final
+
+from lab.settings.deployment import BROKER
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.placed_texts import Placed, common_length, defaults, text_of
+from lab.settings.formats.shell_commands import split_words
+from lab.systems.container_servers import Images, Server
+
+SENTINEL: Final = "sentinel"
+MAJORS: Final = range(3, 12)
+INCLUDES_MAX: Final = 100
+INCLUDE: Final = re.compile(r"""\s*include\s+["']?([^\s"']+)["']?\s*""", re.IGNORECASE)
+MONITOR: Final = re.compile(r"sentinel monitor (\S+) (\S+) \S+ ([^\s\\/]+)", re.IGNORECASE)
+MASTER: Final = re.compile(r"(?im)^[ \t]*(?:replicaof|slaveof|sentinel[ \t]+monitor[ \t]+\S+)[ \t]+(?!no one)(\S+)")
+FOLDER: Final = re.compile(r"""(?im)^[ \t]*dir[ \t]+["']?([^\s"']+)""")
+BITNAMI: Final = "Bitnami's image"
+
+
+def _read(server: Server) -> None:
+    start = server.start
+    calls, arguments = start.calls(IMAGES.program), IMAGES.arguments(start)
+    program = calls[-1][0].text if calls else start.container.image_name
+    is_sentinel = program.endswith(SENTINEL) or any(word.text == "--sentinel" for word in arguments)
+    is_bitnami = not calls and ("bitnami" in start.container.image or bool(_variable(server, "REPLICATION_MODE").text))
+    lines: list[Placed] = []
+    if is_bitnami:
+        lines += _of_bitnami_sentinel(server) if is_sentinel else _of_bitnami_server(server)
+        arguments = [*split_words(_variable(server, "EXTRA_FLAGS")), *arguments]
+    elif "redis-stack" in program:
+        lines += server.optional_file("/redis-stack.conf") or ()
+        arguments = split_words(_variable(server, "ARGS"))
+    elif "VALKEY_EXTRA_FLAGS" in start.variables:
+        arguments = [*arguments, *split_words(_variable(server, "EXTRA_FLAGS"))]
+    elif not calls and not arguments and not server.has_vendors_image:
+        lines += _of_unknown_image(server, is_sentinel=is_sentinel)
+    lines = [*_with_includes(server, [*lines, *_of_arguments(arguments)], [])]
+    if is_sentinel:
+        server.roles, lines = (SENTINEL,), _with_monitor(server, lines)
+    text = text_of(lines)
+    server.link = [*MASTER.findall(text), ""][0].strip("\"'")
+    server.is_follower = bool(server.link)
+    folder = ["", *FOLDER.findall(text)][-1]
+    server.product = "" if "valkey" in f"{start.container.image} {program}" else "redis"
+    usual = f"/bitnami/{server.product or 'valkey'}/data" if is_bitnami else "/data"
+    server.stores = () if is_sentinel else [usual if folder in ("", ".", "./") else folder]
+    server.add_file(f"{server.product or 'valkey'}{'-sentinel' * is_sentinel}.conf", lines)
+    server.take_version(MAJORS)
+
+
+def _of_arguments(arguments: Sequence[Placed]) -> Iterator[Placed]:
+    """Yield the lines that mean the same as the arguments: first the file, then each option."""
+    options: list[list[Placed]] = []
+    for word in arguments:
+        if word.text.startswith("--"):
+            options.append([word])
+        elif options and not (options[-1][0].text == "--sentinel" and word.text.endswith(".conf")):
+            options[-1].append(word)
+        elif word.text and not re.fullmatch(r"\$[\w{}]+", word.text):
+            yield word.behind("include ")
+    for name, *values in options:
+        is_list = name.text in ("--save", "--replicaof", "--slaveof", "--client-output-buffer-limit")
+        texts = [value.text if is_list and value.text else shlex.quote(value.text) for value in values]
+        if values or name.text != "--sentinel":
+            yield name.with_text(" ".join([name.text[2:], *texts])).behind("")
+
+
+def _with_includes(server: Server, lines: Sequence[Placed], included: list[str]) -> Iterator[Placed]:
+    for line in lines:
+        if (found := INCLUDE.fullmatch(line.text)) is None:
+            yield line
+            continue
+        for path in server.start.paths(found[1]) if "*" in found[1] else [found[1]]:
+            included.append(path)
+            if len(included) > INCLUDES_MAX:
+                raise FormatError(str(line.place), f"files include each other, or more than {INCLUDES_MAX} others")
+            yield from _with_includes(server, server.required_file(path), included)
+
+
+def _with_monitor(server: Server, lines: list[Placed]) -> list[Placed]:
+    """Return the file of a Sentinel with its master and quorum, which a script may write once it knows the master."""
+    if MASTER.search(text_of(lines)):
+        return lines
+    for command in server.start.script_words:
+        if found := MONITOR.search(command.text):
+            return [command.with_text(f"sentinel monitor {found[1]} {found[2]} 6379 {found[3]}"), *lines]
+    raise FormatError(str(server.place), "the files do not tell what this Sentinel watches; assess a dump of it")
+
+
+def _of_unknown_image(server: Server, *, is_sentinel: bool) -> list[Placed]:
+    """Return the only file that an image with its own command can mean."""
+    paths = [path for path in server.start.paths("*.conf") if (SENTINEL in path.rpartition("/")[2]) == is_sentinel]
+    if paths[1:]:
+        raise FormatError(str(server.place), "the lab cannot tell which file this image reads; assess a dump of it")
+    return server.required_file(paths[0]) if paths else []
+
+
+def _variable(server: Server, name: str, default: str = "") -> Placed:
+    variables = server.start.variables
+    return (
+        variables.get(f"VALKEY_{name}") or variables.get(f"REDIS_{name}") or defaults(BITNAMI, server.place, default)[0]
+    )
+
+
+def _mounted(server: Server, name: str) -> list[Placed]:
+    paths = server.start.paths(f"*/bitnami/*/{name}")
+    paths += [one.target for one in server.start.missing_mounts if one.target.endswith(f"/{name}")]
+    return server.required_file(paths[0]) if paths else []
+
+
+def _master(server: Server) -> str:
+    return _variable(server, "PRIMARY_HOST").text or _variable(server, "MASTER_HOST", "redis").text
+
+
+def _of_bitnami_server(server: Server) -> Iterator[Placed]:
+    if "cluster" in server.start.container.image_name:
+        yield Placed("cluster-enabled yes", server.start.container.image_place)
+    if whole := _mounted(server, "redis.conf") or _mounted(server, "valkey.conf"):
+        yield from whole
+    else:
+        yield _variable(server, "AOF_ENABLED", "yes").behind("appendonly ")
+        policy = _variable(server, "RDB_POLICY")
+        yield policy.with_text(policy.text.replace("#", " ") or '""').behind("save ")
+        yield from _mounted(server, "overrides.conf")
+    if (mode := _variable(server, "REPLICATION_MODE")).text in ("slave", "replica"):
+        yield mode.with_text(f"replicaof {_master(server)} 6379")
+
+
+def _of_bitnami_sentinel(server: Server) -> list[Placed]:
+    name = _variable(server, "PRIMARY_SET").text or _variable(server, "MASTER_SET", "mymaster").text
+    down = _variable(server, "SENTINEL_DOWN_AFTER_MILLISECONDS", "60000")
+    return _mounted(server, "sentinel.conf") or [
+        _variable(server, "SENTINEL_QUORUM", "2").behind(f"sentinel monitor {name} {_master(server)} 6379 "),
+        down.behind(f"sentinel down-after-milliseconds {name} "),
+        _variable(server, "SENTINEL_FAILOVER_TIMEOUT", "180000").behind(f"sentinel failover-timeout {name} "),
+    ]
+
+
+def _cluster_of(server: Server, servers: Sequence[Server]) -> Hashable:
+    """Return the workload of a server's master. If the master's address is no known name, such as that of a Service or
+    of the host, the most similar name decides."""
+    own = server.start.workload
+    of_pod = {role for other in servers if other.start.workload is own for role in other.roles}
+    brokers = [other for other in servers if BROKER in other.roles]
+    masters = [other.start.workload for other in [one for one in brokers if not one.is_follower] or brokers]
+    if not server.link or len(of_pod) > 1 or not masters:
+        return own
+    hosts = {server.link, server.link.partition(".")[0]}
+
+    def likeness(name: str) -> tuple[int, ...]:
+        return common_length(name, server.link), common_length(name, own.name), "master" in name
+
+    return max(masters, key=lambda master: (not hosts.isdisjoint(master.names), likeness(master.name)))
+
+
+IMAGES: Final[Images] = Images(
+    mark=r"image\W[^\n]{0,200}(redis|valkey)|(redis|valkey)-(server|sentinel)",
+    names=r"(.*[-_])?(redis|valkey)(-(sentinel|server|cluster|stack|stack-server|bundle|\d+.*))?",
+    program=r"(redis|valkey)-(server|sentinel)",
+    read=_read,
+    cluster_of=_cluster_of,
+)
