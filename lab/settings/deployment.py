@@ -61,6 +61,7 @@ class NodeSet:
     grace_s: Fact[float] | None = None  # between SIGTERM and SIGKILL
     readiness: Fact[str] | None = None  # a phrase such as "a port opens"; empty without a probe
     start_scripts: tuple[Place, ...] = ()  # programs that may change settings, and that the lab does not interpret
+    is_pod: bool | None = None  # whether Kubernetes runs them
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,6 +17,7 @@ from lab.sources.choice import ALL, Choice, NoSingleCluster, chosen_cluster, dum
 from lab.sources.clusters import Found, survey_of
 from lab.sources.layout import is_development
 from lab.sources.listing import Listing, is_compose, is_stream, listing_of
+from lab.sources.storage import apply_storage
 from lab.sources.unread import named_systems, plain_text, quoted
 from lab.sources.unread_forms import SCRIPT
 from lab.sources.versions import current_release, version_in_names
@@ -103,6 +104,7 @@ class UsersCluster:
         if version := reading.deployment.version:
             reading.take_version(version, reader.signs.releases)
         reader.read(reading)
+        apply_storage(reading)
         if scripts := [str(place) for nodes in reading.deployment.nodes for place in nodes.start_scripts]:
             reading.conditions.append(
                 f"The settings of the servers are assumed, since a start script may change them "

@@ -32,6 +32,7 @@ def with_pod_facts(nodes: NodeSet, pod: Table, labels: Table | None = None) -> N
     usual_grace = nodes.grace_s or Fact(GRACE_S, pod.place, KUBERNETES)
     return replace(
         nodes,
+        is_pod=True,
         hosts=hosts or nodes.hosts or anywhere,
         zones=zones or nodes.zones or anywhere,
         grace_s=Fact(float(grace), grace.placed.place) if grace.isdecimal() else usual_grace,

@@ -7,6 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from checkers.facts.facts import gather
+from checkers.facts.fault_effects import Effect
 from checkers.facts.restarts import failed_starts, rolls
 from checkers.history.builder import load_history
 from checkers.judgement import judge
@@ -320,3 +322,28 @@ def test_an_upgrade_finds_messages_in_a_queue_from_which_consumers_remove_them(r
     pytest.importorskip("nats")
     options = RunOptions(system="nats", upgrade_to="2.15.3", settings=(f"topic.retention={retention}",))
     assert tables_to_run(None, options)[0]["load"]["handling"] == handling
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("ephemeral", "word"), [(1, "valid"), (2, "invalid")])
+def test_a_roll_empties_ephemeral_stores_which_only_a_slave_gets_back(tmp_path, ephemeral, word):
+    cluster = {"mode": "master-slave", "replicas": 2, "ephemeral": {"broker": ephemeral}}
+    verdict, history = rolled(tmp_path, {"kind": "roll:brokers", "at": "2s"}, cluster=cluster)
+    emptied = [window.targets for window in gather(history).windows if window.has(Effect.LOSES_STORE)]
+    assert emptied == [("broker-a-1",), ("broker-a-0",)][:ephemeral]
+    assert verdict.valid.word == word, verdict.why
+
+
+def test_a_store_that_stays_is_not_proven_to_be_emptied(tmp_path, monkeypatch):
+    async def keep(self, node):
+        return "nothing"
+
+    monkeypatch.setattr(SimulatedProcesses, "delete_store", keep)
+    cluster = {"mode": "dledger", "ephemeral": {"broker": 3}}
+    verdict, _ = rolled(tmp_path, {"kind": "roll:follower", "at": "2s"}, cluster=cluster)
+    assert verdict.valid.word == "unknown"
+
+
+def test_only_a_role_with_stores_is_ephemeral():
+    with pytest.raises(PlanError, match="brokers"):
+        checked("roll", cluster={"ephemeral": {"brokers": 1}})
