@@ -280,6 +280,9 @@ class FakeDisks:
         self.unsynced[node] = True
         self.armed.add(node)
 
+    async def hold_syncs(self, node):
+        self.armed.add(node)
+
     async def disarm(self, node):
         self.armed.discard(node)
 
