@@ -287,6 +287,7 @@ class Verdict:
     `claimed_by` names the system file on whose word the promise and the leaders rest; it is empty without one.
     `system` is the name and version of what was tested. Where consuming removes messages, a row of `faults` also has
     the `backlog` at the fault's beginning. That of a fault which put no message at risk has the reason in `no_risk`.
+    Its `sends` are a `checkers.facts.fault_sends.FaultSends` as JSON.
     """
 
     valid: Validity

@@ -13,7 +13,7 @@ from typing import Final
 
 from nemesis.fault import NO_EFFECT, Done, FaultError, MissedError, Proof, UnsupportedError
 from nemesis.network_levers import HeldConnections, HoldProbe
-from nemesis.targets import resolve
+from nemesis.targets import PRODUCER, resolve
 from nemesis.waiting import poll, roles_for
 from nemesis.world import Pair, RoleReport, World
 
@@ -69,7 +69,9 @@ class Hold:
         self._fault_id, begun_ns = fault_id, world.now_ns()
         count = await holds.hold(fault_id, frozenset(pairs))
         what = f"{count} open connection{'' if count == 1 else 's'} of {', '.join(targets)} deliver nothing"
-        return Done(targets, what, world.now_ns(), {"connections": count}, t_begun_ns=begun_ns)
+        producers = {report.host for report in roles.values() if PRODUCER in report.clients}
+        evidence: dict[str, object] = {"connections": count, "holds_producers": any(map(producers.intersection, pairs))}
+        return Done(targets, what, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Each probe writes to its old connection, closes it, and writes to a new one. Only the latter arrives."""

@@ -55,6 +55,7 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.responsible_settings import Weakness, responsible_settings
 from checkers.explanation.transaction_explanations import advice_for_transactions, has_only_delays
 from checkers.explanation.unsynced_followers import disk_and_power, successor_lost_power
+from checkers.explanation.window_losses import acknowledged_early
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_COPIES, Effect
@@ -539,6 +540,7 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     damaged,
     evicted,
     past_the_index,
+    acknowledged_early,
     died_in_memory,
     power_lost,
     taken_over,

@@ -63,7 +63,7 @@ class _Run:
             return RiskGap.NO_REPLICA
         if sends.window is not None and not sends.window.has_tested:
             return RiskGap.IDLE_WINDOW
-        if sends.held == 0 and "consumer" not in window.asked:
+        if sends.held == 0:
             return RiskGap.NO_SEND_HELD
         if not claims.consuming_removes:
             return None

@@ -41,7 +41,7 @@ class FaultSends(msgspec.Struct, frozen=True, kw_only=True):
     begun: int = 0  # between the injection and the healing
     acknowledged: int = 0  # those of `begun` that were acknowledged before the healing
     window: WindowSends | None = None  # None without a proven window, and if its sends cannot be told from others
-    held: int | None = None  # of a fault that holds connections: the sends whose first request got no answer in time
+    held: int | None = None  # of a hold of producers' connections: the sends whose first request got no answer in time
 
 
 def fault_sends(facts: Facts) -> dict[str, FaultSends]:
@@ -74,7 +74,7 @@ class _Counter:
             begun=len(during),
             acknowledged=int(np.count_nonzero(during <= fault.heal_begin)),
             window=self._in_window(fault, window) if window is not None and window.groups else None,
-            held=self._held(fault) if knows_beginnings and _holds_connections(fault) else None,
+            held=self._held(fault) if knows_beginnings and _holds_producers(fault) else None,
         )
 
     def _begun_in(self, begin: int, end: int) -> slice:
@@ -108,7 +108,7 @@ class _Counter:
         history = self._facts.history
         replicas = {node for group in history.meta.groups.values() for node in group.nodes}
         others = replicas.difference(fault.targets) if history.meta.abilities.acknowledgements_name_node else set()
-        numbers = [number for number, node in enumerate(history.nodes) if node in others]
+        numbers = [number for number, address in enumerate(history.nodes) if history.meta.node_at(address) in others]
         return np.isin(history.sends.node[self._rows[part]], numbers)
 
     def _usual_ns(self, before: int) -> int:
@@ -123,6 +123,6 @@ class _Counter:
         return int(np.count_nonzero(is_given_up | (waited_ns >= WAIT_NS)))
 
 
-def _holds_connections(fault: Window) -> bool:
-    healing = fault.evidence.get("heal")
-    return isinstance(healing, Mapping) and "abandoned" in healing
+def _holds_producers(fault: Window) -> bool:
+    injection = fault.evidence.get("inject")
+    return isinstance(injection, Mapping) and injection.get("holds_producers") is True

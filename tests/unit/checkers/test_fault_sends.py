@@ -5,6 +5,8 @@ import pytest
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.facts.facts import gather
 from checkers.facts.fault_sends import fault_sends
+from checkers.judgement import judge
+from tests.unit.checkers.raft import B, RaftStory
 from tests.unit.checkers.story import MS, NODES, Story
 
 
@@ -51,7 +53,16 @@ def test_downtime_begins_with_the_fault_unless_it_began_before_the_window(begin_
 
 @pytest.mark.parametrize(("end_s", "held"), [(2.51, 0), (5.5, 1)])
 def test_a_hold_that_has_caught_only_a_reader_has_held_no_send(end_s, held):
-    story = begun().at(2).fault("f", "hold", targets=["client-1"]).at(2.5).tell("0>s(b)").at(end_s).tell("0<s(b)@1")
+    story = begun().at(2).fault("f", "hold", targets=["client-1"])
+    story.events[-1].value["evidence"] = {"holds_producers": True}
+    story.at(2.5).tell("0>s(b)").at(end_s).tell("0<s(b)@1")
     story.at(6).fault("f", "hold", "heal")
-    story.events[-1].value["evidence"] = {"abandoned": 1}
     assert fault_sends(gather(story.history()))["f"].held == held
+
+
+@pytest.mark.parametrize(("sent_s", "cause"), [(2.1, "acknowledged-early"), (1.5, "unknown")])
+def test_the_window_explains_only_the_loss_of_its_own_messages(sent_s, cause):
+    story = killed(RaftStory().at(1).tell("0>s(a) 0<s(a)@0").at(sent_s).tell("0>s(b) 0<s(b)@1"))
+    story.at(3).lead(B, 2).at(4).tell("1>s(x) 1<s(x)@1").at(5).fault("f", "kill", "heal", targets=[NODES[0]])
+    story.at(6).drain("[a,x]")
+    assert [each.name for each in judge(story.history()).summary.causes] == [cause]
