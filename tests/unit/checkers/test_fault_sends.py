@@ -38,7 +38,7 @@ def test_a_send_counts_only_if_it_began_in_the_window(begin_s, end_s, counts):
 @pytest.mark.parametrize(("group", "node"), [("broker-b", NODES[0]), ("broker-a", NODES[1])])
 def test_the_acknowledgement_of_another_leader_is_no_risk(group, node):
     story = begun()
-    story.node = f"{node}:10911"
+    story.node = node
     killed(story.at(2.1).tell("0>s(b) 0<s(b)@1"), group)
     assert not fault_sends(gather(story.history()))["f"].window.has_tested
 
