@@ -71,6 +71,8 @@ class Deployment:
     version: Fact[str] | None = None  # "4.2.5", or "4.2" if a tag tells no more
     server: str = ""  # whose version that is, if not the system's own: "redis"
     nodes: tuple[NodeSet, ...] = ()
+    stored_settings: tuple[tuple[str, Fact[str]], ...] = ()
+    """What a running cluster keeps in its metadata and not in files, such as the levels of features, by name."""
 
     def with_role(self, role: str = BROKER) -> list[NodeSet]:
         """Return the sets whose nodes have a role."""
@@ -89,14 +91,15 @@ class Deployment:
         nodes = [{field.name: _plain(getattr(one, field.name)) for field in fields(one)} for one in self.nodes]
         return {"version": _plain(self.version), "nodes": nodes}
 
-    def completed_by(self, other: "Deployment") -> "Deployment":
+    def completed_by(self, other: "Deployment", *, has_settings: bool = True) -> "Deployment":
         """Return the facts of a running cluster, with what only its manifests tell, such as the storage. Start scripts
-        no longer count for the roles that were dumped, since a dump shows what they did."""
+        no longer count for the roles that were dumped, if the dump ``has_settings`` and so shows what they did."""
         nodes: list[NodeSet] = []
         for own in self.nodes:
             alike = [one for one in other.nodes if own.roles[0] in one.roles]
             worst = min(alike, key=lambda one: one.storage is None or one.storage.value.outlives_pod, default=own)
             unknown = [field.name for field in fields(own) if getattr(own, field.name) is None]
+            unknown += [] if has_settings else ["start_scripts"]
             nodes.append(replace(own, **{name: getattr(worst, name) for name in unknown}))
         known = {role for own in self.nodes for role in own.roles}
         for one in other.nodes:
@@ -104,7 +107,9 @@ class Deployment:
             if roles:
                 nodes.append(replace(one, roles=roles))
         versioned = self if self.version else other
-        return Deployment(versioned.version, versioned.server, tuple(nodes))
+        return Deployment(
+            versioned.version, versioned.server, tuple(nodes), self.stored_settings or other.stored_settings
+        )
 
 
 def _plain(value: object) -> object:

@@ -258,7 +258,7 @@ def _with_dumps_joined(clusters: Sequence[Found]) -> list[Found]:
             continue
         others.remove(own[0])
         deployed = own[0].unwrapped
-        if dump.unwrapped.servers:
+        if dump.unwrapped.servers and not _filling(dump.unwrapped, deployed):
             sentence = f"The settings are those of the dump, and not those of {own[0].names[0]}."
             deployed = replace(deployed, mistakes=(), left_out=(), assumed=[sentence])
         unwrapped = _joined(dump.unwrapped, deployed)
@@ -266,15 +266,23 @@ def _with_dumps_joined(clusters: Sequence[Found]) -> list[Found]:
     return [*joined, *others]
 
 
+def _filling(dump: Unwrapped, deployed: Unwrapped) -> list[TextFile]:
+    """Return the files of the servers that a dump lacks, such as those of Sentinels or controllers."""
+    return [file for file in deployed.servers if any(gap.is_filled_by(file) for gap in dump.gaps)]
+
+
 def _joined(first: Unwrapped, second: Unwrapped) -> Unwrapped:
     """Return the first with what the second adds. Dumped topics take the place of declared ones."""
     dumped = [file for one in (first, second) if one.form is Form.DUMP for file in one.topics]
+    filling = _filling(first, second)
+    pairs = ((first, second), (second, first))
     return replace(
         first,
         sources=[*first.sources, *second.sources],
-        servers=first.servers or second.servers,
+        servers=[*first.servers, *filling] if first.servers else second.servers,
+        gaps=[gap for one, other in pairs for gap in one.gaps if not any(map(gap.is_filled_by, other.servers))],
         topics=dumped or [*first.topics, *second.topics],
-        deployment=first.deployment.completed_by(second.deployment),
+        deployment=first.deployment.completed_by(second.deployment, has_settings=not filling),
         assumed=[*first.assumed, *second.assumed],
         conditions=[*first.conditions, *second.conditions],
         left_out=[*first.left_out, *second.left_out],

@@ -31,7 +31,7 @@ _SKIPPED_FOLDERS: Final = re.compile(
 )
 _OTHER_CONTENT: Final = re.compile(
     r"\.(?:java|kts?|scala|groovy|gradle|go|rs|[ch]|cc|[ch]pp|cs|swift|dart|py[ci]?|ipynb|rb|php|pl|lua|erl|exs?|clj"
-    r"|[cm]?[jt]sx?|vue|svelte|s?css|less|map|html?|download|xml|xsd|sql|proto|mdx?|markdown|rst|adoc|po|[ct]sv|lock"
+    r"|[cm]?[jt]sx?|vue|svelte|s?css|less|map|html?|download|xml|xsd|sql|proto|mdx?|markdown|rst|adoc|po|tsv|lock"
     r"|sum|patch|diff|snap|svg|png|jpe?g|gif|ico|webp|pdf|docx?|xlsx?|[ot]tf|woff2?|mp[34]|zip|t?gz|xz|bz2|tar|[jw]ar"
     r"|rpm|deb|class|so|dll|exe|pem|crt|key|jks|p12|rdb|aof|tfstate)$",
     re.IGNORECASE,

@@ -24,7 +24,7 @@ from lab.sources.versions import current_release, version_in_names
 from lab.systems.configuration import Configuration
 from lab.systems.file_reading import NODES_MAX, Reading, printable
 from lab.systems.registry import product_named, readers
-from lab.systems.unwrapping import Form
+from lab.systems.unwrapping import Form, Gap, Lack
 
 COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 NO_BREAK: Final = "\N{NO-BREAK SPACE}"
@@ -54,6 +54,7 @@ class UsersCluster:
     def configuration(self, options: RunOptions, topic: str | None) -> Configuration:
         """Return the cluster without the options laid over it. Raises PlanError with all mistakes."""
         self._refuse(self.found.unwrapped.mistakes)
+        self._refuse([f"{gap.where}: {gap}" for gap in self.found.unwrapped.gaps if gap.stops])
         reading = self._read(options, topic)
         nodes = reading.tables["cluster"]["replicas"]
         if options.replicas is None and nodes > (UNSCALED_MAX if self.builds else NODES_MAX):
@@ -113,8 +114,19 @@ class UsersCluster:
         for name in sorted(self.wrong_spaces.keys() & reading.used):
             where = places_text(f"{name}:{line}" for line in self.wrong_spaces[name])
             reading.refuse(where, "a no-break space stands beside the key, as in text from a web page; write a space")
-        self._refuse(reading.mistakes)
+        gaps = [*dict.fromkeys(map(str, self._open_gaps(reading)))]
+        reading.conditions += gaps
+        self._refuse(reading.mistakes, " ".join(gaps))
         return reading
+
+    def _open_gaps(self, reading: Reading) -> list[Gap]:
+        """Return what a dump lacks, and neither the files beside it nor the options tell."""
+        told = {
+            Lack.TOPICS: self.found.unwrapped.topics,
+            Lack.VERSION: reading.has_version or reading.deployment.version,
+            Lack.NODES: reading.replicas or reading.deployment.count(),
+        }
+        return [gap for gap in self.found.unwrapped.gaps if not told.get(gap.lack)]
 
     def _deployment(self) -> Deployment:
         """Return the facts of the unwrappers, or what lies around native files: archives, Dockerfiles and scripts."""
@@ -126,10 +138,9 @@ class UsersCluster:
         changing = tuple(place for script in scripts for place in _changes_in(script, found))
         return replace(deployment, version=version, nodes=(NodeSet("", start_scripts=changing),) if changing else ())
 
-    def _refuse(self, mistakes: Sequence[str]) -> None:
+    def _refuse(self, mistakes: Sequence[str], advice: str = "") -> None:
         if not mistakes:
             return
-        advice = ""
         if self.found.unwrapped.form is Form.COMPOSE and self.builds and self.listing.source.is_dir():
             advice = f"`lab assess {quoted(self.listing.source / self.found.names[0])}` runs the containers themselves."
         raise UnappliedFiles(mistakes, printable(advice))

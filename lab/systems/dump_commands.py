@@ -15,11 +15,6 @@ class DumpCommand(NamedTuple):
     def __str__(self) -> str:
         return f"{self.command} > {self.file}"
 
-    @property
-    def advice(self) -> str:
-        """The clause for a dump that lacks this output."""
-        return f"the dump lacks {self.shows}; add the output of `{self.command}`"
-
 
 def command_lines(commands: Iterable[DumpCommand]) -> list[str]:
     """Return the lines of a shell script that writes a dump into the current folder."""

@@ -54,7 +54,7 @@ _PLAIN: Final = re.compile(rf"(?:{_WORD}(?:(?: |, ?|;){_WORD}){{0,63}})?", re.AS
 _PLACEHOLDER: Final = re.compile(r"\$[\w{(]|\{\{|<[\w -]+>|@[\w.-]+@|%\w+%")
 _NO_CONFIGURATION: Final = re.compile(
     r"(?:^|/)(?:readme|license|notice|changelog|dockerfile|makefile)[^/]*$|\.(?:md|rst|adoc|html|log|sh|bash|bat|cmd"
-    r"|ps1|env|py|java|kt|go|js|ts|cs|rb|php|xml|toml|tf|j2|jinja2?|tpl|tmpl|template|erb|example|sample)$",
+    r"|ps1|env|py|java|kt|go|js|ts|cs|rb|php|xml|toml|tf|j2|jinja2?|tpl|tmpl|template|erb|example|sample|csv)$",
     re.IGNORECASE,
 )
 

@@ -6,13 +6,14 @@ an `Unwrapped` for each cluster that it can tell apart. It executes nothing and 
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final, TypeVar
 
 from lab.settings.deployment import Deployment
 from lab.settings.formats.text_files import TextFile
+from lab.systems.dump_commands import DumpCommand
 
 MODULES: Final = ("dumps", "manifests")
 """The modules or packages in the folder of a system that may have an `Unwrapper` called ``unwrap``."""
@@ -27,6 +28,30 @@ class Form(StrEnum):
     DUMP = "dumps"
     MANIFEST = "Kubernetes manifests"
     COMPOSE = "compose file"
+
+
+class Lack(Enum):
+    """What a dump does not tell. Other files or options may tell all but a detail."""
+
+    SERVERS = auto()
+    TOPICS = auto()
+    VERSION = auto()
+    NODES = auto()
+    DETAIL = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """An output that a dump lacks."""
+
+    lack: Lack
+    command: DumpCommand
+    where: str  # the files of the dump
+    stops: bool = False  # without it the lab would build another cluster, so it is a mistake and not a condition
+    is_filled_by: Callable[[TextFile], object] = lambda file: False  # the files of servers that serve as well
+
+    def __str__(self) -> str:
+        return f"The dump lacks {self.command.shows}; add the output of `{self.command.command}`."
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +74,7 @@ class Unwrapped:
     left_out: Sequence[str] = ()
     mistakes: Sequence[str] = ()
     """Texts "FILE:LINE: what is wrong; the next command". They stop the reading if this cluster is the chosen one."""
+    gaps: Sequence[Gap] = ()
 
     @property
     def has_servers(self) -> bool:

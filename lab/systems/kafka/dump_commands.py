@@ -9,11 +9,16 @@ _ALL: Final = "--describe --all --entity-type brokers"
 
 BROKERS: Final = DumpCommand(f"kafka-configs.sh {_SERVER} {_ALL}", "brokers.txt", "the settings of the brokers")
 TOPICS: Final = DumpCommand(f"kafka-topics.sh {_SERVER} --describe", "topics.txt", "the topics with their replicas")
+OVERRIDES: Final = DumpCommand(
+    f"kafka-configs.sh {_SERVER} --describe --entity-type topics",
+    "overrides.txt",
+    "which settings topics do not inherit",
+)
 FEATURE_LEVELS: Final = DumpCommand(
     f"kafka-features.sh {_SERVER} describe", "features.txt", "the release and its features"
 )
 QUORUM: Final = DumpCommand(
-    f"kafka-metadata-quorum.sh {_SERVER} describe --status", "quorum.txt", "the number of controllers"
+    f"kafka-metadata-quorum.sh {_SERVER} describe --status", "quorum.txt", "the numbers of brokers and controllers"
 )
 CONTROLLERS: Final = DumpCommand(
     f"kafka-configs.sh --bootstrap-controller CONTROLLER:9093 {_ALL}",
@@ -21,4 +26,4 @@ CONTROLLERS: Final = DumpCommand(
     "the settings of the controllers",
     "with separate controllers",
 )
-DUMP_COMMANDS: Final = (BROKERS, TOPICS, FEATURE_LEVELS, QUORUM, CONTROLLERS)
+DUMP_COMMANDS: Final = (BROKERS, TOPICS, OVERRIDES, FEATURE_LEVELS, QUORUM, CONTROLLERS)

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from checkers.explanation.formatting import many
-from lab.settings.formats.text_files import TextFile, places_text
+from lab.settings.formats.text_files import TextFile, places_text, unwrapped_file
 from lab.settings.resolved import Resolved
 from lab.systems.file_reading import (
     ADDRESSES,
@@ -16,6 +16,7 @@ from lab.systems.file_reading import (
     PATHS,
     RUNS_CODE,
     SECURITY,
+    Entry,
     Part,
     Reading,
     Rules,
@@ -71,6 +72,7 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
         _apply_without_controllers(reading, brokers, rules)
     else:
         reading.apply("broker", brokers, rules)
+    _apply_stored_settings(reading)
     reading.keep_vendors_defaults()
     _locate(reading, {BROKER: brokers, CONTROLLER: controllers})
     if reading.settings.context.roles.get(CONTROLLER) and not controllers:
@@ -90,6 +92,16 @@ def _apply_without_controllers(reading: Reading, brokers: Sequence[Part], rules:
     with it, the lab would promise copies that the real cluster may not wait for."""
     reading.apply("broker", [without(part, [MIN_IN_SYNC]) for part in brokers], rules)
     reading.apply("broker", [without(part, part.entries.keys() - {MIN_IN_SYNC}) for part in brokers], rules, BROKER)
+
+
+def _apply_stored_settings(reading: Reading) -> None:
+    """Give all roles what a dump shows of the cluster's metadata, which overrules their files."""
+    for name, stored in reading.deployment.stored_settings:
+        if reading.is_overruled(name) or (name in FEATURES and reading.settings.version < (4, 0)):
+            continue
+        for table, key in DECLARED.replaced_slots(reading.tables, name):
+            del reading.tables[table][key]
+        reading.take("broker", name, Entry(name, stored.value, unwrapped_file(name, stored.place, ()), 0))
 
 
 def _assumed_controllers(values: Resolved) -> str:

@@ -1,0 +1,148 @@
+"""A cluster with unusual settings is dumped with the commands of the manual, and the dump gives the same claims."""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+
+import msgspec
+import pytest
+
+from lab.plan_checks.checked_plan import check_tables
+from lab.plans.mistakes import Source
+from lab.plans.planfile import tables_text
+from lab.sources.reading import configuration_of
+from lab.systems.registry import product_named, product_of
+from tests.live.vendor_tools import install_tools
+
+pytestmark = [pytest.mark.live("private-mounts"), pytest.mark.thorough]
+
+PATIENCE_S = 300
+CLUSTERS = {
+    "nats": {
+        "cluster": {"system": "nats", "version": "2.10.22", "replicas": 5},
+        "broker": {"sync_interval": "always", "ping_interval": "7s"},
+        "topic": {"num_replicas": 4, "max_age": "36h", "discard": "new"},
+    },
+    "valkey": {
+        "cluster": {"system": "valkey", "version": "9.1.0", "replicas": 4, "roles": {"sentinel": 5}},
+        "broker": {
+            "appendfsync": "always",
+            "save": "77 7",
+            "min-replicas-to-write": 2,
+            "min-replicas-max-lag": 4,
+            "replica-priority": "100,20,0,50",
+            "maxmemory": "300mb",
+            "maxmemory-policy": "allkeys-lru",
+            "quorum": 4,
+            "down-after-milliseconds": 3500,
+        },
+    },
+    "rabbitmq": {
+        "cluster": {"system": "rabbitmq", "version": "4.2.5", "replicas": 3},
+        "broker": {"net_ticktime": 24, "cluster_partition_handling": "autoheal", "consumer_timeout": 420000},
+        "topic": {"x-quorum-initial-group-size": 2, "x-max-length": 70000, "x-overflow": "reject-publish"},
+    },
+    "kafka": {
+        "cluster": {"system": "kafka", "version": "4.1.0", "replicas": 2, "roles": {"controller": 1}},
+        "broker": {"replica.lag.time.max.ms": 12000, "eligible.leader.replicas.version": 0},
+        "role": {
+            "broker": {"min.insync.replicas": 2},
+            "controller": {"broker.session.timeout.ms": 14000, "unclean.leader.election.enable": "true"},
+        },
+        "topic": {"flush.messages": 1, "retention.ms": 7200000},
+    },
+    "rocketmq": {
+        "cluster": {"system": "rocketmq", "version": "5.3.3", "mode": "controller", "replicas": 2, "namesrvs": 1},
+        "broker": {
+            "allAckInSyncStateSet": "true",
+            "flushDiskType": "SYNC_FLUSH",
+            "haMaxTimeSlaveNotCatchup": 9000,
+            "fileReservedTime": 5,
+            "timerWheelEnable": "false",
+        },
+        "namesrv": {"enableElectUncleanMaster": "true"},
+    },
+    "rocketmq-4": {
+        "cluster": {"system": "rocketmq", "version": "4.9.7", "mode": "master-slave", "replicas": 2, "namesrvs": 1}
+        | {"promote_by": "restart", "promote_as": "same"},
+        "broker": {"flushDiskType": "SYNC_FLUSH", "slaveReadEnable": "true", "fileReservedTime": 5},
+        "master": {"brokerRole": "SYNC_MASTER"},
+    },
+}
+
+
+class Operator:
+    """Someone with the vendor's tools and a shell on the first broker."""
+
+    def __init__(self, folder):
+        self.folder, self.dump = folder, folder / "dump"
+        self.dump.mkdir()
+        self.nodes = []
+
+    def lab(self, command, *words):
+        argv = [sys.executable, "-m", "lab", command, "--out", str(self.folder / "runs"), *words]
+        done = subprocess.run(argv, capture_output=True, text=True, timeout=PATIENCE_S, check=False, cwd=self.dump)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def hosts(self, *kinds):
+        return [node["address"].partition(":")[0] for node in self.nodes if node["kind"] in kinds]
+
+    def type(self, lines):
+        broker = next(node["node"] for node in self.nodes if node["kind"] == "broker")
+        variables = [
+            f"PATH={self.folder / 'tools'}:{os.defpath}",
+            f"RABBITMQ_NODENAME=rabbit@{self.hosts('broker')[0]}",
+            "no_proxy=*",
+        ]
+        return self.lab("exec", broker, "--", "env", *variables, "sh", "-ec", "\n".join(lines))
+
+    def filled(self, command):
+        """Return the lines for a command of the manual, with this cluster's names in place of the capitals."""
+        line = str(command).replace("CLUSTER", "DefaultCluster")
+        hosts = self.hosts("sentinel") if "SENTINEL" in line else self.hosts("namesrv") or self.hosts("broker")
+        if "CONTROLLER" in line:
+            return [line.replace("CONTROLLER", self.hosts("controller", "namesrv")[0])]
+        return [line.replace("HOST", host) for host in (hosts if "HOST" in command.file else hosts[:1])]
+
+
+@contextlib.contextmanager
+def dumped(tables, folder):
+    """Start a cluster, write its dump, and yield its operator."""
+    cluster, operator = tables["cluster"], Operator(folder)
+    install_tools(cluster["system"], cluster["version"], folder / "tools")
+    (folder / "plan.toml").write_text(tables_text(tables))
+    has_controllers = "controller" in (cluster.get("mode"), *cluster.get("roles", ()))
+    commands = [
+        one
+        for one in product_named(cluster["system"]).dump_commands()
+        if has_controllers or "CONTROLLER" not in one.command
+    ]
+    operator.lab("up", str(folder / "plan.toml"))
+    try:
+        operator.nodes = json.loads(operator.lab("status", "--json"))["nodes"]
+        operator.type(line for command in commands for line in operator.filled(command))
+        yield operator
+    finally:
+        operator.lab("down")
+
+
+def claims_of(configuration):
+    plan = check_tables(configuration.tables, Source(configuration.name)).plan
+    return msgspec.to_builtins(product_of(plan).claims(plan))
+
+
+def assert_same_cluster(folder):
+    started, read = configuration_of(folder / "plan.toml"), configuration_of(folder / "dump")
+    cluster = started.tables["cluster"]
+    assert {key: read.tables["cluster"].get(key) for key in cluster} == cluster
+    assert claims_of(read) == claims_of(started)
+    assert claims_of(read) != claims_of(configuration_of(None, system=cluster["system"], version=cluster["version"]))
+
+
+@pytest.mark.parametrize("name", CLUSTERS)
+def test_the_dump_gives_the_claims_of_the_running_cluster(name, tmp_path):
+    with dumped(CLUSTERS[name], tmp_path):
+        assert_same_cluster(tmp_path)
