@@ -16,7 +16,7 @@ _QUOTING_FILE: Final = re.compile(
     r"|tcl|erl|exs?|xml|tf|j2|tpl|tmpl|erb)$"
 )
 _MANIFEST: Final = re.compile(r'(?m)^[ -]{0,8}(?:\{ ?)?"?apiVersion"?:|^services:')
-_JSON_START: Final = re.compile(r'[ \t]*+(?=\{\s*+"|\[\s*+\{\s*+")')
+_JSON_START: Final = re.compile(r'[ \t]*+(?=(?:\[\s*+)?\{\s*+"[^"\n]*+"\s*+:)')
 _JSON_LINE: Final = re.compile(f"(?m)^{_JSON_START.pattern}")
 
 

@@ -45,6 +45,7 @@ BANNER: Final = re.compile(r"(?:Application environment|Cluster status|Status) o
 TERMS: Final = re.compile(r"(?m)^[ \t]*+(?=\[\s*+\{[a-z]\w*+\s*+,)")
 ENVIRONMENT_MARK: Final = re.compile(r"\{rabbit\s*,\s*\[")
 JSON_MARK: Final = re.compile(r'"(?:running_nodes"\s*:\s*\[|cluster_partition_handling"\s*[:,]|net_ticktime"\s*:\s*\d)')
+EXPORT_MARK: Final = re.compile(r'(?m)^\{\s*"(?:rabbit(?:mq)?_version|vhosts|users|permissions|bindings|queues)"\s*:')
 MEMBERS: Final = re.compile(r"(?:Disk|RAM|Running) Nodes[ \t]*\n((?:\s*+[^\s@]++@[^\s:]++[ \t]*+(?:\n|$))+)")
 MEMBERS_AS_TERMS: Final = re.compile(r"\{(?:disc|ram|running_nodes),\s*\[([^\[\]]*@[^\[\]]*)\]")
 NODE_NAME: Final = re.compile(r"(?<![\w.-])[\w.-]++@[\w.-]+")
@@ -71,7 +72,7 @@ def _is_own(output: Output) -> bool:
         or "{running_nodes," in text
     ):
         return True
-    is_export = '"rabbit_version"' in text and not output.file.name.endswith((".yml", ".yaml"))
+    is_export = '"queues"' in text and EXPORT_MARK.search(text)
     if is_export and not (is_definitions(output.file) and may_be_configuration(output.file)):  # behind a banner
         return True
     if ENVIRONMENT_MARK.search(text) and TERMS.search(text):  # the terms of advanced.config end with a full stop
