@@ -103,7 +103,8 @@ def _with_priorities(servers: list[Values], watched: Sequence[Values]) -> list[V
     if len(servers) != 1 or not priorities:
         return servers
     replicas = [
-        servers[0] | {PRIORITY: one, "replicaof": Fact("master 6379", one.place)} for one in priorities.values()
+        servers[0] | {PRIORITY: one, "replicaof": Fact("master 6379", one.place)}
+        for _, one in sorted(priorities.items())
     ]
     return replicas if text_of(servers[0], "replicaof") else [*servers, *replicas]
 
