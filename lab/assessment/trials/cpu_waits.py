@@ -1,18 +1,14 @@
 """Replaces a downtime that other runs have distorted by that of a run which had the machine to itself."""
 
 from dataclasses import replace
-from typing import Final
 
 import msgspec
 
 from checkers.reasons import SentenceKind, texts_of
-from lab.assessment.events.observed import observed_in
+from lab.assessment.events.observed import ObservedFault, observed_in
 from lab.assessment.result import INVALID, VALID
 from lab.batch.suite_cells import CellRun
 from lab.stored.outcome import RECOVERY, Outcome
-
-_OF_DOWNTIME: Final = ("lasted_s", "reaction", "producers", "consumers", "processor_wait")
-"""The fields of an observed fault that say how long clients stood still."""
 
 
 def is_distorted(run: CellRun) -> bool:
@@ -26,16 +22,33 @@ def with_downtimes_of(alone: Outcome, distorted: Outcome) -> Outcome | None:
     is_endless = any(down and down[1] is None for down in (distorted.rto_s, distorted.consumer_rto_s))
     if is_endless or alone.verdict not in (VALID, INVALID):
         return None
-    again = msgspec.to_builtins(observed_in(alone).faults)
-    faults = {
-        name: fault | {key: value for key, value in again.get(name, {}).items() if key in _OF_DOWNTIME}
-        for name, fault in distorted.examined["faults"].items()
-    }
+    again = observed_in(alone).faults
+    faults = {name: _timed_as(again.get(name, fault), fault) for name, fault in observed_in(distorted).faults.items()}
     return replace(
         distorted,
         rto_s=alone.rto_s,
         consumer_rto_s=alone.consumer_rto_s,
         why=texts_of([each for each in distorted.sentences if each.kind is not SentenceKind.CPU_WAIT]),
         records=(alone.check(RECOVERY), *(each for each in distorted.records if each.checker != RECOVERY)),
-        examined=distorted.examined | {"faults": faults},
+        examined=distorted.examined | {"faults": msgspec.to_builtins(faults)},
+    )
+
+
+def _timed_as(alone: ObservedFault, distorted: ObservedFault) -> ObservedFault:
+    """Return the fault with the length and the outages of its repetition, counted from its own beginning."""
+    shift_s = distorted.span[0] - alone.span[0] if distorted.span and alone.span else 0.0
+
+    def shifted(span: tuple[float, float] | None) -> tuple[float, float] | None:
+        return span and (span[0] + shift_s, span[1] + shift_s)
+
+    return msgspec.structs.replace(
+        distorted,
+        lasted_s=alone.lasted_s,
+        reaction=alone.reaction,
+        producers=alone.producers,
+        consumers=alone.consumers,
+        processor_wait=alone.processor_wait,
+        span=shifted(alone.span),
+        producers_span=shifted(alone.producers_span),
+        consumers_span=shifted(alone.consumers_span),
     )
