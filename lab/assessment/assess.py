@@ -1,5 +1,6 @@
 """Carries out an assessment: the events on each candidate, the search for advice, and the table with all of it."""
 
+import contextlib
 import math
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -22,13 +23,16 @@ from lab.batch.machine_load import machine_load
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.errors import PlanError
+from lab.plan_checks.options import version_named
 from lab.plans.plan import Plan
+from lab.plans.plan_from_tables import plan_from_tables
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Show, Silent
 from lab.sources.preview import configuration_json, configuration_text
 from lab.sources.reading import configuration_of
 from lab.stored.outcome import Outcome
 from lab.systems.configuration import Configuration
+from lab.systems.fetching import fetch_missing, fetching, may_fetch
 
 FILE: Final = "assessment.jsonl"
 MOST_CANDIDATES: Final = 8
@@ -68,16 +72,29 @@ def assess(
     cluster: str | None = None,
     replicas: int | None = None,
     thorough: bool = False,
+    offline: bool = False,
 ) -> Assessment:
     """Do what `lab assess` does, with its arguments and options; `downtime` is in seconds.
 
     The result is true if the gate is passed. Raises PlanError for a mistake in the files or the arguments, and
-    SetupError if a server is not on this machine. After Ctrl-C the same call continues the assessment.
+    SetupError if a server cannot be had. After Ctrl-C the same call continues the assessment.
     """
     assignments = [f"{key}={value}" for key, value in (settings or {}).items()]
-    configurations = read_candidates(
-        [*map(Path, sources)], system, version, assignments, topic, cluster=cluster, replicas=replicas, for_run=True
+    read = partial(
+        read_candidates,
+        [*map(Path, sources)],
+        system,
+        version,
+        assignments,
+        topic,
+        cluster=cluster,
+        replicas=replicas,
+        for_run=True,
     )
+    with contextlib.nullcontext() if offline else fetching(Silent()):
+        if may_fetch():
+            fetch_servers(read(), upgrade_to)
+        configurations = read()  # a server tells which of the settings it knows
     gate, execution = Gate(downtime, event_names(accept)), Execution(jobs, scheduler, fresh)
     request = Request(
         event_names(only), gate, advice, latency, execution, Path(out), upgrade_to=upgrade_to, is_thorough=thorough
@@ -153,6 +170,18 @@ def _version_of_each(text: str | None, count: int, option: str = "--version") ->
     return versions * (count // len(versions))
 
 
+def _upgrade_of_each(configurations: Sequence[Configuration], upgrade_to: str | None) -> list[str | None]:
+    texts = _version_of_each(upgrade_to, len(configurations), "--upgrade-to")
+    systems = (each.tables["cluster"]["system"] for each in configurations)
+    return [text and version_named(system, text) for system, text in zip(systems, texts, strict=True)]
+
+
+def fetch_servers(configurations: Sequence[Configuration], upgrade_to: str | None) -> None:
+    """Download what the candidates need, within a block of `fetching`. Raises PlanError and SetupError."""
+    for configuration, upgrade in zip(configurations, _upgrade_of_each(configurations, upgrade_to), strict=True):
+        fetch_missing(plan_from_tables(configuration.tables)[0], [upgrade] if upgrade else [])
+
+
 def preview_text(configurations: Sequence[Configuration], request: Request) -> str:
     """Return what --dry-run prints. It needs no server, so it cannot know which events a cluster can have."""
     load = common_load(configurations, is_thorough=request.is_thorough)
@@ -189,7 +218,7 @@ def carry_out_assessment(
     names, load = _distinct_names(configurations), common_load(configurations, is_thorough=request.is_thorough)
     folder = _folder_of(names, request)
     is_local = request.execution.scheduler is None
-    upgrades = _version_of_each(request.upgrade_to, len(configurations), "--upgrade-to")
+    upgrades = _upgrade_of_each(configurations, request.upgrade_to)
     candidates = [
         CandidateRuns(configuration, name, load, folder / name, request.gate, is_local=is_local, upgrade_to=to)
         for configuration, name, to in zip(configurations, names, upgrades, strict=True)
@@ -199,7 +228,7 @@ def carry_out_assessment(
     with_latency = request.with_advice and request.with_latency
     for candidate in candidates:
         candidate.prepare(Method(request.with_advice, with_latency and request.is_thorough, request.is_thorough, cpus))
-        _announce(candidate, show)
+        _announce(candidate, show, with_events=on_progress is None)
     with TableRuns(folder / FILE, "assessment", request.out, request.execution, show, _examination(candidates)) as runs:
         at_once = min(runs.jobs, *(runs_at_once(each.users, cpus) for each in candidates))
         agenda = AssessmentAgenda(candidates, runs, at_once, on_progress)
@@ -245,11 +274,13 @@ def _select_events(candidates: Sequence[CandidateRuns], request: Request) -> tup
     return tuple(name for name in known if request.only and name not in request.only)
 
 
-def _announce(candidate: CandidateRuns, show: Show) -> None:
+def _announce(candidate: CandidateRuns, show: Show, *, with_events: bool) -> None:
     """Say what will be run with the user's rights, and which events cannot be tried."""
     checked = candidate.users.checked
     for sentence in (*render_foreign_programs(checked.plan), *checked.about_services):
         show.line(sentence)
+    if not with_events:
+        return
     cells = [each.cell for each in candidate.cells(candidate.users)]
     for cell in (cell for cell in cells if cell.obstacle):
         show.line(f"{candidate.name}: {cell.scenario} is not tried: {cell.obstacle}")

@@ -21,7 +21,7 @@ import click
 
 from lab.cluster.kernel.netns import is_machine_root
 from lab.cluster.privileges.sudo_user import COMMANDS, OPTION, sudo_user
-from lab.errors import ExitCode, LabError, SetupError
+from lab.errors import ExitCode, PlanError, SetupError
 
 OUTPUT_OPTIONS: Final = ("out", "to", "folder")
 _CONTINUE: Final = """\
@@ -48,10 +48,11 @@ def _with_root(callback: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(callback)
     def carry_out(*arguments: Any, sudo: bool = False, **options: Any) -> Any:
         if sudo and not is_machine_root():
-            if fetch := getattr(callback, "fetch_first", None):
-                with contextlib.suppress(LabError):  # root may be able to read more, or else reports the same
-                    fetch(*arguments, **options)
-            _start_as_root()
+            with contextlib.ExitStack() as stack:
+                if prepared := getattr(callback, "prepared", None):
+                    with contextlib.suppress(PlanError):  # root may be able to read more, or else reports the same
+                        stack.enter_context(prepared(**options))
+                _start_as_root()
         if (user := sudo_user()) is None:
             return callback(*arguments, **options)
         from lab.commands.users_files import handed_back

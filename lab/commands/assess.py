@@ -1,15 +1,21 @@
 """The command `assess`: what a cluster survives, and what to change."""
 
 import sys
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from lab.cluster.kernel.netns import is_machine_root
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.commands.console import end, enter_namespace, out_option, parse_time
-from lab.errors import ExitCode, PlanError
+from lab.commands.preparation import downloads_allowed, prepared_by
+from lab.errors import ExitCode, PlanError, SetupError
 from lab.plans.system_names import names_text
+
+if TYPE_CHECKING:
+    from lab.systems.configuration import Configuration
 
 
 class _WithEvents(click.Command):
@@ -23,10 +29,48 @@ class _WithEvents(click.Command):
         super().format_epilog(ctx, formatter)
 
 
+def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run: bool) -> list["Configuration"]:
+    """Return the clusters that the command names. Raises PlanError, also for an event that none of them has."""
+    from lab.assessment.assess import event_names, read_candidates
+    from lab.assessment.event_choice import refuse_impossible_events
+
+    configurations = read_candidates(
+        sources,
+        asked["system"],
+        asked["version"],
+        asked["settings"],
+        asked["topic"],
+        cluster=asked["cluster"],
+        replicas=asked["replicas"],
+        for_run=for_run,
+    )
+    only, accepted = event_names(asked["only"]), event_names(asked["accept"])
+    refuse_impossible_events(configurations, only, accepted, is_upgraded=bool(asked["upgrade_to"]))
+    return configurations
+
+
+def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
+    """Print what is known without a server, and download what is missing."""
+    from lab.assessment.assess import event_names, fetch_servers
+    from lab.assessment.rendering.opening import opening_lines
+
+    configurations = _candidates(sources, asked, for_run=False)
+    has_root = is_machine_root() or click.get_current_context().params.get("sudo") or asked["scheduler"]
+    for line in opening_lines(configurations, event_names(asked["only"]), has_root=bool(has_root)):
+        click.echo(line, err=True)
+    if offline:
+        return
+    with downloads_allowed():
+        try:
+            fetch_servers(configurations, asked["upgrade_to"])
+        except SetupError:  # a release with the same claims may take the place of the one that the files name
+            fetch_servers(_candidates(sources, asked, for_run=True), asked["upgrade_to"])
+
+
 @click.command(cls=_WithEvents)
 @click.argument("sources", nargs=-1, type=click.Path(path_type=Path), metavar="[CANDIDATE]...")
 @click.option("--system", help=f"Without a candidate, or if its files do not tell: {names_text()}.")
-@click.option("--version", metavar="VERSION,…", help="The release of the system, or one for each candidate.")
+@click.option("--version", metavar="VERSION,…", help="A release or the path of your own server; or one for each.")
 @click.option("--upgrade-to", metavar="VERSION", help="Also try the events upgrade and rollback with this release.")
 @click.option(
     "--set",
@@ -55,7 +99,9 @@ class _WithEvents(click.Command):
 @click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted call.")
 @click.option("--markdown", "as_markdown", is_flag=True, help="Print the result as Markdown.")
 @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
+@click.option("--verbose", "-v", is_flag=True, help="Also print causes, settings, assumptions and known losses.")
 @out_option
+@prepared_by(_prepare)
 def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: bool, **asked: Any) -> None:
     """Say what can lose the messages of your cluster, and what to change.
 
@@ -75,14 +121,12 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         event_names,
         preview_json,
         preview_text,
-        read_candidates,
     )
-    from lab.assessment.event_choice import refuse_impossible_events
     from lab.assessment.rendering import render_markdown, render_text
+    from lab.assessment.rendering.live import LiveTable
     from lab.assessment.trials.candidate_runs import Gate
     from lab.batch.suite import Execution
     from lab.batch.termination import sigterm_as_interrupt
-    from lab.show import show_for
 
     if as_json and as_markdown:
         raise PlanError("--json and --markdown exclude each other")
@@ -97,32 +141,24 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         asked["upgrade_to"],
         is_thorough=asked["thorough"],
     )
-    configurations = read_candidates(
-        sources,
-        asked["system"],
-        asked["version"],
-        asked["settings"],
-        asked["topic"],
-        cluster=asked["cluster"],
-        replicas=asked["replicas"],
-        for_run=not asked["dry_run"],
-    )
-    refuse_impossible_events(configurations, request.only, request.gate.accepted, is_upgraded=bool(request.upgrade_to))
+    configurations = _candidates(sources, asked, for_run=not asked["dry_run"])
     if asked["dry_run"] and as_json:
         end(ExitCode.VALID, msgspec.json.encode(preview_json(configurations, request)).decode())
     if asked["dry_run"]:
         end(ExitCode.VALID, preview_text(configurations, request))
     if not all(configuration.tables.get("simulated") for configuration in configurations):
         enter_namespace()
-    show = show_for()
+    show = LiveTable(verbose=asked["verbose"])
     try:
         with sigterm_as_interrupt():
-            assessment = carry_out_assessment(configurations, request, show)
+            assessment = carry_out_assessment(configurations, request, show, show.update)
     finally:
         show.close()
     if as_json:
         end(assessment.exit_code, msgspec.json.encode(assessment.to_json()).decode())
-    end(assessment.exit_code, render_markdown(assessment) if as_markdown else render_text(assessment))
+    if as_markdown:
+        end(assessment.exit_code, render_markdown(assessment))
+    end(assessment.exit_code, render_text(assessment, verbose=asked["verbose"]))
 
 
 def _seconds(text: str | None) -> float | None:

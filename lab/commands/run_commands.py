@@ -12,19 +12,23 @@ from typing import Any
 import click
 
 from lab.commands.console import BEGAN, RUNS, RunPath, end, enter_namespace, out_option, verbose_option, yes_option
-from lab.commands.fetch_first import fetching_with
 from lab.commands.pipeline_commands import simulated_option, times_option
+from lab.commands.preparation import downloads_allowed, prepared_by
 from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text
 
 
-def _fetch(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, **options: Any) -> None:
+def _fetch(
+    plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, offline: bool, **options: Any
+) -> None:
     from lab.commands.run_and_judge import tables_to_run
     from lab.plan_checks.checked_plan import plan_of_tables
     from lab.plan_checks.options import RunOptions
     from lab.systems.fetching import fetch_missing
 
-    with contextlib.suppress(PlanError):  # the command reports it, with the mistakes that only a server can tell
+    if offline:
+        return
+    with downloads_allowed(), contextlib.suppress(PlanError):  # the command reports it with all other mistakes
         fetch_missing(plan_of_tables(*tables_to_run(plan, RunOptions(**options))))
 
 
@@ -73,7 +77,7 @@ def _fetch(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: 
 @verbose_option
 @click.option("--json", "as_json", is_flag=True, help="The verdict as JSON on stdout.")
 @click.option("--dry-run", is_flag=True, help="Print the whole plan and the schedule of its faults; start nothing.")
-@fetching_with(_fetch)
+@prepared_by(_fetch)
 def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, **options: Any) -> None:
     """Run a plan (a TOML file, or the name of a shipped one) and judge it.
 

@@ -32,15 +32,15 @@ class Fetches:
 _fetches: Final[ContextVar[Fetches | None]] = ContextVar("fetches", default=None)
 
 
-def is_offline() -> bool:
+def _is_offline() -> bool:
     """Return whether the environment forbids all downloads but those of `lab fetch`."""
     return os.environ.get(OFFLINE, "") not in ("", "0")
 
 
 @contextlib.contextmanager
 def fetching(show: Show) -> Iterator[None]:
-    """Let the functions of this module download within the block, unless `is_offline`."""
-    token = _fetches.set(None if is_offline() else Fetches(show))
+    """Let the functions of this module download within the block, unless `_is_offline`."""
+    token = _fetches.set(None if _is_offline() else Fetches(show))
     try:
         yield
     finally:

@@ -96,6 +96,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="power-leader",
+        needs_root=True,
         failures=(Failure.BROKER_DOWN, Failure.PROCESS_ENDS, Failure.REBOOT),
         title="The leader loses power",
         help="the leader loses power",
@@ -107,6 +108,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="power-all",
+        needs_root=True,
         failures=(Failure.ALL_DOWN, Failure.PROCESS_ENDS, Failure.REBOOT),
         title="All brokers lose power at once",
         help="all brokers lose power at once",
@@ -129,6 +131,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="disk-full",
+        needs_root=True,
         failures=(Failure.BROKER_DOWN,),
         title="The leader's disk is full",
         help="the leader's disk is full",

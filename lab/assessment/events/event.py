@@ -45,6 +45,7 @@ class Event:
     preparations: tuple[str, ...] = ()  # the ids of faults that only prepare the main one
     load: Mapping[str, Any] = field(default_factory=dict)  # keys that overrule the common load
     may_share_cluster: bool = False  # it needs no load of its own, and a cluster that has survived it is as before
+    needs_root: bool = False  # its faults need disks on loop devices
     repeats: int = 1  # how often a run without a result is repeated
 
     def __post_init__(self) -> None:

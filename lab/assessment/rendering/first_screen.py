@@ -42,6 +42,12 @@ def cautions(assessment: Assessment) -> list[str]:
     owners: dict[str, list[str]] = {}
     for candidate in assessment.candidates:
         surprises = [f"`{row.event}`: {row.against_forecast}" for row in candidate.rows if row.against_forecast]
+        if repeated := [
+            row.event for row in candidate.rows if any(run.verdict != row.verdict for run in row.other_runs)
+        ]:
+            surprises.append(f"Another run of {listed(repeated)} had a different verdict; see the row's details.")
+        if resumed := sum(row.is_resumed for row in candidate.rows):
+            surprises.append(f"{many(resumed, 'row is', 'rows are')} from an interrupted call; --fresh starts over.")
         for text in filter(None, (*summary.conditions_of(candidate), *surprises)):
             owners.setdefault(text, []).append(candidate.name)
     everyone = len(assessment.candidates)

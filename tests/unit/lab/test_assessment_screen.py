@@ -10,6 +10,7 @@ from lab.assessment.progress import Progress, RowProgress, Stage
 from lab.assessment.rendering import first_screen, render_text
 from lab.assessment.rendering.differences import Hunk, differing_settings, hunks_of
 from lab.assessment.rendering.live import LiveTable, progress_lines
+from lab.assessment.rendering.opening import opening_lines
 from lab.assessment.timeline import Timeline, timeline_of
 from lab.errors import PlanError
 from lab.sources.reading import configuration_of
@@ -100,3 +101,10 @@ def test_only_a_users_own_system_file_is_named_with_the_class_of_its_exception(i
         file.call_now("program", lambda: int("many"))
     assert "many" in str(refusal.value)
     assert [word in str(refusal.value) for word in (".py", "ValueError")] == [not is_shipped] * 2
+
+
+def test_without_root_the_first_line_names_the_skipped_events():
+    nats = [configuration_of(None, system="nats")]
+    first = next(opening_lines(nats, ["kill-leader", "power-all"], has_root=False))
+    assert first == "Skipped without --sudo: power-all"
+    assert first not in opening_lines(nats, ["power-all"], has_root=True)

@@ -73,7 +73,7 @@ def test_a_failed_download_is_tried_once_and_tells_its_reason(programs):
         assert not obtain_server("nats", "2.12.1")
         script(programs / "go", BUILDS)
         with pytest.raises(SetupError, match="nothing provides it"):
-            fetch_missing(build_plan({"cluster": {"system": "nats", "version": "2.12.1"}}))
+            fetch_missing(build_plan({"cluster": {"system": "nats", "version": "2.12.1"}}, "plan"))
 
 
 def test_a_second_download_waits_for_the_first():
