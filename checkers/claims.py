@@ -11,6 +11,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from checkers.outlook import Outlook
 from checkers.remedy import Remedy as Remedy
 
 Successor = Literal["majority", "in-sync", "any", "by-hand", "never", "leaderless"]
@@ -172,6 +173,9 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     differences: list[str] = msgspec.field(default_factory=list)
     """Sentences that say why the tested cluster is not the one that the user described. With any, no run is valid."""
 
+    outlook: Outlook = msgspec.field(default_factory=Outlook)
+    """What forecasts need beyond all this. No check reads it, so a history does not store it."""
+
     @property
     def needed_replicas(self) -> int:
         """How many replicas must work for a new send to be acknowledged."""
@@ -194,6 +198,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         stored = msgspec.to_builtins(self)
         if not self.ephemeral:
             del stored["ephemeral"]
+        del stored["outlook"]
         if not self.min_in_sync:
             del stored["min_in_sync"], stored["to_copy_despite_lag"]
         return {**stored, **{name: getattr(self, name).to_table() for name in _FLAT_REMEDIES}}

@@ -280,6 +280,10 @@ class Assessing(Protocol):
         """Return whether a few producers are known to put messages at risk in every event. This needs no server."""
         return False
 
+    def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
+        """Return the claims with their `Outlook`, for a plan whose `resolved_settings` are ``values``. The plan need not
+        be one that the lab can run, and no server is needed. Raises ValueError and PlanError for wrong settings."""
+
     def known_losses(self) -> Sequence[KnownLoss]:
         """Return the losses that the lab has reproduced, in all versions."""
         return ()

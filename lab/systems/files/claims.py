@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Final, cast
 
+from msgspec.structs import replace
+
 from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
 from checkers.explanation.formatting import many
 from lab.plans.plan import TRANSACTIONAL, Plan
@@ -36,9 +38,8 @@ def claims_of(
     replicas = replicas or announced
     has_leaders = file.has_leaders if has_leaders is None else has_leaders
     successor = _successor(file, promise, replicas) if has_leaders else "leaderless"
-    to_copy, to_sync = _remedy(promise.to_copy), _remedy(promise.to_sync)
-    consumes = plan.load.consumes
-    return Claims(
+    return replace(
+        promised_claims(promise, plan, replicas, successor, consumes=plan.load.consumes),
         by=file.name,
         abilities=Abilities(
             reports_terms=True,
@@ -48,6 +49,19 @@ def claims_of(
             has_positions=file.has_positions,
             stores_need_evidence=True,
         ),
+        resends=file.resends if promise.resends is None else promise.resends,
+        election_s=0.0 if file.election_s is None else promise.election_s or file.election_s,
+        recovery_s=(stall_s(file, promise) or 0.0) + RECONNECT_S + plan.load.operation_timeout.s,
+        storing_roles=[role.name for role in file.roles if role.stores],
+        untried_faults={**_texts(promise.untried_faults), **refused},
+        caveats=_caveats(file, plan, announced, replicas),
+    )
+
+
+def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Successor, *, consumes: bool) -> Claims:
+    """Return the claims that follow from a promise alone, for a load that ``consumes`` or not."""
+    to_copy, to_sync = _remedy(promise.to_copy), _remedy(promise.to_sync)
+    return Claims(
         replicas=replicas,
         copies=1 if promise.to_copy_despite_lag else promise.copies,
         min_in_sync=promise.copies if promise.to_copy_despite_lag else 0,
@@ -57,17 +71,14 @@ def claims_of(
         leader_synced=promise.synced,
         ephemeral=plan.cluster.has_ephemeral_stores,
         successor=successor,
+        resends=bool(promise.resends),
         restarted_need_leader=promise.restarted_need_leader,
-        resends=file.resends if promise.resends is None else promise.resends,
         transactions="atomic" if promise.atomic else "not-atomic",
         to_be_atomic=_remedy(promise.to_be_atomic) if plan.load.workload in TRANSACTIONAL else Remedy(),
         replication_port=promise.replication_port,
         lag_s=promise.lag_s,
         vendor_advice=_texts(promise.vendor_advice),
-        election_s=0.0 if file.election_s is None else promise.election_s or file.election_s,
-        recovery_s=(stall_s(file, promise) or 0.0) + RECONNECT_S + plan.load.operation_timeout.s,
         redelivery_s=promise.redelivery_s if consumes else None,
-        storing_roles=[role.name for role in file.roles if role.stores],
         consuming_removes=promise.consuming_removes and consumes,
         limits=_limits(promise, plan.load.message_bytes),
         to_copy=to_copy,
@@ -78,15 +89,18 @@ def claims_of(
         to_acknowledge_late=_remedy(promise.to_acknowledge_late) if consumes else Remedy(),
         to_keep_progress=_remedy(promise.to_keep_progress) if consumes else Remedy(),
         to_stop_eviction=_remedy(promise.to_stop_eviction),
-        untried_faults={**_texts(promise.untried_faults), **refused},
         operated_faults=_texts(promise.operated_faults),
-        caveats=_caveats(file, plan, announced, replicas),
     )
 
 
 def _successor(file: SystemFile, promise: Promise, replicas: int) -> Successor:
     if file.election_s is None:
         return "by-hand" if file.has("promote") else "never"
+    return elected_successor(promise, replicas)
+
+
+def elected_successor(promise: Promise, replicas: int) -> Successor:
+    """Return who leads next in a system that elects its leaders."""
     return cast(Successor, promise.successor or ("majority" if promise.copies >= majority(replicas) else "any"))
 
 

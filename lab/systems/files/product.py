@@ -108,6 +108,14 @@ class FileProduct(Product):
         file = system_file_of(plan)
         return claims_of(file, plan, refused_faults(file, plan))
 
+    def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
+        from checkers.outlook import Outlook
+        from lab.systems.files.claims import claims_of
+        from lab.systems.files.outlook import hazards_of
+
+        file = self.system_file(plan)
+        return replace(claims_of(file, plan, {}), outlook=Outlook(hazards=tuple(hazards_of(file.promise(plan)))))
+
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         from lab.systems.files.adapter import SystemOfFile
 
@@ -140,6 +148,17 @@ class ShippedProduct(FileProduct):
         """The declarations alone decide, so a dry run needs no client library."""
         context = context_of(plan, plan.cluster.version, {BROKER: plan.cluster.replicas, **plan.cluster.roles})
         return Resolved(self.declared_settings(), assignments_in(setting_tables(plan), origins), context)
+
+    def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
+        """With a module ``outlook`` the system file is not executed, so that an audit needs no client library."""
+        from lab.systems.files.claims import elected_successor, promised_claims
+
+        if not find_spec(module := f"lab.systems.{self._name}.outlook"):
+            return super().stated_claims(plan, values)
+        promise, outlook = import_module(module).stated(values)
+        replicas = promise.replicas or plan.cluster.replicas
+        claims = promised_claims(promise, plan, replicas, elected_successor(promise, replicas), consumes=True)
+        return replace(claims, outlook=outlook)
 
     def driver(self) -> Driver | None:
         package = f"lab.systems.{self._name}.compose"

@@ -1,5 +1,6 @@
 """What the settings of Kafka mean for its logs: when messages are deleted, and whether a replica can be read."""
 
+from lab.settings.resolved import Resolved
 from lab.systems.files.api import Limit, Settings
 from lab.systems.kafka.settings import DECLARED
 
@@ -10,13 +11,17 @@ BATCH_OVERHEAD = 74  # the most bytes of a batch with one record, beside the rec
 
 def limits_of(settings: Settings) -> list[Limit]:
     """Return the retention that the plan has set; -1 means none. No run lasts for the default of seven days."""
-    values = settings.resolved(DECLARED)
+    return retention_of(settings.resolved(DECLARED), with_defaults=False)
+
+
+def retention_of(values: Resolved, *, with_defaults: bool) -> list[Limit]:
+    """Return the limits of age and size that are in force."""
     if "delete" not in values["log.cleanup.policy"]:
         return []
     limits = []
     for name in ("log.retention.hours", "log.retention.bytes"):
         value = values.in_force(name)
-        if value is None or value == values.default(name) or not value.text.isdecimal():
+        if value is None or (value == values.default(name) and not with_defaults) or not value.text.isdecimal():
             continue
         setting, amount, unit = f"{value.key}={value.text}", int(value.text), value.key.rpartition(".")[2]
         if unit in UNIT_S:

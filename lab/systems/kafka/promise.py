@@ -2,10 +2,9 @@
 
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import REPLICA, Promise, Settings
+from lab.systems.files.api import REPLICA, Promise, Remedy, Settings
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.log_limits import limits_of, why_unreadable
-from lab.systems.kafka.protocol import PORTS
 from lab.systems.kafka.settings import (
     BROKER,
     CONTROLLER,
@@ -13,8 +12,12 @@ from lab.systems.kafka.settings import (
     FACTOR,
     FAILOVER_TIMERS,
     FLUSH,
+    JAVA,
     MIN_IN_SYNC,
+    PORTS,
     REPLICAS,
+    TRANSACTION_VERSION,
+    TRANSACTIONAL_WORKLOADS,
     UNCLEAN,
     caps_min_in_sync,
     has_eligible_replicas,
@@ -22,7 +25,6 @@ from lab.systems.kafka.settings import (
     is_on,
     number,
 )
-from lab.systems.kafka.transactions import is_transactional, to_be_atomic
 
 
 def promise_of(settings: Settings, brokers: int) -> Promise:
@@ -152,3 +154,24 @@ def _longest_takeover_s(values: Resolved) -> float:
     group.protocol=consumer (KIP-848) the brokers set these timers."""
     prefix = "group.consumer." if values.has("group.protocol", "consumer") else ""
     return (number(values, f"{prefix}session.timeout.ms") + 2 * number(values, f"{prefix}heartbeat.interval.ms")) / 1000
+
+
+def is_transactional(settings: Settings) -> bool:
+    """Return whether the load sends in transactions, which need idempotence."""
+    return settings.workload in TRANSACTIONAL_WORKLOADS
+
+
+def to_be_atomic(settings: Settings) -> Remedy:
+    """Return what keeps a late EndTxn from ending a later transaction: a new epoch for each (KIP-890).
+
+    That needs transaction.version 2, and so servers from 4.0 on, and their Java client. librdkafka lacks it.
+    """
+    values = settings.resolved(DECLARED)
+    is_old, level = values.version < (4, 0), values[TRANSACTION_VERSION]
+    has_new_epochs = level.isdecimal() and int(level) >= 2
+    comes_with_version = is_old and not values.is_given(TRANSACTION_VERSION)
+    return Remedy(
+        {} if has_new_epochs or comes_with_version else {TRANSACTION_VERSION: "2"},
+        version="4.1.0" if is_old else "",
+        client="" if settings.library == JAVA else JAVA,
+    )

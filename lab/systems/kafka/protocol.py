@@ -14,8 +14,8 @@ import zstandard
 from confluent_kafka import KafkaError, KafkaException
 
 from lab.systems.files.api import Node, NoSuchTopic
+from lab.systems.kafka.settings import PORTS as PORTS
 
-PORTS = {"broker": 9092, "controller": 9093}
 FIRST_IDS = {"broker": 0, "controller": 100}
 API_VERSIONS, DESCRIBE_CONFIGS = 18, 32
 TOPIC_RESOURCE, SERVER_RESOURCE = 2, 4  # whose settings DescribeConfigs asks for

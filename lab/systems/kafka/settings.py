@@ -9,6 +9,7 @@ from lab.systems.kafka.client_keys import ALIASES, SIDES, keys_of_sides, usual_k
 
 DEFAULT_VERSION: Final = (4, 1, 0)
 BROKER, CONTROLLER = "broker", "controller"
+PORTS: Final = {BROKER: 9092, CONTROLLER: 9093}
 JAVA: Final = "java"
 TRANSACTIONAL_WORKLOADS: Final = ("transactions", "pipeline")
 

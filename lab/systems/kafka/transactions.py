@@ -1,4 +1,4 @@
-"""Kafka's transactions with librdkafka, as a system file's `Transactor`, and what they promise with either client."""
+"""Kafka's transactions with librdkafka, as a system file's `Transactor`."""
 
 import logging
 from collections.abc import Callable, Mapping
@@ -6,8 +6,8 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from lab.systems.files.api import Remedy, Settings
-from lab.systems.kafka.settings import DECLARED, JAVA, TRANSACTION_VERSION, TRANSACTIONAL_WORKLOADS
+from lab.systems.kafka.promise import is_transactional as is_transactional
+from lab.systems.kafka.promise import to_be_atomic as to_be_atomic
 
 ANSWER_S = 60.0
 LOG = logging.getLogger("librdkafka")  # without one, it prints its fatal errors
@@ -76,24 +76,3 @@ def repeated(call: Callable[..., None], *arguments: object) -> None:
         except KafkaException as error:
             if not error.args[0].retriable():
                 raise
-
-
-def is_transactional(settings: Settings) -> bool:
-    """Return whether the load sends in transactions, which need idempotence."""
-    return settings.workload in TRANSACTIONAL_WORKLOADS
-
-
-def to_be_atomic(settings: Settings) -> Remedy:
-    """Return what keeps a late EndTxn from ending a later transaction: a new epoch for each (KIP-890).
-
-    That needs transaction.version 2, and so servers from 4.0 on, and their Java client. librdkafka lacks it.
-    """
-    values = settings.resolved(DECLARED)
-    is_old, level = values.version < (4, 0), values[TRANSACTION_VERSION]
-    has_new_epochs = level.isdecimal() and int(level) >= 2
-    comes_with_version = is_old and not values.is_given(TRANSACTION_VERSION)
-    return Remedy(
-        {} if has_new_epochs or comes_with_version else {TRANSACTION_VERSION: "2"},
-        version="4.1.0" if is_old else "",
-        client="" if settings.library == JAVA else JAVA,
-    )

@@ -6,8 +6,6 @@ from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Any, Final
 
-from nats.aio.client import Client as Connection
-
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import (
@@ -37,6 +35,8 @@ OF_THE_LABS_CLIENTS: Final = (*CLIENT_CHOICES, *CLIENT_MINIMA)
 
 def checked_values(settings: Settings) -> Resolved:
     """Return the values in force. Raises ValueError for a key that cannot work."""
+    from nats.aio.client import Client as Connection  # here, since an audit needs no client library
+
     values = settings.resolved(DECLARED)
     for key in settings.given:
         if key.lower() in RESERVED.split() or not re.fullmatch(r"[\w.-]+", key):

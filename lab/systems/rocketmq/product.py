@@ -135,6 +135,12 @@ class RocketMQProduct(Product):
 
         return claims_of(weakest_plan(plan))
 
+    def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
+        from lab.systems.rocketmq.outlook import outlook_of
+
+        claims = self.claims(plan)
+        return replace(claims, outlook=outlook_of(plan, values, claims))
+
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         from lab.systems.rocketmq.cluster import RocketMQ
 

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from difflib import get_close_matches
 from typing import Any, Final
 
-import redis
-
 from lab.settings.assignments import Assignment
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
@@ -84,6 +82,8 @@ def _check(assignment: Assignment) -> None:
     if name in DECLARED:
         return
     if table == "client":
+        import redis  # here, since an audit needs no client library
+
         known = (*OF_THE_LABS_CLIENTS, *inspect.signature(redis.Redis.__init__).parameters)
         if own_name not in known:
             raise ValueError(f"{key}: redis.Redis has no such argument{similar(own_name, known)}")

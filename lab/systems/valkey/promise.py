@@ -60,37 +60,42 @@ def failover_s(values: Resolved) -> float:
 
 def stall_s(values: Resolved, without_master_s: float) -> float:
     """Return the longest downtime that the timers explain, if there may be no master for so long."""
-    if not number(values, "wait") and not _connected_replicas(values):
+    if not number(values, "wait") and not connected_replicas(values):
         return without_master_s
     retransmission_s = number(values, "repl-timeout") / 2  # after a cut, TCP may wait so long before it sends again
     return max(without_master_s, retransmission_s) + number(values, "repl-diskless-sync-delay")
 
 
-def _connected_replicas(values: Resolved) -> int:
+def connected_replicas(values: Resolved) -> int:
     """Return how many replicas a master needs to accept a write."""
     return number(values, "min-replicas-to-write") if number(values, "min-replicas-max-lag") else 0
 
 
-def _never_promoted(values: Resolved, node_count: int) -> int:
+def never_promoted(values: Resolved, node_count: int) -> int:
     """Return how many servers have the priority 0."""
     if (priorities := values["replica-priority"]).count(",") >= node_count:
         raise ValueError(f"replica-priority={priorities}: there are more values than servers")
     return sum(number(values.of_node(node), "replica-priority") == 0 for node in range(node_count))
 
 
+def needed_sentinels(values: Resolved, sentinels: int) -> int:
+    """Return how many of so many Sentinels a failover needs: the quorum, and a majority."""
+    has_quorum = values.context.configures_servers or values.get("quorum")  # a compose file may have no Sentinel
+    return max(sentinels // 2 + 1, number(values, "quorum") if has_quorum else 0)
+
+
 def _needs(values: Resolved, node_count: int) -> dict[str, int]:
     """Return how many servers and Sentinels must work, whichever they are."""
-    awaited, connected = number(values, "wait"), _connected_replicas(values)
+    awaited, connected = number(values, "wait"), connected_replicas(values)
     if awaited >= node_count:
         raise ValueError(f"wait={awaited}: {node_count} nodes have {node_count - 1} replicas to wait for")
     if connected >= node_count:
         raise ValueError(f"min-replicas-to-write={connected}: {node_count} nodes have {node_count - 1} replicas")
     own_hosts = values.context.roles.get(SENTINEL, 0)
     sentinels = own_hosts or node_count
-    has_quorum = values.context.configures_servers or values.get("quorum")  # a compose file may have no Sentinel
-    voters = max(sentinels // 2 + 1, number(values, "quorum") if has_quorum else 0)
+    voters = needed_sentinels(values, sentinels)
     if voters > sentinels:
         raise ValueError(f"quorum={voters}: there are only {sentinels} Sentinels")
     # No single replica is enough, since the Sentinels promote none that was disconnected for long.
-    servers = min(max(node_count // 2, awaited, connected, _never_promoted(values, node_count)) + 1, node_count)
+    servers = min(max(node_count // 2, awaited, connected, never_promoted(values, node_count)) + 1, node_count)
     return {REPLICA: servers, SENTINEL: voters} if own_hosts else {REPLICA: max(servers, voters)}

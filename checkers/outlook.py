@@ -1,0 +1,97 @@
+"""The part of a system's claims that no short run depends on: bounds of losses, quorums, and limits that delete.
+
+Forecasts and the findings of `lab audit` follow from it. Each `setting` is a key under which --set takes it.
+"""
+
+from enum import StrEnum
+
+import msgspec
+
+from checkers.remedy import Remedy
+
+
+class Bound(msgspec.Struct, frozen=True):
+    """The sends of about so many seconds may be lost, because of this setting."""
+
+    seconds: float
+    setting: str
+
+
+class Purpose(StrEnum):
+    """What needs a quorum."""
+
+    SENDS = "sends"
+    FAILOVER = "failover"
+    PROGRESS = "consumer offsets"
+    TRANSACTIONS = "transaction state"
+
+
+class Quorum(msgspec.Struct, frozen=True):
+    """So many of some nodes must work, in a cluster that was healthy before."""
+
+    purpose: Purpose
+    noun: str  # of one member: "Sentinel"
+    members: int
+    needed: int
+    setting: str = ""
+    remedy: Remedy = msgspec.field(default_factory=Remedy)  # empty if it takes more nodes
+    role: str = "broker"  # of the hosts on which the members run
+
+    @property
+    def spare(self) -> int:
+        """How many members may fail."""
+        return self.members - self.needed
+
+
+class HazardKind(StrEnum):
+    """How a setting can cost messages. The values are ids of findings, and the comments say what the amount counts."""
+
+    AGE_LIMIT = "age-limit"  # seconds
+    LENGTH_LIMIT = "length-limit"  # messages
+    SIZE_LIMIT = "size-limit"  # bytes
+    IDLE_LIMIT = "idle-limit"  # seconds without a consumer, after which the waiting messages are deleted
+    PROGRESS_EXPIRES = "progress-expires"  # likewise, for the consumers' offsets alone
+    DELIVERY_LIMIT = "delivery-limit"  # deliveries
+    EVICTION = "eviction"  # bytes of memory
+    DISK_CLEANUP = "disk-cleanup"  # percent of the disk
+    COMPACTION = "compaction"
+    NOT_PERSISTENT = "not-persistent"
+    PROGRESS_IN_MEMORY = "progress-in-memory"
+    NO_ACKNOWLEDGEMENT = "no-acknowledgement"
+    NEW_GROUP_SKIPS = "new-group-skips"
+    PARTITION_HANDLING = "partition-handling"
+    LATE_DISK_ALARM = "late-disk-alarm"  # free bytes
+
+
+class Hazard(msgspec.Struct, frozen=True):
+    """A setting that can cost messages. A larger `amount` is always the safer one."""
+
+    kind: HazardKind
+    setting: str
+    remedy: Remedy = msgspec.field(default_factory=Remedy)
+    amount: float = 0
+    is_diverted: bool = False  # the messages go to a dead-letter queue
+    run: str = ""  # the arguments of `lab run` that show the harm
+
+
+class Outlook(msgspec.Struct, frozen=True, kw_only=True):
+    """The defaults say that nothing is known."""
+
+    unsynced: Bound | None = None
+    """For how long an acknowledged message may lack its sync."""
+    alone: Bound | None = None
+    """For how long a leader that has lost its followers goes on acknowledging."""
+    to_bound: Remedy = msgspec.field(default_factory=Remedy)
+    """Gives it such a bound, in a system in which no setting rules the loss out."""
+    quorums: tuple[Quorum, ...] = ()
+    hazards: tuple[Hazard, ...] = ()
+    independent_groups: int = 1
+    """How many groups of replicas take the sends of one topic in each other's place."""
+    store_has_host_name: bool = False
+    """A node with another host name does not find its data."""
+    rests_on: tuple[str, ...] = ()
+    """The settings that decide what an acknowledgement promises."""
+    consumers_rest_on: tuple[str, ...] = ()
+    """Those that decide what a dead consumer costs."""
+    sources: dict[str, str] = msgspec.field(default_factory=dict)
+    """By the subject of a rule of the audit: where the vendor's documentation or code says so."""

@@ -1,0 +1,86 @@
+"""What Kafka claims beyond a short run: bounds, quorums and limits. It needs no server and no client library."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
+from checkers.remedy import Remedy
+from lab.plans.topology import majority
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import Promise, Settings
+from lab.systems.files.outlook import WRITEBACK_S, hazards_of
+from lab.systems.kafka.log_limits import retention_of
+from lab.systems.kafka.promise import promise_of
+from lab.systems.kafka.settings import BROKER, CONTROLLER, FLUSH, MIN_IN_SYNC, REPLICAS, is_java, number
+
+OFFSETS_RETENTION: Final = "offsets.retention.minutes"
+SOURCES: Final = {
+    "replication": "Kafka, TopicConfig.java: min.insync.replicas, unclean.leader.election.enable",
+    "quorum": "Kafka, Operations: KRaft; TopicConfig.java: min.insync.replicas",
+    "placement": "Kafka, Operations: Balancing Replicas Across Racks",
+    "sync": "Kafka, Operations: Application vs. OS Flush Management",
+    "store": "Kafka, ServerLogConfigs.java: log.dirs",
+    "limits": "Kafka, TopicConfig.java: retention.ms, retention.bytes, cleanup.policy",
+    "producers": "Kafka, ProducerConfig.java: acks; TransactionLogConfig.java",
+    "consumers": "Kafka, ConsumerConfig.java and GroupCoordinatorConfig.java; librdkafka, CONFIGURATION.md",
+}
+
+
+def stated(values: Resolved) -> tuple[Promise, Outlook]:
+    """Return the promise and the outlook of a topic. Raises ValueError for settings that cannot work."""
+    promise = promise_of(_settings(values), values.context.roles[BROKER])
+    return promise, Outlook(
+        unsynced=None if promise.synced else Bound(WRITEBACK_S, FLUSH),
+        quorums=tuple(_quorums(values, promise)),
+        hazards=tuple(_hazards(values, promise)),
+        rests_on=("acks", REPLICAS, MIN_IN_SYNC),
+        consumers_rest_on=("enable.auto.commit",) if is_java(values) else ("enable.auto.offset.store",),
+        sources=SOURCES,
+    )
+
+
+def _settings(values: Resolved) -> Settings:
+    """With acks=0 the servers do what they do with acks=1, and a hazard says that nobody waits for it."""
+    if values.has("acks", "0"):
+        acks = values.in_force("acks")
+        assignments = [replace(one, text="1") if one is acks else one for one in values.assignments]
+        values = Resolved(values.declared, assignments, values.context)
+    settings = Settings.of({}, values)
+    settings.roles, settings.library = {CONTROLLER: 0, **values.context.roles}, values.context.library
+    return settings
+
+
+def _quorums(values: Resolved, promise: Promise) -> Iterator[Quorum]:
+    """Consumers see a message only when min.insync.replicas have it, whatever the producer waits for."""
+    brokers, replicas = values.context.roles[BROKER], promise.replicas or 1
+    yield _of_topic(Purpose.SENDS, values, replicas, number(values, MIN_IN_SYNC), REPLICAS, MIN_IN_SYNC)
+    separate = values.context.roles.get(CONTROLLER, 0)
+    if separate or brokers > 1:
+        voters, role = separate or brokers, CONTROLLER if separate else BROKER
+        yield Quorum(Purpose.FAILOVER, "controller", voters, majority(voters), role=role)
+    for purpose, factor, least in (
+        (Purpose.PROGRESS, "offsets.topic.replication.factor", MIN_IN_SYNC),
+        (Purpose.TRANSACTIONS, "transaction.state.log.replication.factor", "transaction.state.log.min.isr"),
+    ):
+        of_servers = values.value(least)
+        needed = 1 if of_servers is None else int(of_servers.text)
+        yield _of_topic(purpose, values, number(values, factor), needed, factor, least)
+
+
+def _of_topic(purpose: Purpose, values: Resolved, replicas: int, needed: int, factor: str, least: str) -> Quorum:
+    """Return the quorum of a topic whose settings ``factor`` and ``least`` give these two numbers."""
+    key, value = (factor, 3) if replicas < 3 else (least, replicas - 1)
+    key = values.key_to_change(key) if purpose is Purpose.SENDS else key
+    remedy = Remedy({key: str(value)} if values.context.roles[BROKER] >= 3 else {})
+    return Quorum(purpose, "replica", replicas, min(needed, replicas), key, remedy)
+
+
+def _hazards(values: Resolved, promise: Promise) -> Iterator[Hazard]:
+    yield from hazards_of(replace(promise, limits=retention_of(values, with_defaults=True)))
+    if "compact" in values["log.cleanup.policy"]:
+        yield Hazard(HazardKind.COMPACTION, "log.cleanup.policy")
+    if values.has("acks", "0"):
+        yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, "acks", Remedy(values.lacking({"acks": "all"})))
+    minutes = int(values.get(OFFSETS_RETENTION, "10080"))
+    yield Hazard(HazardKind.PROGRESS_EXPIRES, OFFSETS_RETENTION, amount=60 * minutes)

@@ -1,0 +1,83 @@
+"""What JetStream claims beyond a short run: bounds, quorums and limits. It needs no server and no client library."""
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
+from checkers.remedy import Remedy
+from lab.plans.topology import majority
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import Promise
+from lab.systems.files.outlook import WRITEBACK_S, hazards_of
+from lab.systems.nats.promise import promise_of
+from lab.systems.nats.units import SECOND, nanoseconds
+
+SOURCES: Final = {
+    "replication": "nats.docs, JetStream Clustering",
+    "quorum": "nats.docs, JetStream Clustering",
+    "placement": "nats.docs, JetStream: Syncing data to disk",
+    "sync": "nats.docs, JetStream: Syncing data to disk",
+    "store": "nats.docs, Configuration: store_dir; nats-server, server/jetstream.go",
+    "limits": "nats.docs, Streams: MaxAge, MaxMsgs, MaxBytes; Consumers: InactiveThreshold, MaxDeliver",
+    "producers": "nats.docs, Streams: NoAck",
+    "consumers": "nats.docs, Consumers: AckPolicy, DeliverPolicy, Replicas, MemoryStorage",
+}
+
+
+def stated(values: Resolved) -> tuple[Promise, Outlook]:
+    """Return the promise and the outlook of a stream. Raises ValueError for settings that cannot work."""
+    nodes = values.context.roles["broker"]
+    promise = promise_of(values, nodes, values.context.topic)
+    return promise, Outlook(
+        unsynced=None if promise.synced else Bound(_sync_interval_s(values), "sync_interval"),
+        quorums=tuple(_quorums(values, promise.replicas or nodes, nodes)),
+        hazards=(*_of_stream(values, promise), *_of_consumer(values)),
+        rests_on=("topic.num_replicas", "topic.storage", "sync_interval"),
+        consumers_rest_on=("client.ack_policy",),
+        sources=SOURCES,
+    )
+
+
+def _sync_interval_s(values: Resolved) -> float:
+    text = values["sync_interval"]
+    if text.lower() == "always":  # and the version or the stream does not obey
+        return WRITEBACK_S
+    return int(text) if text.isdecimal() else nanoseconds(text) / SECOND
+
+
+def _quorums(values: Resolved, replicas: int, nodes: int) -> Iterator[Quorum]:
+    three = Remedy({"topic.num_replicas": "3"} if nodes >= 3 else {})
+    yield Quorum(Purpose.SENDS, "replica", replicas, majority(replicas), "topic.num_replicas", three)
+    if 0 < (own := int(values.get("client.num_replicas", "0"))) < replicas:
+        like_stream = Remedy({"client.num_replicas": "0"})
+        yield Quorum(Purpose.PROGRESS, "replica", own, majority(own), "client.num_replicas", like_stream)
+
+
+def _of_stream(values: Resolved, promise: Promise) -> Iterator[Hazard]:
+    for hazard in hazards_of(promise, Remedy({"topic.discard": "new"})):
+        if hazard.setting == "topic.max_msgs_per_subject":
+            to_refuse = values.lacking({"topic.discard": "new", "topic.discard_new_per_subject": "true"})
+            yield msgspec.structs.replace(hazard, remedy=Remedy(to_refuse))
+        elif hazard.kind is HazardKind.AGE_LIMIT:
+            yield msgspec.structs.replace(hazard, remedy=Remedy({hazard.setting: "0"}), run="nats-consumer-away")
+        else:
+            yield hazard
+    if values.has("topic.storage", "memory"):
+        yield Hazard(HazardKind.NOT_PERSISTENT, "topic.storage", Remedy({"topic.storage": "file"}))
+    if values.has("topic.no_ack", "true"):
+        yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, "topic.no_ack", Remedy({"topic.no_ack": "false"}))
+
+
+def _of_consumer(values: Resolved) -> Iterator[Hazard]:
+    """The server deletes an idle consumer. An interest stream then drops its messages, and a new consumer that does not
+    begin with the first message skips them."""
+    if idle_ns := nanoseconds(values.get(key := "client.inactive_threshold", "0")):
+        loses = values.has("topic.retention", "interest") or not values.has("client.deliver_policy", "all")
+        kind = HazardKind.IDLE_LIMIT if loses else HazardKind.PROGRESS_EXPIRES
+        yield Hazard(kind, key, Remedy({key: "0"}), idle_ns / SECOND)
+    if (deliveries := int(values[key := "client.max_deliver"])) > 0:
+        yield Hazard(HazardKind.DELIVERY_LIMIT, key, Remedy({key: "-1"}), deliveries)
+    if values.has(key := "client.mem_storage", "true"):
+        yield Hazard(HazardKind.PROGRESS_IN_MEMORY, key, Remedy({key: "false"}))

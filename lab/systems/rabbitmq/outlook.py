@@ -1,0 +1,101 @@
+"""What RabbitMQ claims beyond a short run: bounds, quorums and limits. It needs no server and no client library."""
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
+from checkers.remedy import Remedy
+from lab.plans.topology import majority
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import Limit, Promise
+from lab.systems.files.outlook import WRITEBACK_S, hazards_of
+from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_quorum, policy_value
+from lab.systems.rabbitmq.promise import promise_of
+from lab.systems.rabbitmq.settings import DELIVERY_LIMIT, GROUP_SIZE, OVERFLOW, PARTITION_HANDLING
+
+DISK_LIMIT: Final = "disk_free_limit.absolute"
+ENOUGH_FREE_BYTES: Final = 10**9
+STREAM_SIZE: Final = "topic.x-initial-cluster-size"
+AGE_UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "D": 86400, "M": 30 * 86400, "Y": 365 * 86400}
+SOURCES: Final = {
+    "replication": "RabbitMQ, Quorum Queues",
+    "quorum": "RabbitMQ, Quorum Queues; Production Checklist of 4.2",
+    "placement": "RabbitMQ, Production Checklist",
+    "sync": "RabbitMQ, Quorum Queues and Streams: Data Safety",
+    "store": "RabbitMQ, Production Checklist: Use Durable Storage, disk_free_limit; Queues: Durability",
+    "names": "RabbitMQ, Clustering: Hostname Changes Between Restarts",
+    "limits": "RabbitMQ, Time-To-Live; Queue Length Limit; Quorum Queues: Poison Message Handling",
+    "producers": "RabbitMQ, Consumer Acknowledgements and Publisher Confirms",
+    "consumers": "RabbitMQ, Consumer Acknowledgements and Publisher Confirms",
+}
+
+
+def stated(values: Resolved) -> tuple[Promise, Outlook]:
+    """Return the promise and the outlook of a queue. Raises ValueError for settings that cannot work."""
+    nodes, size = values.context.roles["broker"], GROUP_SIZE if is_quorum(values) else QUEUE_TYPE
+    promise = promise_of(values, nodes, has_consumers=True)
+    if values.has(QUEUE_TYPE, "stream"):
+        promise, size = _of_stream(values, nodes), STREAM_SIZE
+    replicas = promise.replicas or 1
+    more = Remedy.from_table(promise.to_copy if nodes >= 3 else {})
+    return promise, Outlook(
+        unsynced=None if promise.synced else Bound(WRITEBACK_S, QUEUE_TYPE),
+        quorums=(Quorum(Purpose.SENDS, "replica", replicas, majority(replicas), size, more),),
+        hazards=(*_limits(values, promise), *_of_queue_and_clients(values), *_of_nodes(values, nodes)),
+        store_has_host_name=True,
+        rests_on=(QUEUE_TYPE, "client.confirms", *(() if replicas > 1 else ("client.delivery_mode",))),
+        consumers_rest_on=("client.auto_ack",),
+        sources=SOURCES,
+    )
+
+
+def _of_stream(values: Resolved, nodes: int) -> Promise:
+    """A stream confirms what a majority has written, and leaves the sync to the kernel."""
+    replicas, limits = min(nodes, int(values.get(STREAM_SIZE, str(nodes)))), []
+    age = policy_value("max-age", values) or values.value("topic.x-max-age")
+    if age and age.text[-1:] in AGE_UNITS_S:
+        limits.append(Limit(f"{age.key}={age.text}", age_s=int(age.text[:-1]) * AGE_UNITS_S[age.text[-1]]))
+    if size := values.value("topic.x-max-length-bytes"):
+        limits.append(Limit(f"{size.key}={size.text}", size=int(size.text)))
+    to_copy = {STREAM_SIZE: "3"} if replicas < 3 <= nodes else {}
+    return Promise(copies=majority(replicas), synced=False, replicas=replicas, limits=limits, to_copy=to_copy)
+
+
+def _limits(values: Resolved, promise: Promise) -> Iterator[Hazard]:
+    """Yield the limits whose messages go to the dead-letter exchange, if there is one."""
+    to_refuse = Remedy(values.lacking({OVERFLOW: "reject-publish"})) if promise.consuming_removes else None
+    hazards = [*hazards_of(promise, to_refuse)]
+    if is_quorum(values) and (returns := int(values.get(DELIVERY_LIMIT, "-1"))) >= 0:
+        hazards.append(Hazard(HazardKind.DELIVERY_LIMIT, DELIVERY_LIMIT, amount=returns + 1))
+    has_exchange = bool(values.get("topic.x-dead-letter-exchange") or policy_value("dead-letter-exchange", values))
+    for hazard in hazards:
+        yield msgspec.structs.replace(hazard, is_diverted=has_exchange and promise.consuming_removes)
+
+
+def _of_queue_and_clients(values: Resolved) -> Iterator[Hazard]:
+    if expires_ms := values.get("topic.x-expires"):
+        yield Hazard(HazardKind.IDLE_LIMIT, "topic.x-expires", amount=int(expires_ms) / 1000)
+    unsafe = [
+        (HazardKind.IDLE_LIMIT, "topic.auto_delete", "true", "false"),
+        (HazardKind.NOT_PERSISTENT, "topic.durable", "false", "true"),
+        (HazardKind.NO_ACKNOWLEDGEMENT, "client.confirms", "false", "true"),
+    ]
+    if values.has(QUEUE_TYPE, "classic"):
+        unsafe.append((HazardKind.NOT_PERSISTENT, "client.delivery_mode", "1", "2"))
+    for kind, key, value, safe in unsafe:
+        if values.has(key, value):
+            yield Hazard(kind, key, Remedy({key: safe}))
+
+
+def _of_nodes(values: Resolved, nodes: int) -> Iterator[Hazard]:
+    if nodes >= 3 and values.version < (4, 3) and not values.has(PARTITION_HANDLING, "pause_minority"):
+        yield Hazard(HazardKind.PARTITION_HANDLING, PARTITION_HANDLING, Remedy({PARTITION_HANDLING: "pause_minority"}))
+    is_relative = values.get("disk_free_limit.relative") and not values.get(DISK_LIMIT)
+    size = re.fullmatch(r"(\d+)\s*([kmgt]?)(i?)b?", values.get(DISK_LIMIT, "50MB").lower())
+    if size and not is_relative:
+        free = int(size[1]) * (1024 if size[3] else 1000) ** " kmgt".index(size[2] or " ")
+        if free < ENOUGH_FREE_BYTES:
+            yield Hazard(HazardKind.LATE_DISK_ALARM, DISK_LIMIT, Remedy({DISK_LIMIT: "4GB"}), free)

@@ -1,0 +1,50 @@
+"""What RocketMQ claims beyond a short run: bounds, quorums and limits. It needs no server and no client library."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from checkers.claims import Claims
+from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
+from checkers.remedy import Remedy
+from lab.plans.plan import CONTROLLER, DLEDGER, Plan
+from lab.plans.topology import NAMESRV, majority
+from lab.settings.resolved import Resolved
+
+FLUSH_INTERVAL: Final = "flushCommitLogThoroughInterval"
+SOURCES: Final = {
+    "replication": "RocketMQ, CommitLog.java; docs/en/QuorumACK.md",
+    "quorum": "RocketMQ, docs/en/QuorumACK.md and docs/en/controller/deploy.md",
+    "placement": "RocketMQ, docs/en/Deployment.md",
+    "sync": "RocketMQ, MessageStoreConfig.java: flushDiskType, flushCommitLogThoroughInterval",
+    "store": "RocketMQ, MessageStoreConfig.java: storePathRootDir",
+    "limits": "RocketMQ, MessageStoreConfig.java: fileReservedTime, cleanFileForciblyEnable",
+}
+
+
+def outlook_of(plan: Plan, values: Resolved, claims: Claims) -> Outlook:
+    """Return the outlook of a cluster with these claims. Raises ValueError for a setting that is no number."""
+    flush_s = max(int(values.get(FLUSH_INTERVAL, "10000")), int(values.get("flushIntervalCommitLog", "500"))) / 1000
+    return Outlook(
+        unsynced=Bound(0.0 if claims.leader_synced else flush_s, "flushDiskType"),
+        quorums=tuple(_quorums(plan, claims)),
+        hazards=tuple(_hazards(values)),
+        independent_groups=len(plan.cluster.nodes),
+        rests_on=tuple(filter(values.applies, ("brokerRole", "flushDiskType", "enableElectUncleanMaster"))),
+        sources=SOURCES,
+    )
+
+
+def _quorums(plan: Plan, claims: Claims) -> Iterator[Quorum]:
+    mode, name_servers = plan.cluster.mode, plan.cluster.namesrvs
+    setting = "" if mode == DLEDGER else "minInSyncReplicas" if claims.min_in_sync else "inSyncReplicas"
+    yield Quorum(Purpose.SENDS, "broker", claims.replicas, claims.needed_replicas, setting)
+    noun, needed = ("controller", majority(name_servers)) if mode == CONTROLLER else ("name server", 1)
+    yield Quorum(Purpose.FAILOVER, noun, name_servers, needed, role=NAMESRV)
+
+
+def _hazards(values: Resolved) -> Iterator[Hazard]:
+    if hours := values.get("fileReservedTime"):
+        yield Hazard(HazardKind.AGE_LIMIT, "fileReservedTime", amount=3600 * int(hours))
+    if not values.has(key := "cleanFileForciblyEnable", "false"):
+        percent = int(values.get("diskSpaceCleanForciblyRatio", "85"))
+        yield Hazard(HazardKind.DISK_CLEANUP, key, Remedy({key: "false"}), percent)

@@ -1,0 +1,86 @@
+"""What Valkey claims beyond a short run: bounds, quorums and limits. It needs no server and no client library."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
+from checkers.remedy import Remedy
+from lab.plans.topology import majority
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import Promise
+from lab.systems.files.outlook import WRITEBACK_S, hazards_of
+from lab.systems.valkey.options import number
+from lab.systems.valkey.promise import connected_replicas, needed_sentinels, never_promoted, promise_of
+from lab.systems.valkey.settings import SENTINEL, normalized
+
+EVERYSEC_S: Final = 2.0  # a write waits for so long while the last sync is under way
+SOURCES: Final = {
+    "replication": "valkey-doc, topics/replication.md",
+    "quorum": "valkey-doc, topics/sentinel.md and topics/replication.md",
+    "placement": "valkey-doc, topics/sentinel.md",
+    "sync": "valkey-doc, topics/persistence.md",
+    "store": "valkey-doc, topics/persistence.md",
+    "limits": "valkey-doc, topics/lru-cache.md and commands/xadd.md",
+    "consumers": "valkey-doc, commands/xreadgroup.md",
+}
+
+
+def stated(values: Resolved) -> tuple[Promise, Outlook]:
+    """Return the promise and the outlook of a master with its replicas. Raises ValueError for settings that cannot
+    work."""
+    nodes = values.context.roles["broker"]
+    promise = promise_of(values, nodes, 0.0)
+    lag_s = number(values, "min-replicas-max-lag")
+    to_bound = {"min-replicas-to-write": "1", "min-replicas-max-lag": str(lag_s or 10)}
+    is_bounded = connected_replicas(values) > 0
+    return promise, Outlook(
+        unsynced=_unsynced(values),
+        alone=Bound(lag_s, "min-replicas-max-lag") if is_bounded else None,
+        to_bound=Remedy({} if is_bounded else values.lacking(to_bound)),
+        quorums=tuple(_quorums(values, nodes)),
+        hazards=tuple(_hazards(values, promise)),
+        rests_on=("appendonly", "appendfsync", "wait") if nodes > 1 else ("appendonly", "appendfsync"),
+        consumers_rest_on=("client.noack",),
+        sources=SOURCES,
+    )
+
+
+def _snapshot_intervals(values: Resolved) -> list[int]:
+    return [int(seconds) for seconds in normalized(values["save"]).split()[::2]]
+
+
+def _unsynced(values: Resolved) -> Bound | None:
+    """With few writes, only the longest interval of the snapshots applies."""
+    if not values.has("appendonly", "yes"):
+        intervals = _snapshot_intervals(values)
+        return Bound(max(intervals), "save") if intervals else None
+    if values.has("appendfsync", "no"):
+        return Bound(WRITEBACK_S, "appendfsync")
+    if values.has("no-appendfsync-on-rewrite", "yes"):
+        return Bound(WRITEBACK_S, "no-appendfsync-on-rewrite")
+    return Bound(0.0 if values.has("appendfsync", "always") else EVERYSEC_S, "appendfsync")
+
+
+def _quorums(values: Resolved, nodes: int) -> Iterator[Quorum]:
+    awaited = {"min-replicas-to-write": connected_replicas(values), "wait": number(values, "wait")}
+    setting = max(awaited, key=awaited.__getitem__)
+    fewer = Remedy({key: str(nodes - 2) for key, count in awaited.items() if count > nodes - 2 > 0})
+    yield Quorum(Purpose.SENDS, "server", nodes, awaited[setting] + 1, setting if awaited[setting] else "", fewer)
+    if nodes == 1:
+        return
+    own_hosts = values.context.roles.get(SENTINEL, 0)
+    sentinels, role = own_hosts or nodes, SENTINEL if own_hosts else "broker"
+    smaller = Remedy({"quorum": str(majority(sentinels))} if sentinels >= 3 else {})
+    yield Quorum(Purpose.FAILOVER, "Sentinel", sentinels, needed_sentinels(values, sentinels), "quorum", smaller, role)
+    if (eligible := nodes - never_promoted(values, nodes)) < nodes:
+        key = "replica-priority"
+        yield Quorum(Purpose.FAILOVER, "promotable server", eligible, 1, key, Remedy({key: "100"}))
+
+
+def _hazards(values: Resolved, promise: Promise) -> Iterator[Hazard]:
+    yield from hazards_of(promise)
+    if not values.has("appendonly", "yes") and not _snapshot_intervals(values):
+        yield Hazard(HazardKind.NOT_PERSISTENT, "appendonly", Remedy({"appendonly": "yes"}))
+    if promise.to_stop_eviction and (memory := int(normalized(values.get("maxmemory", "0")))):
+        remedy = Remedy.from_table(promise.to_stop_eviction)
+        yield Hazard(HazardKind.EVICTION, "maxmemory-policy", remedy, memory, run="valkey-eviction")
