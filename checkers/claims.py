@@ -11,7 +11,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from checkers.outlook import Outlook
+from checkers.outlook import Outlook, Purpose, Quorum
 from checkers.remedy import Remedy as Remedy
 
 Successor = Literal["majority", "in-sync", "any", "by-hand", "never", "leaderless"]
@@ -180,6 +180,11 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     def needed_replicas(self) -> int:
         """How many replicas must work for a new send to be acknowledged."""
         return max(self.copies, self.min_in_sync)
+
+    @property
+    def quorums(self) -> tuple[Quorum, ...]:
+        """Those of the outlook, or else the one that follows from the copies."""
+        return self.outlook.quorums or (Quorum(Purpose.SENDS, "replica", self.replicas, self.needed_replicas),)
 
     @property
     def fails_over(self) -> bool:

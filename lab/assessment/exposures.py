@@ -3,11 +3,12 @@
 from checkers.remedy import Remedy
 from lab.assessment.result import Exposure
 from lab.assessment.variant import Changes, Variant
+from lab.audit.subject import Subject
 from lab.systems.known_losses import KnownLoss
 from lab.systems.registry import product_named, product_of
 
 
-def exposures_of(users: Variant, advice: Changes, upgrade_to: str = "") -> tuple[Exposure, ...]:
+def exposures_of(users: Variant | Subject, advice: Changes, upgrade_to: str = "") -> tuple[Exposure, ...]:
     """Return the known losses of the mode and version of the user's cluster, and of the version after its upgrade.
 
     `users` must not have the settings that the lab adds for its own runs, since these protect no real cluster.
@@ -21,7 +22,7 @@ def exposures_of(users: Variant, advice: Changes, upgrade_to: str = "") -> tuple
     )
 
 
-def _exposure(loss: KnownLoss, users: Variant, advice: Changes, versions: list[str]) -> Exposure:
+def _exposure(loss: KnownLoss, users: Variant | Subject, advice: Changes, versions: list[str]) -> Exposure:
     remedies = loss.remedies if loss.remedies_replicas in (None, users.claims.replicas) else ()
     is_mode_certain = loss.mode in ("", users.plan.cluster.mode)
     are_obeyed = all(loss.remedies_work_in(version) for version in versions if version in loss.affects)
@@ -38,7 +39,7 @@ def _exposure(loss: KnownLoss, users: Variant, advice: Changes, versions: list[s
     )
 
 
-def _has(cluster: Variant, remedy: Remedy, changes: Changes) -> bool:
+def _has(cluster: Variant | Subject, remedy: Remedy, changes: Changes) -> bool:
     """Return whether the cluster has a remedy after these changes. One that has a loss lacks the version without it."""
     has_client = remedy.client in ("", cluster.plan.load.client)
     has_settings = cluster.lacking(remedy.settings).items() <= cluster.lacking(changes).items()

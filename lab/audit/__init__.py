@@ -1,7 +1,10 @@
-"""Finds the single points of failure of a cluster as its owner runs it: hosts, disks and other things that several
-nodes share.
+"""Judges a cluster as its owner runs it, without a run. `lab.assessment.auditing` applies this to the events.
 
-The cluster is read from configuration files or a saved topology (`lab.systems.rocketmq.deployment`), or from running
-nodes. `findings` judges its settings, `proof` lets each failure domain fail in the lab, and `rendering` writes the
-report.
+* `subject`: one topic with its settings and claims; `result`, `finding` and `forecast`: what is said about it
+* `rules`: the ids of findings; `claim_findings`, `hazard_findings` and `deployment_findings` apply them to any system
+* `measures` and `baseline`: whether a cluster promises less than another; `revisions` takes that one from git
+* `report` and `sarif`: the output
+
+RocketMQ's files also describe each single node (`lab.systems.rocketmq.deployment`). `findings` judges these nodes,
+`node_findings` joins the result to the rest, `proof` lets each failure domain fail, and `rendering` writes its pages.
 """

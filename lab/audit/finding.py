@@ -62,6 +62,7 @@ class Finding:
     _: KW_ONLY
     location: Location | None = None  # the first of its places
     fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make
+    event: str = ""  # of an assessment, which shows the harm with the user's own settings
     command: str = ""  # shows the harm on real servers
     condition: str = ""  # what it takes for granted: "unless an option of the command line sets it"
     source: str = ""  # in the vendor's documentation or code

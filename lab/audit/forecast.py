@@ -67,7 +67,7 @@ class Forecast:
     @property
     def loss_text(self) -> str:
         """The possible loss as a phrase."""
-        return f"{self.loss.name.lower()}: {self.extent}" if self.extent else LOSS_TEXT[self.loss]
+        return f"{LOSS_TEXT[self.loss]} ({self.extent})" if self.extent else LOSS_TEXT[self.loss]
 
     def to_json(self) -> dict[str, Any]:
         """Return the forecast as plain JSON values."""
@@ -82,3 +82,10 @@ class Forecast:
             "conditions": list(self.conditions),
             "findings": list(self.findings),
         }
+
+
+def duration_text(seconds: float) -> str:
+    """Return a time in the largest unit of which it has at least two."""
+    units = (("days", 86400), ("h", 3600), ("min", 60))
+    unit, size = next(((unit, size) for unit, size in units if seconds >= 2 * size), ("s", 1))
+    return f"{round(seconds / size, 3 if size == 1 else 1):g} {unit}"

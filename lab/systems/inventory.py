@@ -74,10 +74,15 @@ class Inventory:
     zones: list[NodeValue] = field(default_factory=list)  # one for the file of each broker that names its zone
     addresses: dict[str, list[NodeValue]] = field(default_factory=dict)  # by role; HOST:PORT or NAME@HOST
     paths: dict[str, Path] = field(default_factory=dict)  # of the user's files, by their names in results
+    nodes: object = None  # each single node, in the product's own form, if its files tell them
+
+    def name_of(self, path: Path) -> str:
+        """Return what results call one of the user's files."""
+        return next((name for name, known in self.paths.items() if known == path), path.name)
 
     def without_reader(self) -> "Inventory":
         """Return the inventory for a result, which must not keep the content of the files."""
-        return replace(self, read_topic=None, topics={})
+        return replace(self, read_topic=None, topics={}, nodes=None)
 
 
 def node_values(parts: Sequence[Part], *names: str, default: str = "") -> list[NodeValue]:

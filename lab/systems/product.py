@@ -281,8 +281,8 @@ class Assessing(Protocol):
         return False
 
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
-        """Return the claims with their `Outlook`, for a plan whose `resolved_settings` are ``values``. The plan need not
-        be one that the lab can run, and no server is needed. Raises ValueError and PlanError for wrong settings."""
+        """Return the claims with their `Outlook`, for a plan whose `resolved_settings` are ``values``. The plan may be
+        one that the lab cannot run, and no server is needed. Raises ValueError and PlanError for wrong settings."""
 
     def known_losses(self) -> Sequence[KnownLoss]:
         """Return the losses that the lab has reproduced, in all versions."""

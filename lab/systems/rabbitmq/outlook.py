@@ -68,7 +68,8 @@ def _limits(values: Resolved, promise: Promise) -> Iterator[Hazard]:
     """Yield the limits whose messages go to the dead-letter exchange, if there is one."""
     to_refuse = Remedy(values.lacking({OVERFLOW: "reject-publish"})) if promise.consuming_removes else None
     hazards = [*hazards_of(promise, to_refuse)]
-    if is_quorum(values) and (returns := int(values.get(DELIVERY_LIMIT, "-1"))) >= 0:
+    limit = values.in_force(DELIVERY_LIMIT)
+    if is_quorum(values) and limit is not None and (returns := int(limit.text)) >= 0:
         hazards.append(Hazard(HazardKind.DELIVERY_LIMIT, DELIVERY_LIMIT, amount=returns + 1))
     has_exchange = bool(values.get("topic.x-dead-letter-exchange") or policy_value("dead-letter-exchange", values))
     for hazard in hazards:

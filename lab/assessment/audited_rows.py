@@ -1,0 +1,82 @@
+"""Puts the audit into the result of an assessment, and compares each row with its forecast."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Final
+
+from lab.assessment.auditing import audit_of
+from lab.assessment.events import Event
+from lab.assessment.events.forecasts import forecast_of, with_findings
+from lab.assessment.result import Candidate, Row
+from lab.audit.finding import Finding
+from lab.audit.forecast import Failure, Forecast, Loss, Service
+from lab.audit.report import topic_choice
+from lab.audit.result import Judged
+from lab.plans.plan import Plan
+from lab.systems.configuration import Configuration
+
+TIMER_SLACK: Final = 1.5
+TIMER_SLACK_S: Final = 2.0
+"""Servers check their timers about once a second, so a loss may exceed its bound by that factor and these seconds."""
+
+
+class AuditedRows:
+    """The audit of one candidate, whose checked plan has only the user's settings. Raises PlanError."""
+
+    def __init__(self, configuration: Configuration, plan: Plan) -> None:
+        self._audit = audit = audit_of(configuration, plan=plan)
+        self._tried = tried = configuration.inventory.tried
+        assert audit.judge_topic is not None
+        others = [one for one in configuration.inventory.topics if tried and one != tried and one.name == tried.name]
+        groups = [group for group in map(audit.group_of, others) if group is not None]
+        self._of_other_consumers = [one for group in groups for one in _of_consumer(group.judged)]
+        self._judged = {frozenset[tuple[str, str]](): audit.judge_topic(tried)}
+
+    def row(self, row: Row, event: Event, changes: Mapping[str, str]) -> Row:
+        """Return the row of a run with these changed settings, with its forecast and without a contradicted promise."""
+        judged = self._with(changes)
+        forecast = next((one for one in judged.forecasts if one.event == event.name), None)
+        forecast = forecast or with_findings(forecast_of(event, judged.subject.claims), judged.findings)
+        findings = (*judged.findings, *self._of_other_consumers)
+        against = tuple({one.kind: one for one in reversed(findings) if one.harms(forecast.failures)}.values())
+        row = replace(row, forecast=forecast, contradicted_by=against, against_forecast=_surprise(row, forecast))
+        if not row.is_promised or not (against or forecast.loss):
+            return row
+        reasons = " ".join(f"{one.where}: {one.sentence}" for one in against) or forecast.why
+        return replace(row, is_promised=False, promise=f"Your cluster may do worse than this run. {reasons}")
+
+    def candidate(self, candidate: Candidate) -> Candidate:
+        """Return the candidate with the findings of all topics."""
+        configuration = replace(candidate.configuration, inventory=candidate.configuration.inventory.without_reader())
+        choice = topic_choice(self._audit, self._tried)
+        return replace(candidate, configuration=configuration, findings=self._audit.findings, topic_choice=choice)
+
+    def _with(self, changes: Mapping[str, str]) -> Judged:
+        key = frozenset(changes.items())
+        if key not in self._judged:
+            assert self._audit.judge is not None
+            self._judged[key] = self._audit.judge(self._judged[frozenset()].subject.changed(changes))
+        return self._judged[key]
+
+
+def _of_consumer(judged: Judged) -> Iterator[Finding]:
+    """Yield the findings by which the death of a consumer that the lab has left out may lose messages."""
+    death = frozenset({Failure.CONSUMER_DOWN})
+    for finding in judged.findings:
+        if finding.kind == "early-acknowledgement" or finding.harms(death):
+            yield replace(finding, harmed_by=(death,))
+
+
+def _surprise(row: Row, forecast: Forecast) -> str:
+    """Return how a run did worse than the forecast allows. A forecast names the worst, so a better run fits it."""
+    oldest_s = row.lost_age_s[0] if row.lost and row.lost_age_s else 0.0
+    has_bound = forecast.bound_s is not None and Failure.LEADER_ALONE not in forecast.failures
+    if row.lost and forecast.loss is Loss.NONE:
+        contrast = f"The forecast was no loss, and the run lost {row.lost:,}"
+    elif has_bound and oldest_s > TIMER_SLACK * (forecast.bound_s or 0.0) + TIMER_SLACK_S:
+        contrast = f"The forecast was a loss of {forecast.extent}, and a lost message was {oldest_s:.0f} s old"
+    elif forecast.service is Service.CONTINUES and (row.never_recovered or row.stalls):
+        contrast = "The forecast was that the service continues, and it stopped"
+    else:
+        return ""
+    return f"{contrast}. That is a defect of the broker or of the lab's claims."

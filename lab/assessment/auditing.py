@@ -1,0 +1,235 @@
+"""Audits a configuration: forecasts each event for each topic, and applies the rules of `lab.audit`. Nothing runs."""
+
+import contextlib
+import shlex
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from checkers.claims import Claims
+from checkers.explanation.formatting import listed
+from lab.assessment.claimed_advice import all_remedies, fewest_promising
+from lab.assessment.events import Event, NotApplicableError, Target, events_of
+from lab.assessment.events.forecasts import forecast_of, with_findings
+from lab.assessment.exposures import exposures_of
+from lab.audit.claim_findings import claim_findings
+from lab.audit.deployment_findings import at_places, deployment_findings
+from lab.audit.finding import Finding, Severity
+from lab.audit.forecast import Failure, Forecast
+from lab.audit.hazard_findings import hazard_findings
+from lab.audit.measures import measures_of
+from lab.audit.node_findings import OF_CLAIMS, joined, node_findings
+from lab.audit.report import opening_lines
+from lab.audit.result import Audit, Group, Judged, merged
+from lab.audit.rules import KNOWN_DEFECT, NOT_AUDITED, RULES, finding
+from lab.audit.subject import Subject, subject_of
+from lab.errors import PlanError, SetupError
+from lab.plans.mistakes import Source
+from lab.plans.plan import Plan
+from lab.plans.plan_from_tables import plan_from_tables
+from lab.plans.topology import topology_of
+from lab.settings.assignments import Layer
+from lab.systems.configuration import Configuration
+from lab.systems.inventory import TopicId
+from lab.systems.registry import product_of
+from lab.systems.rocketmq.deployment.cluster import Cluster
+
+READ_SINGLY: Final = 100
+"""Up to so many topics, findings have the lines of each. Beyond, one topic stands for those with equal settings."""
+
+
+def audit_of(
+    configuration: Configuration,
+    *,
+    arguments: Sequence[str] = (),
+    plan: Plan | None = None,
+    of_nodes: Sequence[Finding] | None = None,
+) -> Audit:
+    """Return the audit of all topics. Raises PlanError if none can be judged.
+
+    With the ``arguments`` by which `lab assess` reads the same cluster, findings get their commands. A compose file that
+    was started has its ``plan``. If the findings ``of_nodes`` are given, they alone are errors.
+    """
+    auditor, inventory = _Auditor(configuration, plan, of_nodes), configuration.inventory
+    findings: list[Finding] = []
+    alike: dict[Hashable, tuple[Judged, list[TopicId]]] = {}
+    for topics in _with_equal_settings(inventory.topics):
+        names, first = tuple(map(str, topics)), next(iter(topics), None)
+        try:
+            judged = auditor.judge_topic(first)
+        except PlanError as error:
+            findings.append(_not_audited(str(error), names))
+            continue
+        findings += (
+            replace(one, topics=names, command=_command(one, judged, first, arguments)) for one in judged.findings
+        )
+        promised = tuple((title, measure.value) for title, measure in judged.measures.items())
+        alike.setdefault((promised, judged.rank), (judged, []))[1].extend(topics)
+    if not alike:
+        raise PlanError("\n".join(dict.fromkeys(one.problem for one in findings[:READ_SINGLY])))
+    groups = sorted(
+        (Group(tuple(topics), judged) for judged, topics in alike.values()), key=lambda one: one.judged.rank
+    )
+    product, shape = product_of(auditor.plan), auditor.plan
+    system, version = Path(shape.cluster.system).name, product.version(shape)
+    return Audit(
+        merged([*findings, *_known_defects(groups)]),
+        tuple(groups),
+        (f"{' '.join(filter(None, (system, version)))}: {topology_of(shape).size_text()}",),
+        system,
+        version,
+        inventory.noun,
+        configuration.files,
+        [*configuration.conditions, *configuration.without_effect],
+        judge=auditor.judge,
+        judge_topic=auditor.judge_topic,
+    )
+
+
+def opening_text(configuration: Configuration, width: int = 80) -> str:
+    """Return the findings and the forecast with which `lab assess` begins. It is empty if only a start tells the
+    cluster, or if its settings cannot work, which the checks of its plans then report."""
+    try:
+        return "\n".join(opening_lines(audit_of(configuration), configuration.inventory.tried, width))
+    except (PlanError, SetupError):
+        return ""
+
+
+@dataclass(slots=True)
+class _Forecasts:
+    """What follows from one set of claims, whatever their limits are."""
+
+    events: Mapping[str, Event]
+    forecasts: Sequence[Forecast]
+    advice: dict[str, Mapping[str, str]] = field(default_factory=dict)
+
+    def advise(self, subject: Subject, name: str) -> Mapping[str, str]:
+        if name not in self.advice:
+            self.advice[name] = fewest_promising(subject, self.events[name], all_remedies(subject, self.events[name]))
+        return self.advice[name]
+
+
+class _Auditor:
+    """Judges the topics of one configuration. Raises PlanError."""
+
+    def __init__(self, configuration: Configuration, plan: Plan | None, of_nodes: Sequence[Finding] | None) -> None:
+        self.plan = plan or _plan_of(configuration)
+        self._configuration = configuration
+        self._only_nodes_count = of_nodes is not None
+        self._of_nodes = _findings_of_nodes(configuration) if of_nodes is None else of_nodes
+        self._forecasts: dict[bytes, _Forecasts] = {}
+
+    def judge_topic(self, topic: TopicId | None) -> Judged:
+        """Where the files of the nodes differ in a setting, the value counts that promises the least."""
+        judged = self.judge(subject_of(self._configuration, self.plan, topic))
+        for values in judged.subject.unbuilt.disagreements:
+            choices = [self.judge(judged.subject.with_values([value])) for value in values]
+            judged = min(choices, key=lambda one: (one.rank, [measure.value for measure in one.measures.values()]))
+        return judged
+
+    def judge(self, subject: Subject) -> Judged:
+        known = self._forecasts_of(subject)
+        common = [
+            *deployment_findings(subject),
+            *hazard_findings(subject),
+            *claim_findings(subject, known.forecasts, partial(known.advise, subject)),
+        ]
+        findings = joined(self._of_nodes, common, only_own_count=self._only_nodes_count)
+        harming = [one for one in findings if one.harmed_by]
+        forecasts = tuple(with_findings(one, harming) for one in _with_conditions(known.forecasts, subject))
+        return Judged(subject, forecasts, tuple(findings), measures_of(subject, known.forecasts))
+
+    def _forecasts_of(self, subject: Subject) -> _Forecasts:
+        claims = subject.claims
+        outlook = msgspec.structs.replace(claims.outlook, hazards=())
+        key = msgspec.json.encode(msgspec.structs.replace(claims, limits=[], outlook=outlook))
+        if key not in self._forecasts:
+            events = {event.name: event for event in _possible_events(subject.plan, claims)}
+            self._forecasts[key] = _Forecasts(events, [forecast_of(event, claims) for event in events.values()])
+        return self._forecasts[key]
+
+
+def _plan_of(configuration: Configuration) -> Plan:
+    plan, _ = plan_from_tables(configuration.tables)
+    product = product_of(plan)
+    if product.survey is not None:
+        raise PlanError(f"only a start tells the brokers of {configuration.name}; `lab assess` starts its containers")
+    return plan if product.reader() else product.with_roles(plan, Source(configuration.name))
+
+
+def _findings_of_nodes(configuration: Configuration) -> list[Finding]:
+    """They follow from the files alone, so the claims take their place where --set may have changed the promise."""
+    inventory = configuration.inventory
+    if not isinstance(inventory.nodes, Cluster):
+        return []
+    is_overruled = any(origin.layer is Layer.OPTION for origin in configuration.value_origins.values())
+    found = node_findings(inventory.nodes, inventory.paths.get)
+    return [one for one in found if not (is_overruled and one.kind in OF_CLAIMS)]
+
+
+def _with_equal_settings(topics: Mapping[TopicId, Hashable]) -> list[list[TopicId]]:
+    alike: dict[Hashable, list[TopicId]] = {}
+    for topic, settings in topics.items():
+        alike.setdefault(settings if len(topics) > READ_SINGLY else topic, []).append(topic)
+    return [*alike.values()] or [[]]
+
+
+def _possible_events(plan: Plan, claims: Claims) -> Iterator[Event]:
+    """Yield the events that can happen to a cluster, including those that the lab cannot do to it."""
+    target = Target(claims, topology_of(plan), plan.load.route_poll.s)
+    for event in events_of(target):
+        with contextlib.suppress(NotApplicableError):
+            with contextlib.suppress(PlanError):
+                event.steps(target)
+            yield event
+
+
+def _with_conditions(forecasts: Sequence[Forecast], subject: Subject) -> Iterator[Forecast]:
+    outlook = subject.claims.outlook
+    of_brokers, of_consumers = (
+        tuple(subject.shown(key) for key in keys if subject.is_assumed(key))
+        for keys in (outlook.rests_on, outlook.consumers_rest_on)
+    )
+    for forecast in forecasts:
+        conditions = of_consumers if Failure.CONSUMER_DOWN in forecast.failures else of_brokers
+        yield replace(forecast, conditions=conditions) if conditions and forecast.failures else forecast
+
+
+def _command(found: Finding, judged: Judged, topic: TopicId | None, arguments: Sequence[str]) -> str:
+    """Return the command that shows a finding; nothing if the lab cannot build what has it."""
+    unbuilt, inventory = judged.subject.unbuilt, judged.subject.configuration.inventory
+    if not (found.event and arguments and unbuilt.is_buildable) or unbuilt.disagreements:
+        return found.command
+    if topic and (inventory.tried is None or (topic.consumer and topic != inventory.tried)):
+        return found.command
+    choice = ["--topic", topic.name] if topic else []
+    return shlex.join(["lab", "assess", *arguments, *choice, "--only", found.event, "--no-advice"])
+
+
+def _not_audited(problem: str, topics: tuple[str, ...]) -> Finding:
+    rule = RULES[NOT_AUDITED]
+    return Finding(NOT_AUDITED, Severity.DOUBT, problem, "".join(topics[:1]), rule.cost, rule.change, topics=topics)
+
+
+def _known_defects(groups: Sequence[Group]) -> Iterator[Finding]:
+    """Yield the defects that this version may have. One that no version is known to be free of is only a fact."""
+    subject, seen = groups[0].judged.subject, set()
+    for exposure in exposures_of(subject, {}):
+        loss = exposure.loss
+        kind = f"{KNOWN_DEFECT}-{loss.run.split()[0].rpartition('/')[2]}"
+        if loss.affects.is_by_design or exposure.is_remedied or kind in seen:
+            continue
+        seen.add(kind)
+        severity = Severity.RISK if loss.affects.first or loss.affects.last else Severity.FACT
+        problem = f"this version may have a defect that was seen in {listed(loss.seen_in)}"
+        what = loss.what.rstrip(".") if loss.what.endswith(".") else f"it loses {loss.what}"
+        remedy = exposure.remedies[0].settings if exposure.remedies else {}
+        found = finding(subject, KNOWN_DEFECT, severity, problem, remedy=remedy, amount=what)
+        change = " or ".join(listed(one.phrases()) for one in exposure.remedies) or loss.procedure or found.change
+        found = replace(found, kind=kind, change=change, command=f"lab run {loss.run}", source=loss.source)
+        version = subject.configuration.deployment.version
+        yield at_places(found, [version.place]) if version else replace(found, place="the version")

@@ -1,0 +1,72 @@
+"""Forecasts an event from the claims. Whether it may lose is the event's promise; this adds how much, and the service."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from checkers.claims import Claims
+from checkers.outlook import Bound, Purpose
+from lab.assessment.events.event import Event
+from lab.audit.finding import Finding, Severity
+from lab.audit.forecast import Failure, Forecast, Loss, Service, duration_text
+
+
+def forecast_of(event: Event, claims: Claims) -> Forecast:
+    """Return the worst that the claims allow."""
+    promised, failures = event.promised(claims), frozenset(event.failures)
+    loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(failures, claims)
+    return Forecast(event.name, loss, _service(event, claims), extent, bound_s, promised.why, failures=failures)
+
+
+def with_findings(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:
+    """Return the forecast for a cluster that also has these findings."""
+    for finding in (finding for finding in findings if finding.harms(forecast.failures)):
+        if finding.severity is Severity.LOSS and forecast.loss is not Loss.UNBOUNDED:
+            extent = f"by {finding.kind}"
+            forecast = replace(forecast, loss=Loss.UNBOUNDED, extent=extent, bound_s=None, why=finding.sentence)
+        elif finding.severity is Severity.OUTAGE:
+            forecast = replace(forecast, service=max(forecast.service, Service.DEGRADED))
+        forecast = replace(forecast, findings=tuple(dict.fromkeys((*forecast.findings, finding.kind))))
+    return forecast
+
+
+def _possible_loss(failures: frozenset[Failure], claims: Claims) -> tuple[Loss, str, float | None]:
+    outlook = claims.outlook
+    if Failure.CONSUMER_DOWN in failures:
+        return Loss.BOUNDED, "what the consumer holds", None
+    is_replaced = claims.replicas > 1 and claims.successor != "never"
+    if Failure.DISK_LOST in failures and not is_replaced:
+        return Loss.UNBOUNDED, "all messages", None
+    if Failure.LEADER_ALONE in failures and claims.copies == 1:
+        if claims.min_in_sync > 1:
+            return Loss.BOUNDED, "the sends that wait", None
+        return _within(outlook.alone) if outlook.alone else (Loss.UNBOUNDED, "all that the leader takes alone", None)
+    if (Failure.ALL_DOWN in failures or not is_replaced) and not claims.synced:
+        if outlook.unsynced is None:
+            return Loss.UNBOUNDED, "all that is not synced", None
+        if outlook.unsynced.seconds:
+            return _within(outlook.unsynced)
+    if Failure.SECOND_FAILURE in failures and not outlook.alone:
+        return Loss.UNBOUNDED, "all that the next leader lacks", None
+    return Loss.BOUNDED, "the replication lag", None
+
+
+def _within(bound: Bound) -> tuple[Loss, str, float]:
+    return Loss.BOUNDED, f"about {duration_text(bound.seconds)} of sends", bound.seconds
+
+
+def _service(event: Event, claims: Claims) -> Service:
+    fragile = [quorum for quorum in claims.quorums if quorum.spare <= 0]
+    if Failure.ALL_DOWN in event.failures:
+        return Service.STOPS
+    if event.role:
+        return Service.DEGRADED if any(quorum.role == event.role for quorum in fragile) else Service.CONTINUES
+    if Failure.BROKER_DOWN not in event.failures:
+        return Service.CONTINUES
+    if any(one.role == "broker" and one.purpose in (Purpose.SENDS, Purpose.FAILOVER) for one in fragile):
+        of_group = Service.STOPS
+    elif claims.fails_over or claims.successor == "leaderless":
+        return Service.CONTINUES
+    else:
+        is_promoted = claims.successor == "by-hand" and Failure.REPLACEMENT not in event.failures
+        of_group = Service.NEEDS_OPERATOR if is_promoted else Service.STOPS
+    return Service.DEGRADED if claims.outlook.independent_groups > 1 else of_group

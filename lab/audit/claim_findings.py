@@ -1,0 +1,132 @@
+"""Findings that name the causes of bad forecasts: too few copies, no sync, and quorums without a spare node. Pure."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from checkers.explanation.formatting import many
+from checkers.outlook import Purpose, Quorum
+from lab.audit.finding import Finding, Severity
+from lab.audit.forecast import Failure, Forecast, Loss, Service
+from lab.audit.rules import as_assumed, finding
+from lab.audit.subject import Subject
+
+Advise = Callable[[str], Mapping[str, str]]
+"""Returns the fewest settings with which the claims promise the event with this name; none if none do."""
+
+QUORUM_RULES: Final = {
+    Purpose.SENDS: ("fragile-quorum", "sends need"),
+    Purpose.FAILOVER: ("fragile-failover", "a failover needs"),
+    Purpose.PROGRESS: ("fragile-offsets", "the progress of consumer groups needs"),
+    Purpose.TRANSACTIONS: ("fragile-transaction-state", "the state of transactions needs"),
+}
+
+
+def claim_findings(subject: Subject, forecasts: Sequence[Forecast], advise: Advise) -> Iterator[Finding]:
+    """Yield a finding for each cause of a possible loss or of an outage in these forecasts."""
+    losing = [forecast for forecast in forecasts if forecast.loss is not Loss.NONE]
+
+    def having(failure: Failure) -> list[Forecast]:
+        return [forecast for forecast in losing if failure in forecast.failures]
+
+    if of_broker := having(Failure.BROKER_DOWN):
+        yield from _too_few_copies(subject, of_broker, advise)
+    for forecast in having(Failure.ALL_DOWN)[:1]:
+        yield from _unsynced(subject, forecast)
+    for forecast in having(Failure.CONSUMER_DOWN)[:1]:
+        yield _early_acknowledgement(subject, forecast)
+    yield from _outages(subject, forecasts)
+
+
+def _too_few_copies(subject: Subject, losing: Sequence[Forecast], advise: Advise) -> Iterator[Finding]:
+    claims = subject.claims
+    of_disk = [forecast for forecast in losing if Failure.DISK_LOST in forecast.failures]
+    if not of_disk:  # the copies are enough, and only held in memory
+        return
+    single = [forecast for forecast in losing if forecast.is_single_failure]
+    shown = next((forecast for forecast in single if Failure.LEADER_ALONE in forecast.failures), of_disk[0])
+    remedy = advise(of_disk[-1].event) or advise(shown.event)
+    setting = next(iter(remedy), "")
+    if claims.replicas == 1:
+        setting = next((one.setting for one in claims.outlook.quorums if one.purpose is Purpose.SENDS), setting)
+        setting, shown = setting if remedy else "", of_disk[0]
+        kind, severity, problem = "single-copy", Severity.LOSS, "each message is on one node only"
+    elif of_disk[0].is_single_failure:
+        kind, severity, problem = "failover-loses", Severity.LOSS, "the next leader may lack acknowledged messages"
+    else:
+        kind, severity, problem = "lone-leader", Severity.RISK, "a leader without followers acknowledges alone"
+    if kind == "failover-loses" and not remedy:
+        found = _bounded_at_best(subject, problem)
+    else:
+        problem += f" ({subject.shown(setting)})" if setting else ""
+        found = as_assumed(finding(subject, kind, severity, problem, setting, remedy=remedy), subject, setting)
+    is_rare = claims.copies > 1 or (claims.all_in_sync and kind == "failover-loses")  # no event provokes that loss
+    yield found if is_rare else replace(found, event=shown.event)
+
+
+def _bounded_at_best(subject: Subject, problem: str) -> Finding:
+    outlook = subject.claims.outlook
+    remedy = outlook.to_bound.settings
+    setting = outlook.alone.setting if outlook.alone else next(iter(remedy), "")
+    found = finding(subject, "failover-loses", Severity.LOSS, problem, setting, remedy=remedy)
+    return replace(found, change=f"{found.change} bounds the loss; no setting rules it out") if remedy else found
+
+
+def _unsynced(subject: Subject, forecast: Forecast) -> Iterator[Finding]:
+    claims = subject.claims
+    bound = claims.outlook.unsynced
+    if claims.synced or (bound is not None and not bound.seconds):
+        return
+    remedy = subject.lacking(claims.to_sync.settings) if claims.to_sync else {}
+    setting = next(iter(remedy), bound.setting if bound else "")
+    severity = Severity.LOSS if claims.replicas == 1 else Severity.RISK
+    problem = "messages are acknowledged before their fsync"
+    found = finding(subject, "unsynced", severity, problem, setting, remedy=remedy, amount=forecast.extent)
+    if remedy and claims.replicas > 1:
+        found = replace(found, change=f"separate power supplies or zones; or {found.change}, which slows sends")
+    yield replace(as_assumed(found, subject, setting), event=forecast.event)
+
+
+def _early_acknowledgement(subject: Subject, forecast: Forecast) -> Finding:
+    """Without a file of the consumers, this is only what their library does by default."""
+    remedy = subject.claims.to_acknowledge_late.settings
+    setting = next(iter(remedy), "")
+    severity = Severity.RISK if subject.is_assumed(setting) else Severity.LOSS
+    problem = f"a message counts as consumed before it is handled ({subject.shown(setting)})"
+    found = finding(subject, "early-acknowledgement", severity, problem, setting, remedy=remedy)
+    return replace(as_assumed(found, subject, setting), event=forecast.event)
+
+
+def _outages(subject: Subject, forecasts: Sequence[Forecast]) -> Iterator[Finding]:
+    claims = subject.claims
+    of_broker = next((forecast for forecast in forecasts if Failure.BROKER_DOWN in forecast.failures), None)
+    if of_broker is None:
+        return
+    for quorum in claims.quorums:
+        if quorum.spare > 0:
+            continue
+        if quorum.purpose is not Purpose.SENDS:
+            if max(subject.shape.cluster.nodes) > 1:
+                yield _fragile(subject, quorum)
+        elif claims.replicas > 1 and of_broker.service is Service.STOPS:  # a single copy has its own finding
+            yield replace(_fragile(subject, quorum), event=of_broker.event)
+    if claims.replicas > 1 and not claims.fails_over and claims.successor != "leaderless":
+        found = finding(subject, "manual-failover", Severity.OUTAGE, "no follower takes over from a failed leader")
+        if of_broker.service is Service.DEGRADED:
+            cost = "its group takes no sends meanwhile, so producers must retry at another, and ordered sends stop"
+            found = replace(found, severity=Severity.RISK, is_error=False, cost=cost, change="elect the leaders")
+        yield found
+
+
+def _fragile(subject: Subject, quorum: Quorum) -> Finding:
+    kind, needs = QUORUM_RULES[quorum.purpose]
+    only = "its one copy" if quorum.noun == "replica" else f"the only {quorum.noun}"
+    members = only if quorum.members == 1 else f"{quorum.needed} of {many(quorum.members, quorum.noun)}"
+    setting = quorum.setting if quorum.setting and subject.values.get(quorum.setting) else ""
+    problem = f"{needs} {members}" + (f" ({subject.shown(setting)})" if setting else "")
+    found = finding(subject, kind, Severity.OUTAGE, problem, setting, remedy=quorum.remedy.settings)
+    if quorum.purpose is Purpose.TRANSACTIONS:
+        return replace(found, condition="if producers use transactions")
+    if quorum.purpose is Purpose.PROGRESS:
+        return replace(found, harmed_by=(frozenset({Failure.BROKER_DOWN}),))
+    return found

@@ -1,0 +1,145 @@
+"""Findings about where a cluster runs: its stores, hosts, zones and node names. Pure."""
+
+import ipaddress
+import math
+import posixpath
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from checkers.outlook import Purpose, Quorum
+from lab.audit.finding import Finding, Severity
+from lab.audit.forecast import Failure
+from lab.audit.rules import finding
+from lab.audit.subject import Subject
+from lab.settings.deployment import BROKER, NodeSet, Spread, Storage
+from lab.settings.formats.text_files import Place, places_text
+from lab.systems.inventory import Location, NodeValue
+
+TEMPORARY: Final = re.compile(r"(?:(?:/private)?(?:/var)?/tmp|/dev/shm|(?:/var)?/run(?!/media))(?:/.*)?")
+WITH_CONTAINER: Final = (frozenset({Failure.REPLACEMENT}), frozenset({Failure.ALL_DOWN, Failure.REBOOT}))
+"""The events in which every node may get a new container."""
+_STORAGE_TEXT: Final = {
+    Storage.POD: "in a volume that is deleted with its pod",
+    Storage.MEMORY: "in memory",
+    Storage.CONTAINER: "inside the container, without a volume",
+}
+
+
+def deployment_findings(subject: Subject) -> Iterator[Finding]:
+    """Yield the findings that follow from paths, addresses and manifests."""
+    yield from _temporary_stores(subject)
+    for nodes in subject.configuration.deployment.nodes:
+        yield from _of_containers(subject, nodes)
+    quorums = [one for one in subject.claims.quorums if one.purpose is Purpose.SENDS or one.role != BROKER]
+    for quorum in (one for one in quorums if one.members > 1):
+        yield from _scheduled_together(subject, quorum)
+        yield from _shared_addresses(subject, quorum)
+        if quorum.role == BROKER:
+            yield from _shared_zones(subject, quorum)
+
+
+def at_places(found: Finding, places: Iterable[Place], key: str = "") -> Finding:
+    """Return a finding at these lines of the user's files."""
+    first, *others = places
+    location = Location(first.path, first.line or None, first.key or key)
+    return replace(found, place=places_text(map(str, (first, *others))), location=location)
+
+
+def _temporary_stores(subject: Subject) -> Iterator[Finding]:
+    """In a container, the mounts decide and not the path."""
+    configuration = subject.configuration
+    if any(nodes.storage is not None for nodes in configuration.deployment.with_role()):
+        return
+    stores = [one for one in configuration.inventory.stores if TEMPORARY.fullmatch(posixpath.normpath(one.value))]
+    harm = {Failure.REBOOT, Failure.ALL_DOWN} if subject.claims.successor_has_all else {Failure.REBOOT}
+    for store in stores:
+        if store.place.line:
+            problem, condition = f"{store.key}={store.value} puts the store into a temporary folder", ""
+        else:
+            problem = f"{store.key} is not set, so the store is in the temporary folder {store.value}"
+            condition = "unless the command line or the environment sets it"
+        found = at_places(finding(subject, "temporary-store", Severity.LOSS, problem), [store.place], store.key)
+        yield replace(found, condition=condition, harmed_by=(frozenset(harm),))
+
+
+def _of_containers(subject: Subject, nodes: NodeSet) -> Iterator[Finding]:
+    storage, names = nodes.storage, nodes.has_stable_names
+    if storage is not None and not storage.value.outlives_pod and {BROKER, "controller"} & {*nodes.roles}:
+        problem = f"{nodes.name} keeps its store {_STORAGE_TEXT[storage.value]}"
+        found = at_places(finding(subject, "ephemeral-store", Severity.LOSS, problem), [storage.place])
+        yield replace(found, harmed_by=WITH_CONTAINER, event="restart" if subject.claims.replicas == 1 else "")
+    if names is not None and not names.value and subject.claims.outlook.store_has_host_name:
+        problem = f"the host name of {nodes.name} changes with its container, and the store is named after it"
+        found = at_places(finding(subject, "changing-node-name", Severity.LOSS, problem), [names.place])
+        yield replace(found, harmed_by=WITH_CONTAINER)
+
+
+def _scheduled_together(subject: Subject, quorum: Quorum) -> Iterator[Finding]:
+    for nodes in subject.configuration.deployment.with_role(quorum.role):
+        for domain, spread in (("host", nodes.hosts), ("zone", nodes.zones)):
+            if spread is None or spread.value is Spread.REQUIRED:
+                continue
+            if spread.value is Spread.TOGETHER:
+                yield at_places(
+                    _shared(subject, quorum, domain, f"all {quorum.noun}s share one {domain}"), [spread.place]
+                )
+                break
+            problem = f"the scheduler may put several {quorum.noun}s of {nodes.name} into one {domain}"
+            yield at_places(finding(subject, f"shared-{domain}", Severity.RISK, problem), [spread.place])
+
+
+def _shared(subject: Subject, quorum: Quorum, domain: str, problem: str) -> Finding:
+    """A host may be lost with its disks. A zone is only away."""
+    if quorum.role != BROKER or domain == "zone":
+        return finding(subject, f"shared-{domain}", Severity.OUTAGE, problem)
+    found = finding(subject, "shared-host", Severity.LOSS, problem)
+    return replace(found, harmed_by=(frozenset({Failure.DISK_LOST}),))
+
+
+def _shared_addresses(subject: Subject, quorum: Quorum) -> Iterator[Finding]:
+    """The address of a container says nothing about its machine."""
+    configuration = subject.configuration
+    if any(nodes.hosts is not None for nodes in configuration.deployment.nodes):
+        return
+    by_host: dict[str, dict[str, NodeValue]] = {}
+    for address in configuration.inventory.addresses.get(quorum.role, ()):
+        if host := _host_of(address.value):
+            node = address.value.partition("@")[0].rpartition(":")[2]  # its port, or its name on that host
+            by_host.setdefault(host, {}).setdefault(node, address)
+    copies = subject.claims.copies if quorum.role == BROKER else quorum.members
+    for host, nodes in by_host.items():
+        if len(nodes) > max(1, min(quorum.spare, copies - 1)):
+            found = _shared(subject, quorum, "host", f"{len(nodes)} {quorum.role}s run on the host {host}")
+            yield at_places(found, [one.place for one in nodes.values()])
+
+
+def _host_of(address: str) -> str:
+    """Return the host of HOST:PORT or NAME@HOST; nothing if it is a placeholder."""
+    host = (address.partition("@")[2] or address.rpartition(":")[0]).strip("[]").lower()
+    try:
+        return "localhost" if ipaddress.ip_address(host).is_loopback else host
+    except ValueError:
+        return host if re.fullmatch(r"[\w.-]+", host) else ""
+
+
+def known_zones(subject: Subject) -> Sequence[NodeValue]:
+    """Return the zone of each broker; nothing unless the files name it for all of them."""
+    zones = [one for one in subject.configuration.inventory.zones if re.fullmatch(r"[\w.:/-]+", one.value)]
+    return zones if len(zones) >= max(2, subject.shape.cluster.replicas) else ()
+
+
+def _shared_zones(subject: Subject, quorum: Quorum) -> Iterator[Finding]:
+    """Where there are more brokers than replicas, the system spreads these over the zones."""
+    by_zone: dict[str, list[NodeValue]] = {}
+    for zone in (zones := known_zones(subject)):
+        by_zone.setdefault(zone.value, []).append(zone)
+    if not by_zone:
+        return
+    largest = max(by_zone.values(), key=len)
+    together = len(largest) if len(zones) == quorum.members else math.ceil(quorum.members / len(by_zone))
+    has_votes = any(one.purpose is Purpose.FAILOVER and one.role == BROKER for one in subject.claims.quorums)
+    if together > max(1, quorum.spare) or (has_votes and len(largest) > max(1, (len(zones) - 1) // 2)):
+        problem = f"{len(largest)} of {len(zones)} brokers are in one zone ({largest[0].key}={largest[0].value})"
+        yield at_places(_shared(subject, quorum, "zone", problem), [one.place for one in largest], largest[0].key)

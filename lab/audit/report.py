@@ -1,0 +1,179 @@
+"""Renders an audit for a terminal and as Markdown. Names from the user's files can add no markup to either."""
+
+import textwrap
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from checkers.explanation.formatting import many
+from checkers.report.text_tables import render_markdown
+from lab.audit.finding import SEVERITY_TEXT, Finding, Severity
+from lab.audit.forecast import SERVICE_TEXT, Forecast
+from lab.audit.result import Audit, Group
+from lab.errors import ExitCode
+from lab.settings.formats.text_files import places_text
+from lab.systems.file_reading import printable
+from lab.systems.inventory import TopicId
+
+WIDTH: Final = 80
+GROUPS_SHOWN: Final = 12
+SHOWN_OF_A_RULE: Final = 8
+OPENING_FINDINGS: Final = 8
+_MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#&~@"})
+
+
+def audit_text(audit: Audit) -> str:
+    """Return the whole audit for a terminal. It ends with the verdict."""
+    lines = [line for text in _head(audit) for line in _wrapped(text)]
+    shown, hidden = _limited(audit.findings)
+    for severity in Severity:
+        if own := [finding for finding in shown if finding.severity is severity]:
+            lines += ["", f"{SEVERITY_TEXT[severity]}:"]
+            lines += [line for finding in own for line in _finding_lines(finding, audit.noun)]
+    for group in audit.groups[:GROUPS_SHOWN]:
+        lines += ["", *_wrapped(_title(audit, group)), *_wrapped(", ".join(group.settings), "  ")]
+        lines += _forecast_lines(group.judged.forecasts, WIDTH)
+    lines += ["", *(line for text in _foot(audit, hidden) for line in _wrapped(text))]
+    return "\n".join(lines)
+
+
+def audit_markdown(audit: Audit) -> str:
+    """Return the whole audit for a document or a pull request."""
+    shown, hidden = _limited(audit.findings)
+    parts = ["\n".join(f"* {marked(line)}" for line in _head(audit)), _findings_table(shown)]
+    for group in audit.groups[:GROUPS_SHOWN]:
+        rows = [
+            (one.event, marked(one.loss_text), SERVICE_TEXT[one.service], marked(", ".join(one.conditions)))
+            for one in group.judged.forecasts
+        ]
+        parts += [f"### {marked(_title(audit, group))}", marked(", ".join(group.settings))]
+        parts.append(render_markdown(("event", "possible loss", "service", "if"), rows))
+    return "\n\n".join(filter(None, [*parts, *map(marked, _foot(audit, hidden))]))
+
+
+def baseline_text(audit: Audit, regressions: Sequence[Finding], baseline: str, *, as_markdown: bool) -> str:
+    """Return what promises less than the baseline, and the verdict."""
+    shown, hidden = _limited(regressions)
+    count = sum(not finding.is_accepted for finding in regressions)
+    foot = [*hidden, *(f"note: {note}" for note in audit.notes)]
+    if errors := sum(finding.is_error and not finding.is_accepted for finding in audit.findings):
+        foot.append(f"Without --baseline the audit shows {many(errors, 'error')}.")
+    foot.append(f"This promises {'less' if count else 'no less'} than {baseline} (forecast, not measured).")
+    if as_markdown:
+        return "\n\n".join(filter(None, [_findings_table(shown), *map(marked, foot)]))
+    lines = [line for finding in shown for line in _finding_lines(finding, audit.noun)]
+    return "\n".join([*lines, *(line for text in foot for line in _wrapped(text))])
+
+
+def opening_lines(audit: Audit, tried: TopicId | None, width: int) -> Iterator[str]:
+    """Yield the short form with which an assessment begins: the findings that are no mere facts, and the forecast."""
+    serious = [finding for finding in audit.findings if finding.severity is not Severity.FACT]
+    for finding in serious[:OPENING_FINDINGS]:
+        topics = f" in {places_text(finding.topics, 2)}" if finding.topics and audit.groups[1:] else ""
+        text = f"{finding.level} {finding.kind}{topics} ({finding.where}): {finding.sentence}"
+        yield from _wrapped(text + (f" Fix: {finding.change}." if finding.is_error else ""), "", width)
+    if more := len(audit.findings) - len(serious[:OPENING_FINDINGS]):
+        yield f"`lab audit` shows {many(more, 'further finding')}."
+    yield from _wrapped(topic_choice(audit, tried), "", width)
+    if (group := audit.group_of(tried)) is not None:
+        yield "Forecast (not measured):"
+        yield from _forecast_lines(group.judged.forecasts, width)
+
+
+def topic_choice(audit: Audit, tried: TopicId | None) -> str:
+    """Return which of several groups an assessment tries, and which are worse; nothing if there is one topic."""
+    own = audit.group_of(tried)
+    if own is None or tried is None or not (audit.groups[1:] or own.topics[1:]):
+        return ""
+    alike = f", which stands for {many(len(own.topics), audit.noun)}" if own.topics[1:] else ""
+    worse = [group.names for group in audit.groups if group.judged.rank < own.judged.rank]
+    more = f"; and {many(len(worse) - 4, 'further group')}" if worse[4:] else ""
+    others = f"Worse by the forecast: {'; '.join(worse[:4])}{more}. --topic tries one." if worse else "None is worse."
+    groups = many(len(audit.groups), "group")
+    return printable(f"The {audit.noun}s form {groups}. The lab tries {tried}{alike}. {others}")
+
+
+def marked(text: str) -> str:
+    """Escape text for Markdown."""
+    return printable(text).translate(_MARKED)
+
+
+def _head(audit: Audit) -> list[str]:
+    return [*audit.overview, *([f"read: {places_text(audit.files, 8)}"] if audit.files else []), *audit.conditions]
+
+
+def _foot(audit: Audit, hidden: Sequence[str]) -> Iterator[str]:
+    yield from hidden
+    if more := audit.groups[GROUPS_SHOWN:]:
+        yield f"{many(len(more), 'further group')}, none of them worse: --json lists all, and --topic shows one."
+    yield from (f"note: {note}" for note in audit.notes)
+    levels = Counter(finding.level for finding in audit.findings if not finding.is_accepted)
+    counts = ", ".join(many(levels[level], level) for level in ("error", "warning", "note"))
+    if audit.exit_code is ExitCode.INVALID:
+        yield f"{counts}. --accept ID excuses a finding."
+    elif any(finding.severity <= Severity.DOUBT for finding in audit.findings):
+        yield f"{counts}."
+    else:
+        yield f"{counts}: no single point of failure was found."
+
+
+def _limited(findings: Sequence[Finding]) -> tuple[list[Finding], list[str]]:
+    """Return the findings to show, and sentences about the others."""
+    counts: Counter[str] = Counter()
+    shown = []
+    for finding in (finding for finding in findings if not finding.is_accepted):
+        counts[finding.kind] += 1
+        if counts[finding.kind] <= SHOWN_OF_A_RULE:
+            shown.append(finding)
+    more = {kind: count - SHOWN_OF_A_RULE for kind, count in counts.items() if count > SHOWN_OF_A_RULE}
+    hidden = [f"{count:,} more of {kind}: --json lists all." for kind, count in more.items()]
+    if accepted := dict.fromkeys(finding.kind for finding in findings if finding.is_accepted):
+        hidden.append(f"accepted: {', '.join(accepted)}")
+    return shown, hidden
+
+
+def _finding_lines(finding: Finding, noun: str) -> Iterator[str]:
+    yield printable(f"  {finding.where}: {finding.level} [{finding.kind}]")
+    yield from _wrapped(finding.sentence, "    ", hanging=0)
+    if finding.topics:
+        yield from _wrapped(f"{noun}: {places_text(finding.topics)}", "    ")
+    if finding.severity is not Severity.FACT:
+        yield from _wrapped(f"fix: {finding.change}", "    ")
+    if finding.command:
+        yield printable(f"    see it: {finding.command}")
+
+
+def _findings_table(findings: Sequence[Finding]) -> str:
+    rows = [
+        [*map(marked, (one.level, one.kind, one.where, places_text(one.topics), one.sentence, one.change, one.command))]
+        for one in findings
+    ]
+    return render_markdown(("severity", "id", "where", "affects", "finding", "fix", "see it"), rows) if rows else ""
+
+
+def _title(audit: Audit, group: Group) -> str:
+    if not group.topics:
+        return "Forecast (not measured)"
+    return f"Forecast (not measured) for {many(len(group.topics), audit.noun)}: {group.names}"
+
+
+def _forecast_lines(forecasts: Sequence[Forecast], width: int) -> Iterator[str]:
+    """Yield each outcome with its events, the worst first."""
+    alike: dict[str, list[str]] = {}
+    for one in sorted(forecasts, key=lambda one: (-one.loss, -one.service)):
+        alike.setdefault(f"{one.loss_text}, service {SERVICE_TEXT[one.service]}", []).append(one.event)
+    for outcome, events in alike.items():
+        yield from _wrapped(f"{outcome}: {', '.join(events)}", "  - ", width, hanging=0)
+    if conditions := dict.fromkeys(condition for one in forecasts for condition in one.conditions):
+        yield from _wrapped(f"This assumes {', '.join(conditions)}, which no file shows.", "  ", width)
+
+
+def _wrapped(text: str, indent: str = "", width: int = WIDTH, hanging: int = 2) -> list[str]:
+    return textwrap.wrap(
+        printable(text),
+        width,
+        initial_indent=indent,
+        subsequent_indent=" " * (len(indent) + hanging),
+        break_long_words=False,
+        break_on_hyphens=False,
+    )

@@ -1,0 +1,129 @@
+"""The result of an audit: groups of topics with their forecasts, and the findings."""
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from lab.audit.finding import Finding, Severity
+from lab.audit.forecast import Forecast
+from lab.audit.measures import Measures
+from lab.audit.rules import NOT_AUDITED
+from lab.audit.subject import Subject
+from lab.errors import ExitCode
+from lab.settings.formats.text_files import places_text
+from lab.systems.inventory import TopicId
+
+
+@dataclass(frozen=True, eq=False)
+class Judged:
+    """What the audit says about one subject."""
+
+    subject: Subject
+    forecasts: tuple[Forecast, ...]
+    findings: tuple[Finding, ...]
+    measures: Measures
+
+    @property
+    def rank(self) -> tuple[int, ...]:
+        """The sort key; the worst has the smallest."""
+        single = [forecast for forecast in self.forecasts if forecast.is_single_failure]
+        return (
+            -max((forecast.loss for forecast in single), default=0),
+            -sum(forecast.loss + forecast.service for forecast in single),
+            -sum(forecast.loss for forecast in self.forecasts),
+            *(
+                -sum(one.severity is severity for one in self.findings)
+                for severity in Severity
+                if severity < Severity.FACT
+            ),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """Topics for which the same is promised. Without a topic, it stands for one with the defaults."""
+
+    topics: tuple[TopicId, ...]
+    judged: Judged  # the first of them
+
+    @property
+    def names(self) -> str:
+        """Its first topics, and how many more there are."""
+        return places_text(map(str, self.topics), 3)
+
+    @property
+    def settings(self) -> list[str]:
+        """The values that decide, each as KEY=VALUE."""
+        subject = self.judged.subject
+        outlook = subject.claims.outlook
+        further = (*outlook.consumers_rest_on, *(one.setting for one in outlook.hazards))
+        given = [key for key in further if subject.given_value(key) is not None]
+        return [*dict.fromkeys(subject.shown(key) for key in (*outlook.rests_on, *given) if subject.values.get(key))]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the group as plain JSON values."""
+        return {
+            "topics": [*map(str, self.topics)],
+            "settings": self.settings,
+            "forecast": [forecast.to_json() for forecast in self.judged.forecasts],
+            "findings": [*dict.fromkeys(finding.kind for finding in self.judged.findings)],
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Audit:
+    """All that is said about one cluster. Groups and findings begin with the worst."""
+
+    findings: tuple[Finding, ...]
+    groups: tuple[Group, ...] = ()
+    overview: tuple[str, ...] = ()  # lines that say which cluster was understood
+    system: str = ""
+    version: str = ""
+    noun: str = "topic"
+    files: Sequence[str] = ()
+    conditions: Sequence[str] = ()  # sentences
+    notes: tuple[str, ...] = ()
+    judge: Callable[[Subject], Judged] | None = None  # another subject of this cluster; it raises PlanError
+    judge_topic: Callable[[TopicId | None], Judged] | None = None  # with the lines of that very topic
+
+    def group_of(self, topic: TopicId | None) -> Group | None:
+        """Return the group of a topic, or without one that of the defaults; None if it was not judged."""
+        return next((group for group in self.groups if topic in group.topics or not (topic or group.topics)), None)
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """1 with an error that is not accepted; else 3 if a topic could not be judged."""
+        counting = [finding for finding in self.findings if not finding.is_accepted]
+        if any(finding.is_error for finding in counting):
+            return ExitCode.INVALID
+        return ExitCode.UNKNOWN if any(finding.kind == NOT_AUDITED for finding in counting) else ExitCode.VALID
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the audit as plain JSON values."""
+        return {
+            "findings": [finding.to_json() for finding in self.findings],
+            "system": self.system or None,
+            "version": self.version or None,
+            "files": list(self.files),
+            "conditions": list(self.conditions),
+            "groups": [group.to_json() for group in self.groups],
+        }
+
+
+def merged(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Return the findings, the worst first, with one for those that differ only in their topics and places."""
+    alike: dict[tuple[object, ...], list[Finding]] = {}
+    for one in findings:
+        alike.setdefault((one.kind, one.severity, one.problem, one.cost, one.change), []).append(one)
+    return tuple(sorted(map(_merged, alike.values()), key=lambda one: (one.severity, not one.is_error)))
+
+
+def _merged(equal: Sequence[Finding]) -> Finding:
+    if len(equal) == 1:
+        return equal[0]
+    fixes = [
+        replace(same[0], places=tuple(dict.fromkeys(place for fix in same for place in fix.places)))
+        for same in zip(*(one.fixes for one in equal), strict=False)
+    ]
+    topics = tuple(dict.fromkeys(topic for one in equal for topic in one.topics))
+    return replace(equal[0], place=places_text(one.where for one in equal), topics=topics, fixes=tuple(fixes))

@@ -1,0 +1,170 @@
+"""One topic of a user's cluster: its settings with their places, and its claims. No server is needed."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any
+
+import msgspec
+
+from checkers.claims import Claims
+from lab.audit.finding import Fix
+from lab.errors import PlanError
+from lab.plans.plan import Plan
+from lab.settings.assignments import (
+    SETTING_TABLES,
+    Assignment,
+    Layer,
+    Origin,
+    role_and_key,
+    slot_of,
+)
+from lab.settings.declared import Scope
+from lab.settings.resolved import Resolved
+from lab.settings.sentences import EMPTY, shown_text
+from lab.systems.configuration import Configuration
+from lab.systems.inventory import Location, TopicId, Unbuilt
+from lab.systems.registry import product_of
+
+
+@dataclass(frozen=True)
+class Subject:
+    """It has the user's values, including those that the lab would leave out. `shape` has no settings that count."""
+
+    configuration: Configuration
+    shape: Plan
+    assignments: Sequence[Assignment]  # of two in one slot, the later one counts
+    origins: Mapping[str, Sequence[Location]]
+    unbuilt: Unbuilt
+
+    @cached_property
+    def plan(self) -> Plan:
+        """The cluster with these settings."""
+        tables: dict[str, Any] = {name: {} for name in SETTING_TABLES}
+        for one in self.assignments:
+            if one.slot is not None:
+                tables[one.slot[0]][one.slot[1]] = one.text
+        return msgspec.structs.replace(self.shape, **tables)
+
+    @cached_property
+    def values(self) -> Resolved:
+        """The values in force."""
+        origins = {one.slot: one.origin for one in self.assignments if one.slot is not None}
+        return product_of(self.shape).resolved_settings(self.plan, origins)
+
+    @cached_property
+    def claims(self) -> Claims:
+        """What the system claims. Raises PlanError for settings that cannot work."""
+        try:
+            return product_of(self.shape).stated_claims(self.plan, self.values)
+        except (ValueError, ArithmeticError) as error:
+            raise PlanError(str(error)) from None
+
+    def with_values(self, values: Iterable[Assignment], without: Iterable[str] = ()) -> "Subject":
+        """Return the subject with further values, and without its own for the settings with these keys."""
+        names = {*map(self.name_of, without)}
+        kept = [one for one in self.assignments if not names or self.name_of(one.key) not in names]
+        return replace(self, assignments=[*kept, *values])
+
+    def changed(self, changes: Mapping[str, str]) -> "Subject":
+        """Return the subject after --set. Raises PlanError if the settings cannot work."""
+        values = [Assignment(key, text, Origin(Layer.OPTION), slot=slot_of(key)) for key, text in changes.items()]
+        changed = self.with_values(values, without=changes)
+        _ = changed.claims
+        return changed
+
+    def lacking(self, settings: Mapping[str, str]) -> dict[str, str]:
+        """Return those of these settings that are not in force."""
+        return self.values.lacking(settings)
+
+    def given_value(self, setting: str) -> str | None:
+        """Return the value that the user's files or options give a setting."""
+        value = self.values.in_force(setting)
+        return value.text if value is not None and value.is_given else None
+
+    def name_of(self, key: str) -> str:
+        """Return the name of a setting, whatever its spelling and its role."""
+        return self.values.declared.name_of(role_and_key(key)[1])
+
+    def shown(self, setting: str) -> str:
+        """Return the value in force as KEY=VALUE."""
+        value = self.values.in_force(setting)
+        return f"the default of {setting}" if value is None else self.shown_value(value)
+
+    def shown_value(self, value: Assignment) -> str:
+        """Return a value as KEY=VALUE, unless it is a secret."""
+        return f"{value.key}={shown_text(self.values, value.key, value.text) or EMPTY}"
+
+    def is_assumed(self, setting: str) -> bool:
+        """Return whether no file was read that has this setting, or that would have it."""
+        return self.given_value(setting) is None and not self.locations(setting)
+
+    def locations(self, setting: str) -> tuple[Location, ...]:
+        """Return the lines that give a setting, or else the files in which it belongs. That of the value in force is
+        the first."""
+        value = self.values.in_force(setting)
+        known: list[Location] = []
+        for key in dict.fromkeys((self.values.key_to_change(setting), setting)):
+            known = known or [*(self.origins.get(key) or self.origins.get(self.name_of(key), ()))]
+        path = self.configuration.inventory.paths.get(value.origin.file) if value else None
+        if value is None or path is None:
+            return tuple(known)
+        line = value.origin.line or None
+        own = [one for one in known if (one.file, one.line) == (path, line)]
+        return tuple(dict.fromkeys([*(own or [Location(path, line, slot_of(value.key)[1])]), *known]))
+
+    def where(self, setting: str) -> str:
+        """Return the place of a setting for a reader."""
+        value = self.values.in_force(setting)
+        if value is not None and value.is_given:
+            return str(value.origin)
+        for location in self.locations(setting):
+            return f"{self.configuration.inventory.name_of(location.file)}: {location.key} is not set"
+        return f"{setting} is not set in any file"
+
+    def place_of(self, setting: str) -> tuple[str, Location | None]:
+        """Return the place of a setting for readers and for programs; without one, the place that tells the nodes."""
+        if setting:
+            return self.where(setting), next(iter(self.locations(setting)), None)
+        configuration, inventory = self.configuration, self.configuration.inventory
+        count = configuration.deployment.count()
+        places = [count.place] if count else [one.place for own in inventory.addresses.values() for one in own]
+        for place in places:
+            return str(place), Location(place.path, place.line or None, place.key)
+        for name in (name for name in configuration.files if name in inventory.paths):
+            return name, Location(inventory.paths[name], None, "")
+        return configuration.name, None
+
+    def fixes(self, settings: Mapping[str, str]) -> tuple[Fix, ...]:
+        """Return these changes with their places."""
+        return tuple(Fix(key, value, self.locations(key)) for key, value in settings.items())
+
+
+def subject_of(configuration: Configuration, plan: Plan, topic: TopicId | None) -> Subject:
+    """Return a topic of the configuration whose plan this is; without a topic, the one that its tables describe. Raises
+    PlanError for the mistakes of that topic."""
+    inventory = configuration.inventory
+    if topic is None or inventory.read_topic is None:
+        assignments = product_of(plan).resolved_settings(plan, configuration.value_origins).assignments
+        subject = Subject(configuration, plan, assignments, configuration.origins, inventory.unbuilt)
+    else:
+        read = inventory.read_topic(topic)
+        if read.mistakes:
+            raise PlanError("; ".join(read.mistakes))
+        cluster = msgspec.structs.replace(
+            plan.cluster, replicas=read.cluster["replicas"], roles=read.cluster.get("roles", {})
+        )
+        shape = msgspec.structs.replace(plan, cluster=cluster)
+        subject = Subject(configuration, shape, read.assignments, read.origins, read.unbuilt)
+    left_out = [*subject.unbuilt.left_out, *_defaults_of_topic(subject)]
+    return subject.with_values(left_out, without=[one.key for one in left_out]) if left_out else subject
+
+
+def _defaults_of_topic(subject: Subject) -> Iterator[Assignment]:
+    """Yield the vendor's defaults for the topic that the lab changes only to be able to test it."""
+    values = subject.values
+    for setting in values.declared:
+        if setting.lab and setting.lab.with_files and values.declared.scope_of(setting.name) is Scope.TOPIC:
+            value, default = values.in_force(setting.name), values.default(setting.name)
+            if value is not None and default is not None and value.origin.layer is Layer.LAB:
+                yield replace(default, slot=slot_of(setting.name))
