@@ -1,7 +1,6 @@
 """Audits a configuration: forecasts each event for each topic, and applies the rules of `lab.audit`. Nothing runs."""
 
 import contextlib
-import shlex
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -12,6 +11,7 @@ import msgspec
 
 from checkers.claims import Claims
 from checkers.explanation.formatting import listed
+from checkers.report.passwords import masked_command
 from lab.assessment.claimed_advice import all_remedies, fewest_promising
 from lab.assessment.events import Event, NotApplicableError, Target, events_of
 from lab.assessment.events.forecasts import forecast_of, with_findings
@@ -51,8 +51,9 @@ def audit_of(
 ) -> Audit:
     """Return the audit of all topics. Raises PlanError if none can be judged.
 
-    With the ``arguments`` by which `lab assess` reads the same cluster, findings get their commands. A compose file that
-    was started has its ``plan``. If the findings ``of_nodes`` are given, they alone are errors.
+    With the ``arguments`` by which `lab assess` reads the same cluster, findings get their commands. A compose file
+    that was started has its ``plan``. The findings ``of_nodes`` decide whether there is any error, as they did
+    for RocketMQ in earlier releases.
     """
     auditor, inventory = _Auditor(configuration, plan, of_nodes), configuration.inventory
     findings: list[Finding] = []
@@ -119,7 +120,7 @@ class _Auditor:
     def __init__(self, configuration: Configuration, plan: Plan | None, of_nodes: Sequence[Finding] | None) -> None:
         self.plan = plan or _plan_of(configuration)
         self._configuration = configuration
-        self._only_nodes_count = of_nodes is not None
+        self._only_nodes_count = of_nodes is not None and not of_nodes
         self._of_nodes = _findings_of_nodes(configuration) if of_nodes is None else of_nodes
         self._forecasts: dict[bytes, _Forecasts] = {}
 
@@ -207,7 +208,7 @@ def _command(found: Finding, judged: Judged, topic: TopicId | None, arguments: S
     if topic and (inventory.tried is None or (topic.consumer and topic != inventory.tried)):
         return found.command
     choice = ["--topic", topic.name] if topic else []
-    return shlex.join(["lab", "assess", *arguments, *choice, "--only", found.event, "--no-advice"])
+    return masked_command(["lab", "assess", *arguments, *choice, "--only", found.event, "--no-advice"])
 
 
 def _not_audited(problem: str, topics: tuple[str, ...]) -> Finding:
@@ -225,8 +226,8 @@ def _known_defects(groups: Sequence[Group]) -> Iterator[Finding]:
             continue
         seen.add(kind)
         severity = Severity.RISK if loss.affects.first or loss.affects.last else Severity.FACT
-        problem = f"this version may have a defect that was seen in {listed(loss.seen_in)}"
-        what = loss.what.rstrip(".") if loss.what.endswith(".") else f"it loses {loss.what}"
+        problem = f"this version may have a loss that was seen in {listed(loss.seen_in)}"
+        what = loss.what.rstrip(".")
         remedy = exposure.remedies[0].settings if exposure.remedies else {}
         found = finding(subject, KNOWN_DEFECT, severity, problem, remedy=remedy, amount=what)
         change = " or ".join(listed(one.phrases()) for one in exposure.remedies) or loss.procedure or found.change

@@ -5,7 +5,8 @@ from dataclasses import replace
 from fnmatch import fnmatchcase
 
 from lab.audit.finding import Finding
-from lab.audit.rules import KNOWN_DEFECT
+from lab.audit.rules import KNOWN_DEFECT, PROMISES_LESS
+from lab.plans.synonyms import nearest
 
 
 def is_excused(kind: str, topic: str, accepted: Collection[str]) -> bool:
@@ -22,3 +23,11 @@ def with_accepted(findings: Iterable[Finding], accepted: Collection[str]) -> Ite
         for state in sorted({*excused.values()}):
             topics = tuple(topic for topic in finding.topics if excused[topic] is state)
             yield replace(finding, topics=topics, is_accepted=state)
+
+
+def unused_notes(findings: Iterable[Finding], accepted: Collection[str]) -> Iterator[str]:
+    """Yield a note for each id that nothing has. It is no mistake, since the finding may have been fixed."""
+    kinds = sorted({finding.kind for finding in findings})
+    for name in dict.fromkeys(word.partition(":")[0] for word in accepted):
+        if name not in (*kinds, KNOWN_DEFECT, PROMISES_LESS):
+            yield f"--accept {name} matches no finding{nearest(name, kinds) if kinds else ''}"

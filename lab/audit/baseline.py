@@ -10,12 +10,11 @@ from lab.audit.finding import Finding, Severity
 from lab.audit.measures import SENDS_SURVIVE
 from lab.audit.node_findings import OF_CLAIMS, SAME_AS
 from lab.audit.result import Audit, Judged, merged
-from lab.audit.rules import KNOWN_DEFECT, NOT_AUDITED, RULES
+from lab.audit.rules import KNOWN_DEFECT, NOT_AUDITED, PROMISES_LESS, RULES
 from lab.audit.subject import Subject
 from lab.errors import PlanError
 from lab.systems.inventory import Location, TopicId
 
-PROMISES_LESS: Final = "promises-less"
 TOPICS_WITH_LINES: Final = 10
 """Of topics that have changed alike, so many are read again for their own lines."""
 _UNMEASURED: Final = ("temporary-store", "ephemeral-store", "changing-node-name", "left-out", NOT_AUDITED)

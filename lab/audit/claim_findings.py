@@ -14,6 +14,7 @@ from lab.audit.subject import Subject
 Advise = Callable[[str], Mapping[str, str]]
 """Returns the fewest settings with which the claims promise the event with this name; none if none do."""
 
+_ELECT: Final = "move to a mode in which a follower takes over by itself"
 QUORUM_RULES: Final = {
     Purpose.SENDS: ("fragile-quorum", "sends need"),
     Purpose.FAILOVER: ("fragile-failover", "a failover needs"),
@@ -114,7 +115,7 @@ def _outages(subject: Subject, forecasts: Sequence[Forecast]) -> Iterator[Findin
         found = finding(subject, "manual-failover", Severity.OUTAGE, "no follower takes over from a failed leader")
         if of_broker.service is Service.DEGRADED:
             cost = "its group takes no sends meanwhile, so producers must retry at another, and ordered sends stop"
-            found = replace(found, severity=Severity.RISK, is_error=False, cost=cost, change="elect the leaders")
+            found = replace(found, severity=Severity.RISK, is_error=False, cost=cost, change=_ELECT)
         yield found
 
 

@@ -43,7 +43,7 @@ _SOURCE: Final = "RocketMQ, BrokerStartup.java, BrokerConfig.java and MessageSto
 
 
 def node_findings(cluster: Cluster, path_of: Callable[[str], Path | None]) -> list[Finding]:
-    """Return the findings about the nodes. Each is an error, as in all releases. ``path_of`` finds a file by its name."""
+    """Return the findings about the nodes. Each is an error, as in all releases. ``path_of`` finds a named file."""
     found = []
     for one in of_nodes.findings(cluster):
         place = re.match(r"([^:,]*)(?::(\d+))?", one.where)

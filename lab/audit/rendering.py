@@ -17,8 +17,10 @@ from lab.systems.rocketmq.deployment.cluster import Cluster
 TEMPLATE: Final = "audit/audit.html.j2"
 
 
-def proof_text(rows: Sequence[Row]) -> str:
-    """Return the table of a proof for a terminal."""
+def proof_text(rows: Sequence[Row], *, as_markdown: bool) -> str:
+    """Return the table of a proof."""
+    if as_markdown:
+        return render_markdown(HEAD, [[*map(marked, row.cells()[:-1]), f"`{printable(row.command)}`"] for row in rows])
     return "\n".join(map(printable, render_columns([HEAD, *(row.cells() for row in rows)])))
 
 
@@ -31,8 +33,7 @@ def render_markdown_page(
         cells = [[*map(marked, (finding.problem, finding.where, finding.cost, finding.change))] for finding in findings]
         parts += [render_markdown(("finding", "where", "costs", "change"), cells), ""]
     if rows:
-        cells = [[*map(marked, row.cells()[:-1]), f"`{printable(row.command)}`"] for row in rows]
-        parts += [render_markdown(HEAD, cells), ""]
+        parts += [proof_text(rows, as_markdown=True), ""]
     parts += [f"{marked(note)}." for note in notes]
     return "\n".join(parts).rstrip() + "\n"
 

@@ -133,7 +133,7 @@ def _limited(findings: Sequence[Finding]) -> tuple[list[Finding], list[str]]:
 
 
 def _finding_lines(finding: Finding, noun: str) -> Iterator[str]:
-    yield printable(f"  {finding.where}: {finding.level} [{finding.kind}]")
+    yield printable(f"  {finding.level} [{finding.kind}] {finding.where}")
     yield from _wrapped(finding.sentence, "    ", hanging=0)
     if finding.topics:
         yield from _wrapped(f"{noun}: {places_text(finding.topics)}", "    ")

@@ -18,8 +18,8 @@ _LINK: Final = b"120000"
 
 @contextlib.contextmanager
 def baseline_of(source: Path, baseline: str) -> Iterator[Path | None]:
-    """Yield the path that ``baseline`` names, or else a copy of ``source`` as that revision has it; None if the revision
-    lacks it. Raises PlanError and SetupError."""
+    """Yield the path that ``baseline`` names, or else a copy of ``source`` as that revision has it; None if the
+    revision lacks it. Raises PlanError and SetupError."""
     if baseline and Path(baseline).exists():
         yield Path(baseline)
         return

@@ -11,6 +11,7 @@ from lab.audit.subject import Subject
 KNOWN_DEFECT: Final = "known-defect"
 """The id of such a finding goes on with the name of the plan that shows the defect."""
 NOT_AUDITED: Final = "not-audited"
+PROMISES_LESS: Final = "promises-less"  # than the baseline
 
 
 class Rule(NamedTuple):
@@ -75,7 +76,7 @@ RULES: Final = {
         "producers", "any failure may lose messages without an error", "wait for the acknowledgement"
     ),
     "new-group-skips": Rule(
-        "consumers", "a group without stored offsets skips the messages that wait", "begin with the oldest message"
+        "consumers", "without stored offsets, it skips the messages that wait", "begin with the oldest message"
     ),
     "partition-handling": Rule(
         "quorum", "the sides may diverge, and one loses its changes when they are joined", "pause the minority"

@@ -125,7 +125,7 @@ class Subject:
     def place_of(self, setting: str) -> tuple[str, Location | None]:
         """Return the place of a setting for readers and for programs; without one, the place that tells the nodes."""
         if setting:
-            return self.where(setting), next(iter(self.locations(setting)), None)
+            return self.where(setting), next(iter(self.locations(setting)), None) or self._file_for(setting)
         configuration, inventory = self.configuration, self.configuration.inventory
         count = configuration.deployment.count()
         places = [count.place] if count else [one.place for own in inventory.addresses.values() for one in own]
@@ -134,6 +134,12 @@ class Subject:
         for name in (name for name in configuration.files if name in inventory.paths):
             return name, Location(inventory.paths[name], None, "")
         return configuration.name, None
+
+    def _file_for(self, setting: str) -> Location | None:
+        """Return a file that has other settings of the same scope."""
+        scope_of = self.values.declared.scope_of
+        files = (one.file for key, own in self.origins.items() if scope_of(key) is scope_of(setting) for one in own)
+        return next((Location(file, None, slot_of(setting)[1]) for file in files), None)
 
     def fixes(self, settings: Mapping[str, str]) -> tuple[Fix, ...]:
         """Return these changes with their places."""

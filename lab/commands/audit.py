@@ -1,133 +1,184 @@
-"""`lab audit`: finds the single points of failure of a cluster, from its configuration files or from a running one."""
+"""`lab audit`: what can lose the messages of a cluster, from its files alone, and whether a change promises less."""
 
 import contextlib
 import json
 import os
-import shlex
 from collections.abc import Iterator, Sequence
+from dataclasses import fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
-import msgspec
 
 from checkers.safe_files import replace_file
 from lab.commands.console import RUNS, end, enter_namespace
 from lab.errors import ExitCode, PlanError, SetupError
 
 if TYPE_CHECKING:
+    from lab.assessment.audit_sources import Choices
+    from lab.audit.finding import Finding
     from lab.audit.proof import Row
+    from lab.audit.result import Audit
     from lab.systems.rocketmq.deployment.cluster import Cluster
 
 
 @click.command("audit")
 @click.argument("source", required=False, type=click.Path(path_type=Path))
-@click.option("-n", "--namesrvAddr", "name_servers", metavar="ADDR[;ADDR…]", help="Read a running cluster instead.")
-@click.option("--version", metavar="VERSION", help="The release that it runs (5.x by default).")
-@click.option("--save", type=click.Path(path_type=Path), metavar="FILE", help="Write the topology, to complete it.")
-@click.option("--prove", is_flag=True, help="Rebuild it in the lab, and let each failure domain fail once.")
+@click.option("--baseline", metavar="OLD", help="A folder or git revision: fail only if SOURCE promises less.")
+@click.option("--accept", multiple=True, metavar="ID[:TOPIC],…", help="These findings do not count; repeatable.")
+@click.option("--system", help="The system, if the files do not tell. With --prove, rocketmq runs Apache's release.")
+@click.option("--version", metavar="VERSION", help="The release that it runs, if the files do not tell.")
+@click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Overrule a setting; repeatable.")
+@click.option("--topic", metavar="NAME", help="Only this topic, stream or queue.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
+@click.option("--markdown", "as_markdown", is_flag=True, help="Print the result as Markdown.")
+@click.option("--sarif", type=click.Path(path_type=Path), metavar="FILE", help="Also write the findings as SARIF.")
+@click.option("-n", "--namesrvAddr", "name_servers", metavar="ADDR[;ADDR…]", help="Read a running RocketMQ cluster.")
+@click.option("--save", type=click.Path(path_type=Path), metavar="FILE", help="Write RocketMQ's topology.")
+@click.option("--prove", is_flag=True, help="Rebuild RocketMQ in the lab, and let each failure domain fail once.")
 @click.option("--quick", is_flag=True, help="With --prove: of equivalent failure domains only one.")
 @click.option("--only", multiple=True, metavar="WORD", help="With --prove: only domains whose name has WORD.")
 @click.option("--monitor", metavar="COMMAND", help="With --prove: your monitoring, in place of `lab monitor`.")
-@click.option("--system", help="With --prove: rocketmq builds it with the release of --version.")
 @click.option(
     "--to", type=click.Path(path_type=Path), default="audit", show_default=True, help="With --prove: folder of results."
 )
 @click.option("--jobs", type=click.IntRange(1), default=1, metavar="N", help="With --prove: number of parallel runs.")
 @click.option("--scheduler", metavar="ADDRESS", help="With --prove: run on the machines of a Dask cluster.")
 @click.option("--fresh", is_flag=True, help="With --prove: run again what an earlier call has finished.")
-@click.option("--json", "as_json", is_flag=True, help="The result as JSON on stdout.")
-def audit(
-    source: Path | None,
-    name_servers: str | None,
-    version: str | None,
-    save: Path | None,
-    prove: bool,
-    quick: bool,
-    only: tuple[str, ...],
-    monitor: str | None,
-    system: str | None,
-    to: Path,
-    as_json: bool,
-    **execution: Any,
-) -> None:
-    """Find the single points of failure of your own cluster.
+def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown: bool, **asked: Any) -> None:
+    """Say within seconds what can lose the messages of your cluster. No server is started.
 
-    SOURCE is a folder with the files of its brokers, or a topology that --save wrote. A running cluster is only read.
+    SOURCE is anything that `lab assess` reads, or a topology that --save wrote. All topics get findings and a forecast
+    of each event.
+
+    Exits with 1 if a single failure loses messages or stops the service; else with 3 if a topic could not be judged;
+    else with 0. With --baseline it exits with 1 only if SOURCE promises less.
     """
-    from lab.audit.findings import findings
-    from lab.audit.rendering import render_html, render_markdown_page, render_terminal
+    from lab.assessment.audit_sources import Choices
+    from lab.audit.report import audit_markdown, audit_text, baseline_text
+
+    if as_json and as_markdown:
+        raise PlanError("--json and --markdown exclude each other")
+    _refuse_misuse(source, baseline, asked)
+    if asked["prove"]:
+        enter_namespace()
+    choices = Choices(**{field.name: asked[field.name] for field in fields(Choices)})
+    accepted = [word.strip() for words in asked["accept"] for word in words.split(",") if word.strip()]
+    result, cluster = _audited(source, asked["name_servers"], choices, accepted)
+    rows, notes = _save_and_prove(cluster, result, asked) if asked["save"] or asked["prove"] else ([], [])
+    result = replace(result, notes=(*result.notes, *notes))
+    skipped = [f"{one.where}: {one.what}" for one in (cluster.unread if cluster else ()) if not one.advice]
+    further = {"proof": [row.to_json() for row in rows], "notes": [*skipped, *result.notes]}
+    if source is not None and baseline is not None:
+        findings = _regressions(result, source, baseline, choices, accepted)
+        code = ExitCode.VALID if all(finding.is_accepted for finding in findings) else ExitCode.INVALID
+        further["regressions"] = [finding.to_json() for finding in findings]
+        text = baseline_text(result, findings, baseline, as_markdown=as_markdown)
+    else:
+        findings, code = result.findings, _exit_code(result, rows)
+        text = audit_markdown(result) if as_markdown else audit_text(result)
+    if rows:
+        from lab.audit.rendering import proof_text
+
+        text += f"\n\n{proof_text(rows, as_markdown=as_markdown)}"
+    if asked["sarif"] is not None:
+        _write_sarif(asked["sarif"], findings, source, result)
+    end(code, json.dumps(result.to_json() | further, ensure_ascii=False) if as_json else text)
+
+
+def _refuse_misuse(source: Path | None, baseline: str | None, asked: dict[str, Any]) -> None:
+    if (source and asked["name_servers"]) or not (source or asked["name_servers"] or asked["system"]):
+        raise PlanError("name a folder with brokers' files, a topology, or a running cluster: -n HOST:PORT")
+    if source is not None and str(source) != "-" and not source.exists():
+        raise PlanError(f"{source} does not exist")
+    if asked["prove"] and asked["system"] and not asked["version"]:
+        raise PlanError("--system rocketmq needs --version: the release that it is built with")
+    if baseline is not None and (source is None or asked["prove"]):
+        raise PlanError("--baseline compares the files of SOURCE, and runs nothing")
+    if baseline is not None and str(source) == "-" and not Path(baseline).exists():
+        raise PlanError("standard input is in no git revision; give --baseline a folder or a file")
+
+
+def _audited(
+    source: Path | None, name_servers: str | None, choices: "Choices", accepted: Sequence[str]
+) -> "tuple[Audit, Cluster | None]":
+    from lab.assessment.audit_sources import audit_of_nodes, audit_of_source, with_version
+    from lab.audit.accepting import unused_notes, with_accepted
+
+    if name_servers is None:
+        result, cluster = audit_of_source(source, choices)
+    else:
+        cluster = with_version(_running_cluster(name_servers), choices.version)
+        result = audit_of_nodes(cluster, None)
+    findings = tuple(with_accepted(result.findings, accepted))
+    return replace(result, findings=findings, notes=tuple(unused_notes(findings, accepted))), cluster
+
+
+def _running_cluster(name_servers: str) -> "Cluster":
+    from lab.audit.running_cluster import running_cluster
+    from nodes.client.config import ClientConfigError, parse_name_servers
+
+    try:
+        return running_cluster(parse_name_servers(name_servers))
+    except ClientConfigError as error:
+        raise PlanError(str(error)) from None
+
+
+def _regressions(
+    new: "Audit", source: Path, baseline: str, choices: "Choices", accepted: Sequence[str]
+) -> "Sequence[Finding]":
+    """Files that the revision lacks have nothing to be compared with, so all their errors are new."""
+    from lab.assessment.audit_sources import audit_of_source
+    from lab.audit.baseline import regressions
+    from lab.audit.revisions import baseline_of
+
+    with baseline_of(source, baseline) as path:
+        if path is None:
+            return [finding for finding in new.findings if finding.is_error]
+        try:
+            old, _ = audit_of_source(path, choices)
+        except PlanError as error:
+            raise PlanError(f"the baseline {baseline} cannot be audited: {error}") from None
+        return regressions(new, old, accepted)
+
+
+def _exit_code(result: "Audit", rows: "Sequence[Row]") -> ExitCode:
+    if result.exit_code is ExitCode.INVALID or any(row.lost for row in rows):
+        return ExitCode.INVALID
+    return ExitCode.UNKNOWN if any(row.problem or row.verdict == "unknown" for row in rows) else result.exit_code
+
+
+def _write_sarif(path: Path, findings: "Sequence[Finding]", source: Path | None, result: "Audit") -> None:
+    from lab.audit.sarif import sarif_of
+
+    first_file = source / result.files[0] if source and source.is_dir() and result.files else source
+    with _report_write_errors(path):
+        path.write_text(json.dumps(sarif_of(findings, first_file), indent=1), encoding="utf-8")
+
+
+def _save_and_prove(cluster: "Cluster | None", result: "Audit", asked: dict[str, Any]) -> "tuple[list[Row], list[str]]":
+    from lab.audit.rendering import render_html, render_markdown_page
     from lab.systems.rocketmq.deployment.cluster import write_cluster
 
-    if (source is None) == (name_servers is None):
-        raise PlanError("name a folder with brokers' files, a topology, or a running cluster: -n HOST:PORT")
-    if system and not version:
-        raise PlanError("--system rocketmq needs --version: the release that it is built with")
-    if prove:
-        enter_namespace()
-    cluster = _cluster(source, name_servers, version)
-    if save is not None:
+    if cluster is None:
+        raise PlanError("--save and --prove need the unchanged files of RocketMQ's brokers; `lab assess` runs others")
+    if (save := asked["save"]) is not None:
         with _report_write_errors(save):
             save.write_text(write_cluster(cluster), encoding="utf-8")
-    problems = findings(cluster)
-    rows: Sequence[Row] = ()
-    notes: list[str] = []
-    if prove:
-        proof_options = {"system": system or "", "release": version or "", **({"monitor": monitor} if monitor else {})}
-        rows, notes = _prove(cluster, only, to, proof_options, execution, quick=quick)
-        for name, content in (
-            ("report.md", render_markdown_page(cluster, problems, rows, notes)),
-            ("report.html", render_html(cluster, problems, rows, notes, to)),
-            ("topology.toml", write_cluster(cluster)),
-        ):
-            with _report_write_errors(to / name):
-                replace_file(to / name, content.encode())
-        notes.append(f"page: {to / 'report.html'}")
-    code = ExitCode.INVALID if problems or any(row.lost for row in rows) else ExitCode.VALID
-    if code is ExitCode.VALID and any(row.problem or row.verdict == "unknown" for row in rows):
-        code = ExitCode.UNKNOWN
-    if as_json:
-        value: dict[str, Any] = {
-            "findings": [problem.to_json() for problem in problems],
-            "proof": [row.to_json() for row in rows],
-        }
-        skipped = [f"{remark.where}: {remark.what}" for remark in cluster.unread if not remark.advice]
-        end(code, json.dumps({**value, "notes": [*skipped, *notes]}, ensure_ascii=False))
-    end(code, render_terminal(cluster, problems, rows, notes))
-
-
-def _cluster(source: Path | None, name_servers: str | None, version: str | None) -> "Cluster":
-    from lab.systems.rocketmq.deployment.cluster import is_topology, read_cluster, release_numbers
-    from lab.systems.rocketmq.deployment.configuration_files import read_configurations
-
-    if name_servers is not None:
-        from lab.audit.running_cluster import running_cluster
-        from nodes.client.config import ClientConfigError, parse_name_servers
-
-        try:
-            cluster = running_cluster(parse_name_servers(name_servers))
-        except ClientConfigError as error:
-            raise PlanError(str(error)) from None
-    else:
-        assert source is not None
-        if not source.exists():
-            raise PlanError(f"{source} does not exist")
-        if is_topology(source):
-            cluster = read_cluster(source)
-        else:
-            release = release_numbers(version or "")
-            try:
-                cluster = read_configurations(source, release)
-            except PlanError as error:
-                raise PlanError(
-                    f"{error}\n`lab audit` reads the files of RocketMQ; for those of another system: "
-                    f"lab assess {shlex.quote(str(source))}"
-                ) from None
-    if version is None:
-        return cluster
-    version_name = f"V{version.replace('.', '_')}"
-    brokers = tuple(msgspec.structs.replace(broker, version=version_name) for broker in cluster.broker)
-    return msgspec.structs.replace(cluster, broker=brokers)
+    if not asked["prove"]:
+        return [], []
+    options = {"system": asked["system"] or "", "release": asked["version"] or ""}
+    options |= {"monitor": asked["monitor"]} if asked["monitor"] else {}
+    to, execution = asked["to"], {name: asked[name] for name in ("jobs", "scheduler", "fresh")}
+    rows, notes = _prove(cluster, asked["only"], to, options, execution, quick=asked["quick"])
+    for name, content in (
+        ("report.md", render_markdown_page(cluster, result.findings, rows, notes)),
+        ("report.html", render_html(cluster, result.findings, rows, notes, to)),
+        ("topology.toml", write_cluster(cluster)),
+    ):
+        with _report_write_errors(to / name):
+            replace_file(to / name, content.encode())
+    return rows, [*notes, f"page: {to / 'report.html'}"]
 
 
 def _prove(

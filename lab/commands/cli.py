@@ -62,7 +62,7 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "Look after a cluster that runs elsewhere": {
         "monitor": "Watch any RocketMQ cluster; reads only",
-        "audit": "Find its single points of failure",
+        "audit": "Find what can lose its messages, from its files alone",
         "audit-log": "Find lost messages: a producer's log against a consumer's",
     },
     "This machine": {

@@ -1,11 +1,11 @@
-"""Forecasts an event from the claims. Whether it may lose is the event's promise; this adds how much, and the service."""
+"""Forecasts an event from the claims. Its promise says whether it may lose; this adds how much, and the service."""
 
 from collections.abc import Sequence
 from dataclasses import replace
 
 from checkers.claims import Claims
 from checkers.outlook import Bound, Purpose
-from lab.assessment.events.event import Event
+from lab.assessment.events.event import Event, Operator
 from lab.audit.finding import Finding, Severity
 from lab.audit.forecast import Failure, Forecast, Loss, Service, duration_text
 
@@ -13,7 +13,7 @@ from lab.audit.forecast import Failure, Forecast, Loss, Service, duration_text
 def forecast_of(event: Event, claims: Claims) -> Forecast:
     """Return the worst that the claims allow."""
     promised, failures = event.promised(claims), frozenset(event.failures)
-    loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(failures, claims)
+    loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(event, claims)
     return Forecast(event.name, loss, _service(event, claims), extent, bound_s, promised.why, failures=failures)
 
 
@@ -29,11 +29,12 @@ def with_findings(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:
     return forecast
 
 
-def _possible_loss(failures: frozenset[Failure], claims: Claims) -> tuple[Loss, str, float | None]:
-    outlook = claims.outlook
+def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | None]:
+    outlook, failures = claims.outlook, event.failures
     if Failure.CONSUMER_DOWN in failures:
         return Loss.BOUNDED, "what the consumer holds", None
-    is_replaced = claims.replicas > 1 and claims.successor != "never"
+    stays = claims.successor == "never" or (claims.successor == "by-hand" and event.operator is Operator.WAITS)
+    is_replaced = claims.replicas > 1 and not stays
     if Failure.DISK_LOST in failures and not is_replaced:
         return Loss.UNBOUNDED, "all messages", None
     if Failure.LEADER_ALONE in failures and claims.copies == 1:

@@ -3,9 +3,7 @@
 import json
 
 import pytest
-from click.testing import CliRunner
 
-from lab.commands.cli import main
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions
 from lab.sources.reading import configuration_text
@@ -116,13 +114,6 @@ def test_nodes_that_differ_in_durability_are_refused_until_an_option_chooses(tmp
     with pytest.raises(PlanError, match=r"always in redis.conf:1, everysec in replica.conf"):
         read(tmp_path, files)
     assert "appendfsync" not in read(tmp_path, files, settings=("appendfsync=no",)).tables["broker"]
-
-
-def test_the_audit_of_another_system_points_to_the_assessment(tmp_path):
-    read(tmp_path, FILES["valkey"])
-    result = CliRunner().invoke(main, ["audit", str(tmp_path)])
-    assert result.exit_code == 2
-    assert "lab assess" in result.output
 
 
 def test_advice_names_the_file_of_a_slave_unless_it_is_about_the_role(tmp_path):

@@ -1,0 +1,91 @@
+"""Reads what `lab audit` is given, as `lab assess` does, and audits it."""
+
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+
+import msgspec
+
+from lab.assessment.auditing import audit_of
+from lab.audit.node_findings import node_findings, overview
+from lab.audit.result import Audit
+from lab.errors import PlanError
+from lab.plans.toml_reader import BYTES_MAX
+from lab.sources.reading import configuration_of
+from lab.systems.rocketmq.deployment.cluster import Cluster, is_topology, read_cluster, release_numbers
+from lab.systems.rocketmq.deployment.configuration_files import read_configurations
+
+
+@dataclass(frozen=True, slots=True)
+class Choices:
+    """The options that say how a source is read."""
+
+    system: str | None = None
+    version: str | None = None
+    settings: Sequence[str] = ()
+    topic: str | None = None
+
+    def arguments(self) -> list[str]:
+        """Return them for the command line of `lab assess`, without the topic."""
+        single = {name: value for name, value in asdict(self).items() if value and name not in ("settings", "topic")}
+        pairs = [*single.items(), *(("set", setting) for setting in self.settings)]
+        return [word for name, value in pairs for word in (f"--{name}", str(value))]
+
+    @property
+    def changes_files(self) -> bool:
+        """Whether the cluster is another than all files together describe."""
+        return any(value for name, value in asdict(self).items() if name not in ("system", "version"))
+
+
+def audit_of_source(source: Path | None, choices: Choices) -> tuple[Audit, Cluster | None]:
+    """Return the audit, and RocketMQ's single nodes if the source tells them. These are judged even where the lab
+    cannot build their cluster, and then have no forecast. Raises PlanError."""
+    if source is not None and is_topology(source) and not _is_plan(source):
+        saved = with_version(read_cluster(source), choices.version)
+        return audit_of_nodes(saved, source), saved
+    try:
+        configuration = configuration_of(source, **asdict(choices), with_server=False)
+        nodes = _nodes_in(source, choices) if configuration.inventory.nodes else None
+        own = None if nodes is None else audit_of_nodes(nodes, source)
+        arguments = [*([str(source)] if source else []), *choices.arguments()]
+        audit = audit_of(configuration, arguments=arguments, of_nodes=None if own is None else own.findings)
+    except PlanError as error:
+        if (nodes := _nodes_in(source, choices)) is None:
+            raise
+        reason = " ".join(str(error).split())
+        return replace(audit_of_nodes(nodes, source), conditions=[f"There is no forecast: {reason}"]), nodes
+    return (audit if own is None else replace(audit, overview=own.overview)), nodes
+
+
+def audit_of_nodes(cluster: Cluster, source: Path | None) -> Audit:
+    """Return the findings about RocketMQ's nodes alone."""
+
+    def path_of(name: str) -> Path | None:
+        path = source and (source if source.is_dir() else source.parent) / name
+        return path if path and os.path.isfile(path) else None
+
+    return Audit(tuple(node_findings(cluster, path_of)), overview=tuple(overview(cluster)))
+
+
+def with_version(cluster: Cluster, version: str | None) -> Cluster:
+    """Return the cluster with the release that --version names."""
+    if version is None:
+        return cluster
+    brokers = (msgspec.structs.replace(broker, version=f"V{version.replace('.', '_')}") for broker in cluster.broker)
+    return msgspec.structs.replace(cluster, broker=tuple(brokers))
+
+
+def _nodes_in(source: Path | None, choices: Choices) -> Cluster | None:
+    if source is None or not source.exists() or choices.changes_files or source.suffix.lower() == ".toml":
+        return None
+    try:
+        return with_version(read_configurations(source, release_numbers(choices.version or "")), choices.version)
+    except PlanError:
+        return None
+
+
+def _is_plan(path: Path) -> bool:
+    with path.open("rb") as file:
+        return re.search(rb"(?m)^\s*(\[\[(broker|name_server)\]\]|broker\s*=\s*\[)", file.read(BYTES_MAX)) is None

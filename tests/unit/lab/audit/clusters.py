@@ -1,0 +1,42 @@
+"""The recommended clusters of examples/audit, with edits."""
+
+import json
+import shutil
+from pathlib import Path
+from typing import Any
+
+from click.testing import CliRunner
+
+from lab.commands.cli import main
+
+EXAMPLES = Path(__file__).resolve().parents[4] / "examples" / "audit"
+SYSTEMS = ("kafka", "nats", "rabbitmq", "valkey", "rocketmq")
+Edit = tuple[str, str, str]  # a pattern of file names, a text and its replacement; an empty text appends a line
+
+
+def edited(folder: Path, system: str, *edits: Edit) -> Path:
+    shutil.copytree(EXAMPLES / system, folder)
+    for pattern, old, new in edits:
+        paths = [path for path in folder.glob(pattern) if old in path.read_text()]
+        assert paths, (pattern, old)
+        for path in paths:
+            path.write_text(path.read_text().replace(old, new) if old else f"{path.read_text()}{new}\n")
+    return folder
+
+
+def audited(*arguments: object) -> tuple[int, dict[str, Any]]:
+    result = CliRunner().invoke(main, ["audit", *map(str, arguments), "--json"], catch_exceptions=False)
+    assert result.stdout.startswith("{"), result.output
+    return result.exit_code, json.loads(result.stdout)
+
+
+def stream(members: str) -> Edit:
+    return ("orders.json", '"name"', f'{members}, "name"')
+
+
+def consumer(members: str) -> Edit:
+    return ("billing.json", '"durable_name"', f'{members}, "durable_name"')
+
+
+def queue(arguments: str) -> Edit:
+    return ("definitions.json", '"x-queue-type"', f'{arguments}, "x-queue-type"')
