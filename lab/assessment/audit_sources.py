@@ -26,6 +26,8 @@ class Choices:
     version: str | None = None
     settings: Sequence[str] = ()
     topic: str | None = None
+    cluster: str | None = None
+    replicas: int | None = None
 
     def arguments(self) -> list[str]:
         """Return them for the command line of `lab assess`, without the topic."""

@@ -4,14 +4,15 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from lab.assessment.auditing import audit_of
+from lab.assessment.auditing import as_files, audit_of
 from lab.assessment.events import Event
 from lab.assessment.events.forecasts import forecast_of, with_findings
 from lab.assessment.result import Candidate, Row
 from lab.audit.finding import Finding
 from lab.audit.forecast import Failure, Forecast, Loss, Service
 from lab.audit.report import topic_choice
-from lab.audit.result import Judged
+from lab.audit.result import Audit, Judged, merged
+from lab.errors import PlanError
 from lab.plans.plan import Plan
 from lab.systems.configuration import Configuration
 
@@ -29,7 +30,9 @@ class AuditedRows:
         assert audit.judge_topic is not None
         others = [one for one in configuration.inventory.topics if tried and one != tried and one.name == tried.name]
         groups = [group for group in map(audit.group_of, others) if group is not None]
-        self._of_other_consumers = [one for group in groups for one in _of_consumer(group.judged)]
+        of_containers = _of_compose_file(configuration, audit)
+        self._findings = merged([*audit.findings, *of_containers])
+        self._further = [*of_containers, *(one for group in groups for one in _of_consumer(group.judged))]
         self._judged = {frozenset[tuple[str, str]](): audit.judge_topic(tried)}
 
     def row(self, row: Row, event: Event, changes: Mapping[str, str]) -> Row:
@@ -37,7 +40,7 @@ class AuditedRows:
         judged = self._with(changes)
         forecast = next((one for one in judged.forecasts if one.event == event.name), None)
         forecast = forecast or with_findings(forecast_of(event, judged.subject.claims), judged.findings)
-        findings = (*judged.findings, *self._of_other_consumers)
+        findings = (*judged.findings, *self._further)
         against = tuple({one.kind: one for one in reversed(findings) if one.harms(forecast.failures)}.values())
         row = replace(row, forecast=forecast, contradicted_by=against, against_forecast=_surprise(row, forecast))
         if not row.is_promised or not (against or forecast.loss):
@@ -49,7 +52,7 @@ class AuditedRows:
         """Return the candidate with the findings of all topics."""
         configuration = replace(candidate.configuration, inventory=candidate.configuration.inventory.without_reader())
         choice = topic_choice(self._audit, self._tried)
-        return replace(candidate, configuration=configuration, findings=self._audit.findings, topic_choice=choice)
+        return replace(candidate, configuration=configuration, findings=self._findings, topic_choice=choice)
 
     def _with(self, changes: Mapping[str, str]) -> Judged:
         key = frozenset(changes.items())
@@ -57,6 +60,17 @@ class AuditedRows:
             assert self._audit.judge is not None
             self._judged[key] = self._audit.judge(self._judged[frozenset()].subject.changed(changes))
         return self._judged[key]
+
+
+def _of_compose_file(configuration: Configuration, audit: Audit) -> list[Finding]:
+    """Return what the text of a compose file shows and its running containers do not, such as a missing volume."""
+    try:
+        files = as_files(configuration)
+        findings = () if files is configuration else audit_of(files).findings
+    except PlanError:
+        return []
+    known = {finding.kind for finding in audit.findings}
+    return [finding for finding in findings if finding.harmed_by and finding.kind not in known]
 
 
 def _of_consumer(judged: Judged) -> Iterator[Finding]:

@@ -32,7 +32,8 @@ from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.topology import topology_of
-from lab.settings.assignments import Layer
+from lab.settings.assignments import Layer, assignments_in
+from lab.sources.reading import configuration_of
 from lab.systems.configuration import Configuration
 from lab.systems.inventory import TopicId
 from lab.systems.registry import product_of
@@ -95,9 +96,20 @@ def opening_text(configuration: Configuration, width: int = 80) -> str:
     """Return the findings and the forecast with which `lab assess` begins. It is empty if only a start tells the
     cluster, or if its settings cannot work, which the checks of its plans then report."""
     try:
+        configuration = as_files(configuration)
         return "\n".join(opening_lines(audit_of(configuration), configuration.inventory.tried, width))
     except (PlanError, SetupError):
         return ""
+
+
+def as_files(configuration: Configuration) -> Configuration:
+    """Return a compose file whose containers run as its text describes it, and any other configuration as it is. Raises
+    PlanError if only a start tells its brokers."""
+    plan, _ = plan_from_tables(configuration.tables)
+    if product_of(plan).survey is None:
+        return configuration
+    settings = [f"{one.key}={one.text}" for one in assignments_in(configuration.tables)]
+    return configuration_of(Path(plan.cluster.system), settings=settings, with_server=False)
 
 
 @dataclass(slots=True)
@@ -192,7 +204,7 @@ def _possible_events(plan: Plan, claims: Claims) -> Iterator[Event]:
 def _with_conditions(forecasts: Sequence[Forecast], subject: Subject) -> Iterator[Forecast]:
     outlook = subject.claims.outlook
     of_brokers, of_consumers = (
-        tuple(subject.shown(key) for key in keys if subject.is_assumed(key))
+        tuple(subject.shown(key) for key in keys if subject.is_uncertain(key))
         for keys in (outlook.rests_on, outlook.consumers_rest_on)
     )
     for forecast in forecasts:

@@ -69,7 +69,9 @@ def _of_containers(subject: Subject, nodes: NodeSet) -> Iterator[Finding]:
     if storage is not None and not storage.value.outlives_pod and {BROKER, "controller"} & {*nodes.roles}:
         problem = f"{nodes.name} keeps its store {_STORAGE_TEXT[storage.value]}"
         found = at_places(finding(subject, "ephemeral-store", Severity.LOSS, problem), [storage.place])
-        yield replace(found, harmed_by=WITH_CONTAINER, event="restart" if subject.claims.replicas == 1 else "")
+        yield replace(
+            found, harmed_by=WITH_CONTAINER, event="restart" if subject.claims.replicas == 1 and nodes.is_pod else ""
+        )
     if names is not None and not names.value and subject.claims.outlook.store_has_host_name:
         problem = f"the host name of {nodes.name} changes with its container, and the store is named after it"
         found = at_places(finding(subject, "changing-node-name", Severity.LOSS, problem), [names.place])

@@ -165,7 +165,7 @@ def _forecast_lines(forecasts: Sequence[Forecast], width: int) -> Iterator[str]:
     for outcome, events in alike.items():
         yield from _wrapped(f"{outcome}: {', '.join(events)}", "  - ", width, hanging=0)
     if conditions := dict.fromkeys(condition for one in forecasts for condition in one.conditions):
-        yield from _wrapped(f"This assumes {', '.join(conditions)}, which no file shows.", "  ", width)
+        yield from _wrapped(f"This assumes {', '.join(conditions)}.", "  ", width)
 
 
 def _wrapped(text: str, indent: str = "", width: int = WIDTH, hanging: int = 2) -> list[str]:

@@ -99,6 +99,15 @@ class Subject:
         """Return whether no file was read that has this setting, or that would have it."""
         return self.given_value(setting) is None and not self.locations(setting)
 
+    def is_uncertain(self, setting: str) -> bool:
+        """Return whether the value in force is not given, or whether a start script may change it."""
+        value = self.values.in_force(setting)
+        if value is None or not value.is_given:
+            return True
+        has_scripts = any(nodes.start_scripts for nodes in self.configuration.deployment.nodes)
+        is_of_servers = self.values.declared.scope_of(value.key) is Scope.SERVER
+        return has_scripts and is_of_servers and value.origin.layer is Layer.FILE
+
     def locations(self, setting: str) -> tuple[Location, ...]:
         """Return the lines that give a setting, or else the files in which it belongs. That of the value in force is
         the first."""

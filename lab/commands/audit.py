@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 @click.option("--system", help="The system, if the files do not tell. With --prove, rocketmq runs Apache's release.")
 @click.option("--version", metavar="VERSION", help="The release that it runs, if the files do not tell.")
 @click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Overrule a setting; repeatable.")
+@click.option("--cluster", metavar="NAME", help="The cluster or environment, if the files have several.")
+@click.option("--replicas", type=int, metavar="N", help="The number of nodes that hold messages; RocketMQ: per group.")
 @click.option("--topic", metavar="NAME", help="Only this topic, stream or queue.")
 @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 @click.option("--markdown", "as_markdown", is_flag=True, help="Print the result as Markdown.")

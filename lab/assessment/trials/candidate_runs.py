@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, cast
 
+from lab.assessment.audited_rows import AuditedRows
 from lab.assessment.claimed_advice import claimed_advice
 from lab.assessment.events import Event, NotApplicableError, Victim, events_of
 from lab.assessment.exposures import exposures_of
@@ -93,6 +94,7 @@ class CandidateRuns:
         self._upgrade_to = upgrade_to or ""
         given = {**configuration.tables, "load": {**configuration.tables.get("load", {}), **load}}
         self._as_given = Variant(given, origins=configuration.value_origins)
+        self._audited = AuditedRows(configuration, self._as_given.plan)
         self._folder = folder
         self._gate = gate
         self._is_local = is_local
@@ -217,6 +219,7 @@ class CandidateRuns:
     def row(self, cell: EventCell, outcome: Outcome, command: str = "") -> Row:
         """Return the row of one run of a cell."""
         row = row_of(cell.event, cell.variant.claims, outcome, command, self._gate.downtime_s)
+        row = self._audited.row(row, cell.event, cell.variant.changes)
         return replace(row, is_accepted=cell.event.name in self._gate.accepted)
 
     def result(self, runs: TableRuns) -> Candidate:
@@ -229,7 +232,7 @@ class CandidateRuns:
         changes: Changes = {} if self.advised is None else self.advised.changes
         title, version = _title_and_version(plan)
         notes = [*users.claims.caveats, *self._notes, self._conflict, new_copies_text(rows, advised_rows)]
-        return Candidate(
+        candidate = Candidate(
             self.configuration,
             self.name,
             plan.cluster.system,
@@ -252,6 +255,7 @@ class CandidateRuns:
             roles=users.checked.topology.role_counts,
             exposures=exposures_of(self._as_given, changes, self._upgrade_to),
         )
+        return self._audited.candidate(candidate)
 
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:
         settings = ", ".join(f"{key}={value}" for key, value in sorted(variant.changes.items()))
@@ -279,6 +283,8 @@ class CandidateRuns:
             chosen, *others = (self._row_of_run(cell, each) for each in found)
             return row_of_runs(chosen, others)
         row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
+        if cell.is_applicable:
+            row = self._audited.row(row, cell.event, cell.variant.changes)
         return replace(row, is_accepted=cell.event.name in self._gate.accepted)
 
     def _row_of_run(self, cell: EventCell, found: RowRun) -> Row:
@@ -295,7 +301,7 @@ class CandidateRuns:
         if cell.plan is None or self._is_tried_again(cell.event):
             return row
         is_kept = users.verdict == VALID and (users.is_promised or not cell.event.is_promised(self.users.claims))
-        is_promised = bool(is_kept) and cell.event.is_promised(cell.variant.claims)
+        is_promised = bool(is_kept) and cell.event.is_promised(cell.variant.claims) and not row.contradicted_by
         return replace(row, reason=SKIPPED, is_skipped=True, is_promised=is_promised)
 
     def _row_with_advice(self, cell: EventCell, runs: TableRuns) -> Row:
