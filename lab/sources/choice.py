@@ -116,7 +116,8 @@ class _Offer:
         native = [(one.system, one.environment) for one in clusters if one.unwrapped.form is Form.NATIVE]
         if len(set(native)) < len(native):
             lines.append(f"If the folders are the nodes of one cluster, --cluster {ALL} reads them together.")
-        lines += [line for form in forms[:LISTED_MAX] for line in self._form_lines(form)]
+        sections = dict.fromkeys(tuple(self._form_lines(form, forms)) for form in forms[:LISTED_MAX])
+        lines += [line for section in sections for line in section]
         if more := len(clusters[LISTED_MAX:]) + len(forms[LISTED_MAX:]):
             lines.append(f"There are {more} more; name a folder further down, or add --system.")
         for system in dict.fromkeys(form.system for form in forms if not form.commands):
@@ -127,14 +128,17 @@ class _Offer:
     def _command(self, found: Found) -> str:
         return self.choice(found).command(self._program, self._source)
 
-    def _form_lines(self, form: Unread) -> Iterator[str]:
-        subject = f"{form.names[0]} is {form.form} for {_title(form.system)}"
+    def _form_lines(self, form: Unread, listed: Sequence[Unread]) -> Iterator[str]:
+        """A chart with several systems has the same lines for each, and its output is offered as a choice again."""
+        alike = [one for one in listed if one.commands and (one.names, one.commands) == (form.names, form.commands)]
+        titles = " and for ".join(sorted(_title(one.system) for one in alike or [form]))
+        subject = f"{form.names[0]} is {form.form} for {titles}"
         if others := places_text(form.names[1:], 2):
             subject += f", with the Helm values {others}" if form.form is UnreadForm.CHART else f" (also {others})"
         if form.commands:
             yield f"{subject}. Render it{' with one of these' if len(form.commands) > 1 else ''}:"
             systems = {one.system for one in self._survey.unread if one.commands == form.commands}
-            reader = Choice(form.system if len(systems) > 1 else None).command(self._program, Path("-"))
+            reader = Choice(form.system if len(systems) > len(alike) else None).command(self._program, Path("-"))
             yield from [f"  {form.preparation}  # first"] if form.preparation else []
             yield from (f"  {command} | {reader}" for command in form.commands[:LISTED_MAX])
         elif form.service:
@@ -142,6 +146,9 @@ class _Offer:
             yield f"{form.names[0]} defines {form.service}{tool}, a managed service. Dump the running cluster."
             yield "The lab then runs its settings; the provider's storage and failover are not reproduced."
             yield from filter(None, [readers()[form.system].signs.managed_note])
+        elif form.form is UnreadForm.COMPOSE:
+            yield f"{subject}. Dump the running cluster, or let the lab run its containers:"
+            yield f"  lab assess {quoted(self._source / form.names[0] if self._source.is_dir() else self._source)}"
         elif form.form is UnreadForm.TEMPLATE:
             yield f"{subject}. Render it, copy the finished file from a server, or dump the running cluster."
         else:

@@ -4,8 +4,10 @@ another, apart from a dump with the one deployment beside it."""
 import fnmatch
 import posixpath
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import Final
 
 from lab.settings.formats import spring
 from lab.settings.formats.entries import FormatError
@@ -14,10 +16,12 @@ from lab.sources.helm import is_rendered
 from lab.sources.layout import environments_of, home_of, is_development, nearness
 from lab.sources.listing import YAML, Listing, is_compose, mounted_names
 from lab.sources.unread import Unread, UnreadForm, plain_text
-from lab.sources.unread_forms import TEMPLATE_ENDING, unknown_resources, unread_files
+from lab.sources.unread_forms import TEMPLATE_ENDING, unknown_deployments, unread_files
 from lab.systems.file_reading import may_be_configuration
 from lab.systems.registry import product_named, readers, recognized_systems
 from lab.systems.unwrapping import Form, SourceFiles, Unwrapped
+
+SERVERS_OF_A_HOST: Final = 2  # such as a server and its Sentinel; a folder with more is a cluster of its own
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -59,7 +63,8 @@ def survey_of(listing: Listing, *, as_one: bool = False) -> Survey:
     native = recognized_systems([file for file in free if listing.is_single or may_be_configuration(file)])
     recognized = {file.name for own in native.values() for file in own}
     forms = [one for one in unread.found if one.form is not UnreadForm.VARIABLES or one.names[0] not in taken]
-    forms += [one for file in free if file.name not in recognized for one in unknown_resources(file)]
+    servers = {name: [file.name for file in own if readers()[name].is_server(file)] for name, own in native.items()}
+    forms += [one for file in free if file.name not in recognized for one in unknown_deployments(file, servers)]
     clusters: list[Found] = []
     for system in readers():
         own_pieces = [piece for piece in pieces if piece.system == system]
@@ -143,7 +148,8 @@ class _SystemFiles:
         servers = [file for file in own if self._reader.is_server(file)]
         self._included = _included(servers)
         self._servers = [file for file in servers if file not in self._included]
-        self._topics = [file for file in own if file not in servers]
+        of_servers = set(servers)
+        self._topics = [file for file in own if file not in of_servers]
         names = {file.name for file in own}
         self._others = [file for file in free if file.name not in names]
         self._applications = [file for file in self._others if spring.FILE_NAME.fullmatch(file.path.name)]
@@ -168,9 +174,11 @@ class _SystemFiles:
         name the same peers."""
         signs = self._reader.signs
         groups: list[tuple[set[object], list[TextFile]]] = []
-        for file in self._servers:
-            environment, home = self._environments[file.name], home_of(file.name, signs.words)
-            peers = re.findall(signs.identity, plain_text(file), re.MULTILINE)
+        homes = {file: (self._environments[file.name], home_of(file.name, signs.words)) for file in self._servers}
+        sizes = Counter(homes.values())
+        for file, (environment, home) in homes.items():
+            is_host = sizes[environment, home] <= SERVERS_OF_A_HOST
+            peers = re.findall(signs.identity, plain_text(file), re.MULTILINE) if is_host else []
             marks: set[object] = {(environment, home)}
             marks |= {(environment, len(home), peer) for peer in peers if not re.search(r"localhost|127\.0|\$", peer)}
             same = [group for group in groups if group[0] & marks]
@@ -313,6 +321,8 @@ def _is_part_of(cluster: Found, form: Unread, environment: str) -> bool:
     if not cluster.unwrapped.has_servers:
         is_shared = not cluster.environment and not is_development(environment)
         return is_shared or environment in ("", cluster.environment)
+    if form.form is UnreadForm.COMPOSE:
+        return not set(form.names).isdisjoint(cluster.names)
     folders = {_role_folder(name) for name in cluster.names}
     return (
         environment == cluster.environment

@@ -9,7 +9,7 @@ from typing import Final
 
 from lab.settings.formats.text_files import TextFile, text_file
 from lab.settings.formats.yaml_documents import documents_of, list_of, table_of
-from lab.sources.listing import WRITTEN_MAX, YAML, is_compose
+from lab.sources.listing import LEVELS_MAX, WRITTEN_MAX, YAML, is_compose
 from lab.sources.unread import (
     Unread,
     UnreadFiles,
@@ -22,15 +22,16 @@ from lab.sources.unread import (
     systems_where,
     unbuilt_in,
 )
+from lab.systems.versions import version_numbers
 
 CHART: Final = "Chart.yaml"
 HELMFILES: Final = ("helmfile.yaml", "helmfile.yml", "helmfile.yaml.gotmpl", "helmfile.d")
-LEVELS_MAX: Final = 4  # how far above its values a chart or a Helmfile is looked for
 
 _KEY_OF_VALUES: Final = re.compile(
     r"(?m)^ {0,4}(?:replicaCount|(?:full)?nameOverride|architecture|(?:extra|common|override)Config\w*|natsBox"
     r"|persistence|configurationOverrides|podTemplate):|^config:\s+(?:cluster|jetstream):"
 )
+_NO_VALUES: Final = ("templates", "tests", "ci")
 _RELEASE: Final = re.compile(r"(?m)^kind: *(?:HelmRelease|HelmChart|Application|ApplicationSet)\b")
 
 
@@ -92,13 +93,13 @@ def _of_chart(chart: TextFile, files: Sequence[TextFile]) -> Iterator[Unread]:
             if "kind: StatefulSet" in file.text:
                 systems |= dict.fromkeys(named_systems(file.path, 2))
     folder = chart.path.parent
-    beside = [file for file in files if folder in file.path.parents[:2] and file.path.parent.name != "templates"]
+    beside = [file for file in files if folder in file.path.parents[:2] and file.path.parent.name not in _NO_VALUES]
     values = [file for file in beside if file.name.endswith(YAML) and _is_values(file)]
     defaults = [file.name for file in values if file.path == folder / "values.yaml"]
     commands = [_template_command(folder, file.path) for file in values if file.name not in defaults]
+    commands.append(_template_command(folder))
     for system in systems:
-        names = [chart.name, *defaults]
-        yield Unread(UnreadForm.CHART, system, names, commands or [_template_command(folder)], _preparation(folder))
+        yield Unread(UnreadForm.CHART, system, [chart.name, *defaults], commands, _preparation(folder))
 
 
 def _of_values(file: TextFile) -> Iterator[Unread]:
@@ -119,7 +120,9 @@ def _of_values(file: TextFile) -> Iterator[Unread]:
     elif file.name.endswith(".gotmpl"):
         command = "helmfile template"
     else:
-        command = f"helm template RELEASE CHART -f {quoted(file.path)}"
+        packaged = sorted(file.path.parent.glob("*-[0-9]*.tgz"), key=lambda path: version_numbers(path.name))
+        values = quoted(file.path) if file.path.exists() else "VALUES"
+        command = f"helm template RELEASE {quoted(packaged[-1]) if packaged else 'CHART'} -f {values}"
     for system in systems:
         unbuilt, is_certain = unbuilt_in(system, [file]), system in (*deployed, *named)
         yield Unread(UnreadForm.VALUES, system, [file.name], [command], preparation, "", unbuilt, is_certain)

@@ -7,13 +7,13 @@ import re
 import stat
 import sys
 import tempfile
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
-from lab.settings.formats.text_files import BACKUPS, TextFile, decoded_file
+from lab.settings.formats.text_files import BACKUPS, TextFile, decoded_file, text_file
 from lab.systems.registry import readers, recognized_systems
 
 STDIN: Final = Path("-")
@@ -23,6 +23,7 @@ FILE_MAX: Final = 64 * MIB
 TOTAL_MAX: Final = 256 * MIB
 WRITTEN_MAX: Final = MIB
 """Of a file that people write. Of any larger one, this much is searched for signs of a broker before it is loaded."""
+LEVELS_MAX: Final = 4  # how far above a source its chart or compose file is looked for
 WRITTEN: Final = (".conf", ".properties")
 YAML: Final = (".yaml", ".yml")
 
@@ -35,6 +36,9 @@ _OTHER_CONTENT: Final = re.compile(
     r"|sum|patch|diff|snap|svg|png|jpe?g|gif|ico|webp|pdf|docx?|xlsx?|[ot]tf|woff2?|mp[34]|zip|t?gz|xz|bz2|tar|[jw]ar"
     r"|rpm|deb|class|so|dll|exe|pem|crt|key|jks|p12|rdb|aof|tfstate)$",
     re.IGNORECASE,
+)
+_YAML_MARK: Final = re.compile(
+    r"""(?:\A|[\r\n])(?:[ -]*["']?apiVersion["']? *:|services:|\w+: *(?:\|-?)?\r?\n +[a-z])"""
 )
 _COMPOSE_KEY: Final = re.compile(r"""(?:\A|[\r\n])["']?(?:services|include)["']?\s*:""")
 
@@ -81,7 +85,8 @@ def is_stream(source: Path) -> bool:
 
 def is_compose(file: TextFile) -> bool:
     """Return whether a file is YAML with services, unlike that of Spring or Kubernetes."""
-    return file.name.lower().endswith(YAML) and _COMPOSE_KEY.search(file.text) is not None
+    has_word = file.name.lower().endswith(YAML) and ("services" in file.text or "include" in file.text)
+    return has_word and _COMPOSE_KEY.search(file.text) is not None
 
 
 def mounted_names(compose: TextFile) -> set[str]:
@@ -89,6 +94,20 @@ def mounted_names(compose: TextFile) -> set[str]:
     paths = re.findall(r"""(?<=[\s"'\[,])(?:(?:\.\.?/)+\.?\w[\w./-]*|[\w./-]*\.(?:env|ya?ml)\b)""", compose.text)
     folder = posixpath.dirname(compose.name)
     return {posixpath.normpath(posixpath.join(folder, path)) for path in paths if not path.startswith("/")}
+
+
+def mounting_files(source: Path, mounted: Collection[Path]) -> Iterator[TextFile]:
+    """Yield the compose files in the folders above a source that mount one of these files, or its folder."""
+    targets = {target for path in mounted for target in (path.resolve(), path.resolve().parent)}
+    inner = source.resolve()
+    for folder in inner.parents[:LEVELS_MAX]:
+        if (inner / ".git").exists():
+            return
+        for path in sorted(folder.glob("*compose*.y*ml")):
+            file = text_file(path, str(path)) if path.is_file() and os.access(path, os.R_OK) else None
+            if file is not None and not targets.isdisjoint(map(Path, mounted_names(file))):
+                yield replace(file, name=os.path.relpath(path))
+        inner = folder
 
 
 def _walk(folder: Path, prefix: str) -> Iterator[tuple[str, str]]:
@@ -172,7 +191,7 @@ def _streamed_file(source: Path) -> TextFile:
         raise PlanError("standard input is empty; run the command in front of the pipe alone to see why")
     if re.match(r"\s*(?:\[\s*)?(?:\{\s*)\"|\s*\[\s*[\"[]", text):
         name = "stdin.json"
-    elif re.search(r"""(?:\A|[\r\n])(?:[ -]*["']?apiVersion["']?|services|spring) *:""", text):
+    elif _YAML_MARK.search(text):
         name = "stdin.yaml"
     else:
         name = "stdin.txt"

@@ -125,7 +125,7 @@ def _claimed(configuration: Configuration) -> tuple[Claims, list[str], list[bool
     """Return what two releases must share to stand for each other: claims, deciding values and known losses."""
     plan = plan_of_tables(configuration.tables, _source_of(configuration))
     product = product_named(plan.cluster.system)
-    claims = product.claims(plan)
+    claims = product.stated_claims(plan, product.resolved_settings(plan))
     losses = [plan.cluster.version in loss.affects for loss in product.known_losses()]
     return claims, [setting.assignment for setting in configuration.deciding_settings], losses
 

@@ -1,5 +1,6 @@
 """A description of servers that the lab does not read, with the commands whose output it does."""
 
+import functools
 import re
 import shlex
 from collections.abc import Callable, Iterable, Sequence
@@ -31,7 +32,8 @@ class UnreadForm(StrEnum):
     VARIABLES = "a script or a file of variables"
     TERRAFORM = "a file of Terraform"
     MANAGED = "the definition of a managed service"
-    RESOURCE = "a Kubernetes resource of an operator or image that the lab does not know"
+    RESOURCE = "a manifest without a workload or operator that the lab knows"
+    COMPOSE = "a compose file without an image or command that the lab knows"
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +87,7 @@ def deployed_systems(file: TextFile, keys: str = "image|repository|chart") -> li
 
 def named_systems(path: Path, folders: int) -> list[str]:
     """Return the systems in the name of a file, or else in that of the nearest of so many folders above it."""
-    for step in reversed(path.resolve().parts[-1 - folders :]):
+    for step in reversed((*_real_folder(path.parent.absolute()).parts, path.name)[-1 - folders :]):
         if systems := [name for name, reader in readers().items() if reader.signs.is_named_in(step)]:
             return systems
     return []
@@ -101,6 +103,11 @@ def quoted(word: Path | str) -> str:
     """Return a path or a name as one argument of a shell command, which no program takes for an option."""
     text = str(word)
     return shlex.quote(f"./{text}" if text.startswith("-") and text != "-" else text)
+
+
+@functools.lru_cache(maxsize=1024)
+def _real_folder(folder: Path) -> Path:
+    return folder.resolve()
 
 
 def _has_match(pattern: str, names: Iterable[str]) -> bool:

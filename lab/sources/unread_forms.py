@@ -1,14 +1,14 @@
 """Finds the files that describe servers in a form that must be rendered or dumped first."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_documents import is_yaml
 from lab.sources.helm import find_helm, is_rendered
 from lab.sources.kustomize import find_kustomizations
-from lab.sources.listing import WRITTEN, WRITTEN_MAX, YAML, is_compose
+from lab.sources.listing import WRITTEN, WRITTEN_MAX, YAML, is_compose, mounted_names
 from lab.sources.unread import (
     Unread,
     UnreadFiles,
@@ -21,11 +21,12 @@ from lab.sources.unread import (
     unbuilt_in,
 )
 from lab.systems.registry import readers
+from lab.systems.signs import NOTHING
 
 TEMPLATE_ENDING: Final = re.compile(r"\.(?:j2|jinja2?|tpl|tmpl|gotmpl|ctmpl|tftpl|template|erb|epp|mustache|hbs)$")
 SCRIPT: Final = re.compile(r"(?:^|/)(?:dockerfile|containerfile)[^/]*$|\.(?:sh|bash|env|service)$|-env\.conf$", re.I)
 
-_EXPRESSION: Final = re.compile(r"\{\{-? *[.$a-z_][^{}\n]*\}\}")
+_EXPRESSION: Final = re.compile(r"\{\{-? *[.$a-z_][^{},\n]*\}\}")  # the terms of Erlang have commas
 _STATEMENT: Final = re.compile(r"\{%[-+ ]|<%[-= ]|\{\{-? *(?:if|range|end|with)\b")
 _ANSIBLE: Final = re.compile(r"/(?:(?:group|host)_vars/.+|(?:defaults|vars|tasks)/[^/]+\.ya?ml)$")
 _BY_ENDING: Final = {
@@ -49,12 +50,25 @@ def unread_files(files: Sequence[TextFile]) -> UnreadFiles:
     return unread
 
 
-def unknown_resources(file: TextFile) -> Iterator[Unread]:
-    """Yield the servers of a manifest that no unwrapper has taken."""
-    if is_manifest(file):
-        runs_servers = re.search(r"kind: *StatefulSet\b", file.text) and "CustomResourceDefinition" not in file.text
-        for system in deployed_systems(file, "image" if runs_servers else "(?!)"):
-            yield Unread(UnreadForm.RESOURCE, system, [file.name])
+def unknown_deployments(file: TextFile, servers: Mapping[str, Sequence[str]]) -> Iterator[Unread]:
+    """Yield the servers of a manifest or a compose file that no unwrapper has taken. ``servers`` are the names of the
+    native files of each system."""
+    if is_compose(file) and "compose" in file.path.name:
+        mounted = mounted_names(file)
+        for system, names in servers.items():
+            if own := [name for name in names if name in mounted]:
+                yield Unread(UnreadForm.COMPOSE, system, [file.name, *own])
+    elif is_manifest(file) and "kind: CustomResourceDefinition" not in file.text:
+        deployed = deployed_systems(file, "image" if "kind: StatefulSet" in file.text else NOTHING)
+        text = plain_text(file) if deployed or _mentions_system(file) else ""
+        for system in deployed or systems_where(lambda signs: re.search(signs.keys, text)):
+            unbuilt = unbuilt_in(system, [file])
+            yield Unread(UnreadForm.RESOURCE, system, [file.name], unbuilt=unbuilt, is_certain=bool(deployed))
+
+
+def _mentions_system(file: TextFile) -> bool:
+    text = f"{file.path.absolute()}\n{file.text}".lower()
+    return bool(systems_where(lambda signs: any(word in text for word in signs.words)))
 
 
 def _form_of(file: TextFile) -> UnreadForm | None:
@@ -88,7 +102,7 @@ def _is_template(file: TextFile) -> bool:
         return True
     if file.name.endswith(YAML):
         return bool(deployed_systems(file) or named_systems(file.path, 1)) and not is_yaml(file.text)
-    return file.name.endswith((*WRITTEN, ".config")) and (has_statement or expressions > 1)
+    return file.name.endswith((*WRITTEN, ".config", "stdin.txt")) and (has_statement or expressions > 1)
 
 
 def _described_in(file: TextFile, form: UnreadForm) -> Iterator[Unread]:
@@ -96,12 +110,14 @@ def _described_in(file: TextFile, form: UnreadForm) -> Iterator[Unread]:
     if form in (UnreadForm.TERRAFORM, UnreadForm.PROGRAM) and (managed := [*_managed_services(file, text)]):
         yield from managed
         return
+    if form is not UnreadForm.TEMPLATE and not _mentions_system(file):
+        return
     configured = systems_where(lambda signs: re.search(signs.keys, text))
     if form is UnreadForm.VARIABLES:
         systems = configured
     elif form is UnreadForm.TEMPLATE:
         configured = configured or deployed_systems(file)
-        if re.search(r"\.conf(?:ig)?\b", file.path.name):
+        if re.match(r"[a-z]+(?:-server)?\.conf(?:ig)?\b", file.path.name):
             configured = configured or named_systems(file.path, 0)
         systems = configured or named_systems(file.path, 2)
     else:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
@@ -16,7 +17,7 @@ from lab.settings.formats.text_files import Place, TextFile, places_text, text_f
 from lab.sources.choice import ALL, Choice, NoSingleCluster, chosen_cluster, dump_lines
 from lab.sources.clusters import Found, survey_of
 from lab.sources.layout import is_development
-from lab.sources.listing import Listing, is_compose, is_stream, listing_of
+from lab.sources.listing import Listing, is_compose, is_stream, listing_of, mounting_files
 from lab.sources.storage import apply_storage
 from lab.sources.unread import named_systems, plain_text, quoted
 from lab.sources.unread_forms import SCRIPT
@@ -42,7 +43,7 @@ class UnappliedFiles(PlanError):
         self.mistakes = [printable(without_tokens(mistake)) for mistake in mistakes]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class UsersCluster:
     """The chosen cluster of a source. Without ``builds`` it is read for an audit, at its real size."""
 
@@ -102,6 +103,10 @@ class UsersCluster:
         reading.tables["cluster"]["system"] = system
         reading.assumed += unwrapped.assumed
         reading.conditions += unwrapped.conditions
+        reading.conditions += [
+            f"{file.name} mounts these files, and its options are not applied; name its folder to apply them."
+            for file in self._mounting
+        ]
         if version := reading.deployment.version:
             reading.take_version(version, reader.signs.releases)
         reader.read(reading)
@@ -128,12 +133,20 @@ class UsersCluster:
         }
         return [gap for gap in self.found.unwrapped.gaps if not told.get(gap.lack)]
 
+    @cached_property
+    def _mounting(self) -> list[TextFile]:
+        """The compose files outside of the source that start its native files."""
+        if self.found.unwrapped.form is not Form.NATIVE or is_stream(self.listing.source):
+            return []
+        return [*mounting_files(self.listing.source, [file.path for file in self.found.unwrapped.servers])]
+
     def _deployment(self) -> Deployment:
         """Return the facts of the unwrappers, or what lies around native files: archives, Dockerfiles and scripts."""
         found, deployment = self.found, self.found.unwrapped.deployment
         if found.unwrapped.form is not Form.NATIVE:
             return deployment
         scripts = [file for file in found.beside if SCRIPT.search(file.name)]
+        scripts += self._mounting
         version = deployment.version or version_in_names(found, self.listing, [*found.unwrapped.servers, *scripts])
         changing = tuple(place for script in scripts for place in _changes_in(script, found))
         return replace(deployment, version=version, nodes=(NodeSet("", start_scripts=changing),) if changing else ())

@@ -38,7 +38,7 @@ USUAL_NODES: Final = 3
 STORE_KEYS: Final = ("jetstream.store_dir", "jetstream.storedir", "jetstream.store", "store_dir", "storedir")
 DEFAULT_STORE: Final = "/tmp/nats/jetstream"
 SERVER_MARK: Final = re.compile(
-    r"""(?ims)^[ \t{]*"?(?:jetstream"?(?:\s*[:={]|[ \t]+(?:enable|true))|cluster"?\s*[:=]?\s*\{.{0,2000}?\broutes\b"""
+    r"""(?ims)^[ \t{]*+"?(?:jetstream"?(?:\s*[:={]|[ \t]+(?:enable|true))|cluster"?\s*[:=]?\s*\{.{0,2000}?\broutes\b"""
     r"""|(?:server_name|http_port|max_payload)"?[ \t]*[:=]|(?:leafnodes|gateway)"?\s*[:=]?\s*\{)"""
 )
 STREAM_MARK: Final = re.compile(r'"(?:num_replicas|max_msgs|duplicate_window|ack_policy)"\s*:|"subjects"\s*:\s*\[')
@@ -114,9 +114,9 @@ OPAQUE: Final = re.compile("|".join([*SERVER.replaced.values(), *SERVER.left_out
 
 def _is_server(file: TextFile) -> bool:
     is_other = file.name.lower().endswith((".yml", ".yaml", ".properties", ".ini"))
-    is_json = file.name.lower().endswith(".json")
-    found = None if is_other else SERVER_MARK.search("\n".join(file.lines))
-    return found is not None and (not is_json or '"jetstream"' in file.text) and not _is_stream(file)
+    if is_other or (file.name.lower().endswith(".json") and '"jetstream"' not in file.text):
+        return False
+    return SERVER_MARK.search("\n".join(file.lines)) is not None and not _is_stream(file)
 
 
 def _is_stream(file: TextFile) -> bool:

@@ -13,5 +13,5 @@ SIGNS: Final = Signs(
     identity=r"\bcluster\s*[:=]?\s*\{[^{}]{0,500}?\bname\s*[:= ]\s*\"?([\w.-]+)",
     archive=r"nats(?:-server-v|:)(2\.\d+(?:\.\d+)?)",
     copies=r"topic\.num_replicas",
-    releases=("2.9.25", "2.10.29", "2.11.10", "2.12.1", "2.15.3"),
+    releases=("2.9.25", "2.10.27", "2.11.17", "2.12.1", "2.14.11", "2.15.4"),
 )

@@ -20,6 +20,6 @@ SIGNS: Final = Signs(
     managed_note="Without rabbitmqctl, save the answer of https://HOST/api/definitions, and add --replicas.",
     unbuilt={"mirrored queues": r"\bha-mode\b"},
     copies=r"topic\.x-quorum-initial-group-size",
-    releases=("3.10.8", "3.13.7", "4.2.5"),
+    releases=("3.10.8", "3.12.13", "3.13.7", "4.1.3", "4.2.5"),
     current="4.2.5",
 )

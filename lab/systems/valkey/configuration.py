@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from checkers.explanation.formatting import many
 from lab.errors import SetupError
 from lab.settings.deployment import BROKER
-from lab.settings.formats.text_files import TextFile
+from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.file_reading import (
     ADDRESSES,
     LOGGING,
@@ -189,9 +189,15 @@ def _set_nodes(
     """Count servers and Sentinels. One file may stand for several; a Sentinel that has run lists the others."""
     for server in servers:
         if server.value("cluster-enabled") == "yes":
-            reading.refuse(server.where("cluster-enabled"), "the lab cannot build Redis Cluster, only Sentinel")
+            words = "the lab cannot build Redis Cluster, only Sentinel, which `lab assess --system valkey` shows"
+            reading.refuse(server.where("cluster-enabled"), words)
+            reading.set_nodes(1, "Redis Cluster is not built.")
+            return
     replicas = [server for server in servers if "replicaof" in server.entries]
     if not sentinels and not reading.deployment.with_role(SENTINEL):
+        if len(servers) > 1 and not (replicas or reading.replicas or reading.deployment.count()):
+            words = "these servers have neither replicaof nor Sentinels, so each stands alone; name the file of one"
+            reading.refuse(places_text(server.file.where() for server in servers), words)
         _set_unwatched_nodes(reading, replicas)
         return
 

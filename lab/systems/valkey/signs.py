@@ -25,5 +25,5 @@ SIGNS: Final = Signs(
     "replicas without Sentinels, which such services have.",
     unbuilt={"Redis Cluster": r"cluster-enabled\s+yes"},
     copies=r"wait\w*|min-replicas-to-write",
-    releases=("9.1.0", "redis-7.2.11"),
+    releases=("9.0.3", "9.1.0", "redis-6.2.6", "redis-7.0.12", "redis-7.2.11", "redis-7.4.7", "redis-8.6.2"),
 )

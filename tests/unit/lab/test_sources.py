@@ -195,7 +195,7 @@ def test_a_large_cluster_is_scaled_down_to_what_its_topic_needs_but_audited_whol
         ({"definitions.json": definitions()}, "4.2.5"),
         ({"definitions.json": definitions("3.12.4")}, "3.12.4"),
         ({"broker.conf": "brokerName=a\n", "rocketmq-all-4.8.0-bin-release.zip": ""}, "4.8.0"),
-        ({"nats.conf": NATS, "Dockerfile": "FROM nats:2.10-alpine\n"}, "2.10.29"),
+        ({"nats.conf": NATS, "Dockerfile": "FROM nats:2.10-alpine\n"}, "2.10.27"),
         ({"server.properties": f"{BROKER}log.dirs=/opt/kafka_2.13-3.7.1/data\n"}, "3.7.1"),
     ],
 )

@@ -47,7 +47,10 @@ class Kind(Enum):
 
 def kind_of(file: TextFile) -> Kind | None:
     """Return what a file configures; None if it is not Kafka's."""
-    text, name = "\n".join(file.lines), file.name.lower()
+    name = file.name.lower()
+    if name.endswith((".yml", ".yaml", ".json")) and "spring" not in file.text and "PartitionCount" not in file.text:
+        return None
+    text = "\n".join(file.lines)
     if name.endswith((".yml", ".yaml")):
         return Kind.SPRING if SPRING_YAML.search(textwrap.dedent(text)) else None
     if DESCRIPTION.search(text):

@@ -186,7 +186,8 @@ def _is_buildable(reading: Reading, server: Part) -> bool:
     if server.value("remote.log.storage.system.enable") == "true":
         reading.refuse(server.where("remote.log.storage.system.enable"), "the lab cannot build tiered storage")
     if server.value("zookeeper.connect") and not server.value("process.roles"):
-        reading.refuse(server.where("zookeeper.connect"), "the lab cannot build Kafka with ZooKeeper, only with KRaft")
+        words = "the lab cannot build Kafka with ZooKeeper, only with KRaft, which `lab assess --system kafka` shows"
+        reading.refuse(server.where("zookeeper.connect"), words)
         return False
     return True
 

@@ -105,6 +105,8 @@ def _no_broker_text(folder: Path, unread: Iterable[Unread], silent: Iterable[Rem
 
 def broker_texts(file: TextFile) -> Iterator[BrokerText]:
     """Yield the text of a broker's configuration file, or all such texts inside of a YAML file."""
+    if not any(key in file.text for key in BROKER_KEYS):
+        return
     if not _may_contain_others(file):
         if _keys(file.text) & BROKER_KEYS:
             yield BrokerText(file.name, file.text, file.name, file.name, file.encoding)
