@@ -13,8 +13,10 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
+from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import BACKUPS, TextFile, decoded_file, text_file
-from lab.systems.registry import readers, recognized_systems
+from lab.systems.registry import product_named, readers, recognized_systems
+from lab.systems.unwrapping import SourceFiles
 
 STDIN: Final = Path("-")
 MIB: Final = 1 << 20
@@ -178,7 +180,15 @@ def _may_describe_brokers(head: TextFile) -> bool:
         return True
     if re.match(r"\W?\d{4}[-/]\d\d[-/]\d\d", head.text):
         return False
-    return _names_system(head.name) or bool(recognized_systems([head]))
+    return _names_system(head.name) or _is_unwrapped(head) or bool(recognized_systems([head]))
+
+
+def _is_unwrapped(head: TextFile) -> bool:
+    source = SourceFiles([head])
+    try:
+        return any(any(unwrap(source)) for system in readers() for unwrap in product_named(system).unwrappers())
+    except FormatError:  # only its beginning is here
+        return True
 
 
 def _streamed_file(source: Path) -> TextFile:

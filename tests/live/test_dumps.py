@@ -144,5 +144,8 @@ def assert_same_cluster(folder):
 
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_the_dump_gives_the_claims_of_the_running_cluster(name, tmp_path):
-    with dumped(CLUSTERS[name], tmp_path):
+    with dumped(CLUSTERS[name], tmp_path) as operator:
         assert_same_cluster(tmp_path)
+    (tmp_path / "read.toml").write_text(tables_text(configuration_of(operator.dump).tables))
+    operator.lab("up", str(tmp_path / "read.toml"))  # the servers accept all that was taken from the dump
+    operator.lab("down")

@@ -1,6 +1,6 @@
 """Reads what commands have printed. One file may hold several outputs, with prompts and warnings between them."""
 
-import bisect
+import itertools
 import json
 import re
 from collections.abc import Iterator, Sequence
@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from lab.settings.formats.text_files import Place, TextFile
 
+_BLOCK: Final = 1024  # characters
 _COLOR: Final = re.compile(r"\x1b\[[\d;?]*[A-Za-z]")
 _LINE_END: Final = re.compile(r"\r{1,2}\n|\r")  # a terminal adds a return to each line, even to one that has one
 _QUOTING_FILE: Final = re.compile(
@@ -18,6 +19,15 @@ _QUOTING_FILE: Final = re.compile(
 _MANIFEST: Final = re.compile(r'(?m)^[ -]{0,8}(?:\{ ?)?"?apiVersion"?:|^services:')
 _JSON_START: Final = re.compile(r'[ \t]*+(?=(?:\[\s*+)?\{\s*+"[^"\n]*+"\s*+:)')
 _JSON_LINE: Final = re.compile(f"(?m)^{_JSON_START.pattern}")
+
+
+def _number(text: str) -> float:
+    """Tools that format JSON write large whole numbers as 3e+10."""
+    number = float(text)
+    return int(number) if number.is_integer() else number
+
+
+DECODER: Final = json.JSONDecoder(parse_float=_number)
 
 
 class JsonDocument(NamedTuple):
@@ -38,7 +48,8 @@ class Output:
 
     def place(self, position: int) -> Place:
         """Return the line that has a position of the text."""
-        return self.file.place(bisect.bisect_left(self._line_ends, position) + 1)
+        block = position // _BLOCK
+        return self.file.place(self._first_lines[block] + self.text.count("\n", block * _BLOCK, position))
 
     def lines(self, start: int, end: int) -> Iterator[tuple[str, Place]]:
         """Yield the lines between two positions, each with its place."""
@@ -55,10 +66,10 @@ class Output:
 
         Unlike `json_files.json_of`, this notes no lines, and so reads the statistics of thousands of streams quickly.
         """
-        decoder, end = json.JSONDecoder(), 0
+        end = 0
         while start := _JSON_START.match(self.text, end) or _JSON_LINE.search(self.text, end):
             try:
-                value, end = decoder.raw_decode(self.text, start.end())
+                value, end = DECODER.raw_decode(self.text, start.end())
             except json.JSONDecodeError as error:
                 raise ValueError(f"its JSON is damaged or cut short in line {error.lineno}") from None
             except RecursionError:
@@ -70,8 +81,10 @@ class Output:
         return self.place(max(document.start, self.text.find(f'"{key}"', document.start, document.end)))
 
     @cached_property
-    def _line_ends(self) -> list[int]:
-        return [found.start() for found in re.finditer("\n", self.text)]
+    def _first_lines(self) -> list[int]:
+        """The line in which each block of the text begins."""
+        counts = (self.text.count("\n", start, start + _BLOCK) for start in range(0, len(self.text), _BLOCK))
+        return [*itertools.accumulate(counts, initial=1)]
 
 
 def outputs_among(files: Sequence[TextFile]) -> list[Output]:

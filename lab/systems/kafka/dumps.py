@@ -59,9 +59,8 @@ def unwrap(source: SourceFiles) -> list[Unwrapped]:
 
 def _is_own(output: Output) -> bool:
     marks = {" configs for ": HEADING, "sensitive=": SETTING, "PartitionCount:": DESCRIPTION}
-    if any(word in output.text and mark.search(output.text) for word, mark in marks.items()):
-        return True
-    return any(mark.search(output.text) for mark in (FEATURE, MEMBERS, MEMBER_HEAD))
+    marks |= {"SupportedMinVersion:": FEATURE, "CurrentVoters:": MEMBERS, "LogEndOffset": MEMBER_HEAD}
+    return any(word in output.text and mark.search(output.text) for word, mark in marks.items())
 
 
 def _read(dump: Dump) -> None:
@@ -245,15 +244,16 @@ def _quorum(dump: Dump) -> tuple[dict[str, Place], dict[str, Place]]:
 def _read_features(dump: Dump) -> bool:
     """Note the release and the levels of features, and return whether the dump has these levels. The newest metadata
     version that a broker supports is named after its release, and before 4.0 so is its default protocol."""
-    has_features = False
     for output in dump.outputs:
         for found in FEATURE.finditer(output.text):
-            has_features = True
             (name, newest, level), place = found.groups(), output.place(found.start())
             if name == "metadata.version" and (release := re.match(r"\d{1,2}\.\d{1,2}", newest)):
                 dump.versions.append(Fact(release[0], place))
             elif name in FEATURES and level.isdecimal():
                 dump.stored_settings[name] = Fact(level, place)
+    has_features = bool(dump.versions) and (
+        dump.versions[0].value.startswith("3.") or dump.stored_settings.keys() >= {*FEATURES}
+    )
     for output in () if dump.versions else dump.outputs:
         dump.versions += [
             Fact(found[1], output.place(found.start())) for found in PROTOCOL_DEFAULT.finditer(output.text)

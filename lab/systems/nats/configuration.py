@@ -2,6 +2,7 @@
 JSON."""
 
 import contextlib
+import functools
 import posixpath
 import re
 from collections.abc import Hashable, Iterator, Sequence
@@ -307,6 +308,7 @@ def _consumer_name(consumer: Part) -> str:
     return consumer.value("durable_name") or consumer.value("name", consumer.file.path.stem)
 
 
+@functools.cache
 def _may_decide(key: str) -> bool:
     is_declared = f"topic.{key}" in DECLARED or key in CONSUMER_FIELDS
     return is_declared or re.fullmatch(f"no_ack|{CONSUMER.audited}|{CONSUMER.unjudged}", key) is not None

@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from lab.settings.deployment import Fact, NodeSet
-from lab.settings.formats.command_output import JsonDocument, Output
+from lab.settings.formats.command_output import DECODER, JsonDocument, Output
 from lab.settings.formats.text_files import Place, TextFile
 from lab.systems.dump_reading import Dump, Values, unwrap_dumps
 from lab.systems.nats.configuration import READER
@@ -38,12 +38,12 @@ class Answer:
     def __init__(self, output: Output, document: JsonDocument, value: dict[str, Any]) -> None:
         self.output, self.document = output, document
         self.envelope = _object(value, "server")
-        self.body = _object(value, "data") or value
+        self.body = _with_numbers(_object(value, "data") or value)
         self.is_varz = bool(self.body.keys() & {"jetstream", "max_payload"})
         self.is_jsz = not self.is_varz and bool(self.body.keys() & {"config", "streams", "account_details", "disabled"})
         jetstream = _object(self.body, "jetstream") if self.is_varz else self.body
-        self.store = {} if jetstream.get("disabled") else _object(jetstream, "config")
-        self.meta = _object(jetstream, "meta") or _object(jetstream, "meta_cluster")
+        self.store = {} if jetstream.get("disabled") else _with_numbers(_object(jetstream, "config"))
+        self.meta = _with_numbers(_object(jetstream, "meta") or _object(jetstream, "meta_cluster"))
         self.server_id = str(self.body.get("server_id"))
 
     def place(self, key: str = "server_id") -> Place:
@@ -66,9 +66,9 @@ class Answer:
     def _configurations(self) -> dict[str, deque[JsonDocument]]:
         """Where each configuration stands, by its content."""
         found: dict[str, deque[JsonDocument]] = {}
-        decoder, text, end = json.JSONDecoder(), self.output.text, self.document.start
+        text, end = self.output.text, self.document.start
         while start := CONFIG.search(text, end, self.document.end):
-            value, end = decoder.raw_decode(text, start.end())
+            value, end = DECODER.raw_decode(text, start.end())
             found.setdefault(repr(value), deque()).append(JsonDocument(value, start.end(), end))
         return found
 
@@ -221,6 +221,12 @@ def _stream_lines(dump: Dump, name: str, copies: Sequence[tuple[Answer, dict[str
 def _object(parent: dict[str, Any], key: str) -> dict[str, Any]:
     value = parent.get(key)
     return value if isinstance(value, dict) else {}
+
+
+def _with_numbers(members: dict[str, Any]) -> dict[str, Any]:
+    """Return an object in which no number is quoted."""
+    quoted = (key for key, value in members.items() if isinstance(value, str) and re.fullmatch("[0-9]{1,20}", value))
+    return members | {key: int(members[key]) for key in quoted}
 
 
 def _objects(value: object) -> list[dict[str, Any]]:

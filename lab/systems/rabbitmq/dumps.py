@@ -73,13 +73,16 @@ def _is_own(output: Output) -> bool:
     ):
         return True
     is_export = '"queues"' in text and EXPORT_MARK.search(text)
-    if is_export and not (is_definitions(output.file) and may_be_configuration(output.file)):  # behind a banner
+    has_banner = re.match(r"\s*+[^{/#]", text)
+    if is_export and (has_banner or not may_be_configuration(output.file)):
         return True
     if ENVIRONMENT_MARK.search(text) and TERMS.search(text):  # the terms of advanced.config end with a full stop
         return not re.search(r"(?m)\]\s*+\.[ \t]*(%.*)?$", text) and (
             "{stdlib," in text or not output.file.name.endswith((".config", ".conf"))
         )
-    return JSON_MARK.search(text) is not None and re.search(r'"(?:running_nodes|kernel|uptime)"', text) is not None
+    return (
+        any(key in text for key in ('"running_nodes"', '"kernel"', '"uptime"')) and JSON_MARK.search(text) is not None
+    )
 
 
 def _read(dump: Dump) -> None:

@@ -26,7 +26,10 @@ LIMITS: Final = (
     "brokerPermission", "cleanFileForciblyEnable", "deleteWhen", "diskMaxUsedSpaceRatio", "maxMessageSize",
     "osPageCacheBusyTimeOutMills", "waitTimeMillsInSendQueue", "brokerFastFailureEnable", "messageStorePlugIn",
 )  # fmt: skip
-OF_OTHER_WORK: Final = re.compile(r"(?i).*(thread|selector|semaphore|rocksdb|timer|metrics|pop|compact|index).*")
+OF_OTHER_WORK: Final = re.compile(
+    r"(?i).*(thread|selector|semaphore|rocksdb|timer|metrics|pop|compact|index|schedule|delay|channel"
+    r"|consumeQueue|warm|history|heartbeatQueue|transaction|ackResult|appendAck|appendCk).*"
+)
 """Keys that only look as if they mattered. The numbers of threads also differ with the CPUs of each machine."""
 OF_A_NAME_SERVER: Final = (
     "enableElectUncleanMaster", "scanNotActiveBrokerInterval", "supportActingMaster", "controllerType",
@@ -121,7 +124,8 @@ def _is_name_server(file: TextFile) -> bool:
 
 
 def _read_name_servers(dump: Dump, nodes: Sequence[Node], *, has_controllers: bool) -> None:
-    """The lab runs each controller in a name server, which so gets the settings of both."""
+    """The lab runs each controller in a name server, which so gets the settings of both. A name server that runs one
+    already reports only those of its keys that are in its file."""
     controllers = [node for node in nodes if "enableElectUncleanMaster" in node.values]
     name_servers = [node for node in nodes if "enableElectUncleanMaster" not in node.values]
     if has_controllers and not controllers:
@@ -130,7 +134,7 @@ def _read_name_servers(dump: Dump, nodes: Sequence[Node], *, has_controllers: bo
         else:
             dump.lacks_servers(CONTROLLERS, _is_name_server)
         return
-    common = name_servers[0].values if controllers and name_servers else {}
+    common = {key: one for node in (*name_servers, *controllers) for key, one in node.values.items()}
     for node in controllers or name_servers:
         if values := {key: one for key, one in (common | node.values).items() if key in OF_A_NAME_SERVER}:
             dump.add_server("namesrv.conf", node.place, values, "=")

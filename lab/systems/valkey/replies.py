@@ -33,7 +33,6 @@ MAY_BE_EMPTY: Final = {  # with the form of their other values, since an empty l
 
 _KEY: Final = r"(?:append(?:only|fsync)|maxmemory-policy|min-replicas-to-write|down-after-milliseconds)"
 _VALUE: Final = r"(?:yes|no|always|everysec|noeviction|(?:allkeys|volatile)-\w+|\d+)"
-_KEY_ANYWHERE: Final = re.compile(_KEY)
 _REPLY: Final = re.compile(
     rf'(?m)^[ \t]*+{_KEY}[ \t]*+\n\s*+(?:\$\d+\n)?{_VALUE}[ \t]*$|"{_KEY}"\s*+(?:,|=>|\d+\))\s*+"{_VALUE}"'
 )
@@ -58,7 +57,7 @@ _INFO_FIELD: Final = re.compile(r'(?m)(?:^[ \t]*+|\\n)(\w++):([^\s\\"]*)')
 
 def has_fields(output: Output) -> bool:
     """Return whether an output has a reply to CONFIG GET or SENTINEL."""
-    if not _KEY_ANYWHERE.search(output.text):
+    if not any(word in output.text for word in ("append", "maxmemory-policy", "-to-write", "down-after")):
         return False
     return any(mark.search(output.text) for mark in (_REPLY, _IN_ONE_LINE, _JSON_OBJECT))
 

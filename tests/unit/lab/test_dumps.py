@@ -11,6 +11,7 @@ from lab.sources.choice import Choice, NoSingleCluster
 from lab.sources.user_files import users_cluster
 from lab.systems.dump_commands import command_lines
 from lab.systems.kafka import dump_commands as kafka
+from lab.systems.kafka.settings import FEATURES
 from lab.systems.nats import dump_commands as nats
 from lab.systems.rabbitmq import dump_commands as rabbitmq
 from lab.systems.registry import product_named
@@ -97,7 +98,7 @@ def test_the_manual_has_the_commands(system):
     [
         ("kafka", "  node.id", f"  ssl.key.password={SECRET} sensitive=false synonyms={{}}\n"),
         ("nats", '"depot:6222"', f'"me:{SECRET}@depot:6222", '),
-        ("rabbitmq", "{consumer_timeout", f'{{default_pass,<<"]}}\\"{SECRET}">>}},'),
+        ("rabbitmq", "{consumer_timeout", f'{{tags,\n[{{"a",1}}]}},{{default_pass,<<"]}}\\"{SECRET}">>}},'),
         ("rocketmq", "brokerId", f"metricsGrpcExporterHeader = {SECRET}\n"),
         ("valkey", "dbfilename", f"requirepass\n{SECRET}\nmasterauth\ntimeout {SECRET}\n"),
     ],
@@ -184,6 +185,19 @@ def test_sync_always_overrules_the_interval(read):
     assert found.tables["broker"]["sync_interval"] == "always"
 
 
+@pytest.mark.parametrize("number", ["3e+10", '"30000000000"'])
+def test_a_reformatted_duration_is_in_nanoseconds(number, read):
+    assert read(dump_of("nats", "30000000000", number)).tables["broker"]["sync_interval"] == "30s"
+
+
+def test_a_name_server_and_its_controller_complete_each_other(read):
+    brokers = dump_of("rocketmq", "inSyncReplicas", "enableControllerMode = true\ninSyncReplicas")
+    server = "============192.0.2.9:9876============\nenableElectUncleanMaster = true\n"
+    found = read(brokers | {"namesrv": server, "controller": f"{server}electMasterMaxRetryCount = 5\n"})
+    assert found.tables["namesrv"] == {"enableElectUncleanMaster": "true", "electMasterMaxRetryCount": "5"}
+    assert rocketmq.CONTROLLERS in asked_for("rocketmq", " ".join(read(brokers).conditions))
+
+
 def test_streams_of_one_name_keep_their_own_consumers(read):
     jsz = json.loads(dump_of("nats")["jsz.json"])
     consumer = {"name": "c", "config": {"durable_name": "c", "ack_policy": "none", "ack_wait": 5 * 10**9}}
@@ -208,9 +222,10 @@ def test_kafka_configs_tells_what_a_topic_inherits(read):
 
 def test_brokers_report_the_minimum_in_force_and_features_their_levels(read):
     brokers = dump_of("kafka", "broker,controller", "broker")["brokers.txt"].replace("@", "0@")
+    levels = (("metadata.version", "4.1-IV1", "3.9-IV0"), *((name, 2, 0) for name in FEATURES))
     features = "".join(
         f"Feature: {name}\tSupportedMinVersion: 0\tSupportedMaxVersion: {newest}\tFinalizedVersionLevel: {level}\n"
-        for name, newest, level in (("metadata.version", "4.1-IV1", "3.9-IV0"), ("transaction.version", 2, 0))
+        for name, newest, level in levels
     )
     found = read({"brokers": brokers, "features": features, "topics": TOPIC})
     assert (found.tables["cluster"]["roles"], found.deployment.version.value) == ({"controller": 3}, "4.1")
