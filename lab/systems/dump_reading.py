@@ -17,6 +17,9 @@ from lab.systems.versions import version_numbers
 Values = dict[str, Fact[str]]
 """The settings of one node or topic by their names."""
 
+NOT_EDITABLE: Final = (
+    "Advice cites lines of the dump; make each change in the files that your cluster is deployed from."
+)
 ONLY_RELEVANT: Final = (
     "The other settings in the dump: it does not tell yours from defaults, so only those for storage, replication, "
     "failover and limits are applied."
@@ -97,7 +100,7 @@ class Dump:
             servers=self.servers,
             topics=self.topics,
             deployment=Deployment(version, self.server, tuple(self.nodes), tuple(self.stored_settings.items())),
-            assumed=self.assumed,
+            assumed=[NOT_EDITABLE, *self.assumed] if self.servers else self.assumed,
             conditions=[mixed] if versions[1:] else [],
             left_out=self.left_out,
             mistakes=[*dict.fromkeys(self.mistakes)],
