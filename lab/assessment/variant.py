@@ -116,9 +116,10 @@ class Variant:
         """Whether an acknowledgement waits for each of several replicas."""
         return 1 < self.claims.replicas <= self.claims.needed_replicas
 
-    def plan_of(self, event: Event) -> Plan:
+    def plan_of(self, event: Event, *, holds_fsyncs: bool = True) -> Plan:
         """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
-        steps, load, consume_within = event.steps(self.target), event.load, Drain().consume_within.s
+        steps = event.steps(replace(self.target, holds_fsyncs=holds_fsyncs))
+        load, consume_within = event.load, Drain().consume_within.s
         if event.victim is Victim.CONSUMER:  # it catches up with what was sent while the group waited for it
             consume_within += self.claims.redelivery_s or 0.0
             load = {**load, "handling": f"{1000 * BUSY_SHARE / self.plan.load.rate:.3f}ms"}

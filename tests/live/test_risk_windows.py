@@ -20,7 +20,7 @@ POWER_CUTS = {
 
 def after_power_cuts(folder, step, *, late, late_ms=0):
     """Return the verdict of a toy whose power is cut again and again while this step is stopped."""
-    plan = f"""time_limit = "10s"
+    plan = f"""time_limit = "65s"
         cluster = {{system = "{TOY}", replicas = 3}}
         broker = {{late = "{late}", late_ms = {late_ms}}}
         load = {{rate = 20, clients = 6, hosts = 1, operation_timeout = "1s"}}
@@ -52,7 +52,7 @@ def test_the_sound_toy_acknowledges_nothing_in_any_window(tmp_path, step):
 
 
 PAIR = 'mode = "master-slave"\nreplicas = 2\n'
-WAITING_MASTER = '[master]\nbrokerRole = "SYNC_MASTER"\n[broker]\ntotalReplicas = 2\ninSyncReplicas = 2'
+WAITING_MASTER = '[master]\nbrokerRole = "SYNC_MASTER"\n[broker]\ninSyncReplicas = 2'
 CLUSTERS = {
     "valkey": ("valkey", "9.1.0", "", True),
     "acks-1": ("kafka", "4.1.0", '[client]\nacks = "1"', True),
@@ -65,7 +65,8 @@ CLUSTERS = {
 
 @pytest.mark.parametrize(("system", "version", "lines", "loses"), CLUSTERS.values(), ids=CLUSTERS)
 def test_a_leader_without_power_loses_messages_unless_it_waits_for_a_follower(tmp_path, system, version, lines, loses):
-    server_or_skip(system, version)
+    if system != "rocketmq":  # `lab assess` fetches its releases
+        server_or_skip(system, version)
     (tmp_path / "plan.toml").write_text(f'[cluster]\nsystem = "{system}"\nversion = "{version}"\n{lines}\n')
     (row,) = assessed(tmp_path, str(tmp_path / "plan.toml"), "--only", "power-leader", "--no-advice")[1]["rows"]
     evidence = row["evidence"]

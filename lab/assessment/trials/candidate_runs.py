@@ -263,9 +263,7 @@ class CandidateRuns:
         cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=event.repeats)
         cell = replace(cell, demand=demand_of(variant), is_alone=needs_all_cpus(variant, event, self._method.cpus))
         try:
-            plan = variant.plan_of(event)
-            if self._is_local:
-                refuse_lacking(plan)
+            plan = _plan_for_this_machine(event, variant) if self._is_local else variant.plan_of(event)
         except NotApplicableError as error:
             return EventCell(event, variant, replace(cell, obstacle=str(error)), is_applicable=False)
         except PlanError as error:  # the event can happen to this cluster, so its row must not pass the gate
@@ -325,6 +323,22 @@ def _title_and_version(plan: Plan) -> tuple[str, str]:
     file = product.system_file(plan)
     title = product.title(plan) if file is None else file.title or os.path.basename(plan.cluster.system)
     return title, product.version(plan)
+
+
+def _plan_for_this_machine(event: Event, variant: Variant) -> Plan:
+    """Return the plan of an event. Raises what `Variant.plan_of` raises, and SetupError if it cannot run here.
+
+    A power cut without held fsyncs can still show a loss, but cannot confirm a promise.
+    """
+    plan = variant.plan_of(event)
+    try:
+        refuse_lacking(plan)
+    except SetupError:
+        if event.is_promised(variant.claims):
+            raise
+        plan = variant.plan_of(event, holds_fsyncs=False)
+        refuse_lacking(plan)
+    return plan
 
 
 def _digest(text: str) -> str:

@@ -18,6 +18,7 @@ from lab.assessment.rendering.screen import render_text
 from lab.assessment.rendering.tradeoffs import tradeoffs
 from lab.errors import PlanError, SetupError
 from lab.plans.planfile import build_plan, read_plan
+from lab.plans.topology import disks_fail
 from lab.stored.outcome import Outcome
 from lab.systems.files.templates import first_system_file
 from tests.released.programs import typed
@@ -257,6 +258,17 @@ def test_an_event_that_this_machine_cannot_try_is_unknown(runs, monkeypatch):
     result = assess(only="pause-leader,power-leader")
     assert (result.verdict, result.rows[1].verdict, result.rows[1].reason) == ("unknown", "not tried", "it lacks root")
     assert assess(only="pause-leader,power-leader", accept="power-leader")
+
+
+@pytest.mark.parametrize(("flush", "verdict"), [("false", "invalid"), ("true", "not tried")])
+def test_without_fuse_a_power_cut_shows_a_loss_but_confirms_no_promise(runs, monkeypatch, flush, verdict):
+    def refuse_fuse(plan):
+        if disks_fail(plan):
+            raise SetupError("it lacks fuse")
+
+    monkeypatch.setattr("lab.assessment.trials.candidate_runs.refuse_lacking", refuse_fuse)
+    Path("one.toml").write_text(f'cluster = {{system = "mine.py", replicas = 1}}\nbroker = {{flush = "{flush}"}}')
+    assert assess("one.toml", only="power-all", advice=False).rows[0].verdict == verdict
 
 
 def test_a_cluster_that_does_not_start_is_not_started_for_every_event(runs):
