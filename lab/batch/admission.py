@@ -12,6 +12,8 @@ USABLE_SHARE: Final = 0.9
 """Of the CPUs. The rest is for the nodes that a run starts again."""
 WINDOW_S: Final = 1.0
 """The use of CPUs is the mean over at least so long."""
+WARM_UP_S: Final = 8.0
+"""So long after its start, the load of a run may not have begun."""
 SPARE_BYTES: Final = 512 << 20
 
 
@@ -19,7 +21,7 @@ SPARE_BYTES: Final = 512 << 20
 class Demand:
     """What a run is expected to need. It stands in for the measurement where that cannot show the run yet."""
 
-    cpus: float = 0.15  # on average
+    cpus: float = 0.17  # on average
     memory_bytes: int = 400 << 20
     start_cpus: float = 0.7
     start_s: float = 1.0  # after this time the measurement shows its start
@@ -47,7 +49,7 @@ class Admission:
         """Return whether a run may start beside others, and count it as started if so. A single run always may."""
         starting = [each for began_s, each in self._starts if self._now() < began_s + each.start_s]
         if not running:
-            self._free_without_runs = self._samples[-1][1].free_bytes
+            self._free_without_runs, self._starts = self._samples[-1][1].free_bytes, []
         elif not (self._has_cpus(demand, running, starting) and self._has_memory(demand, running, len(starting))):
             return False
         self._starts.append((self._now(), demand))
@@ -62,7 +64,8 @@ class Admission:
             USABLE_SHARE * budget.cpus - (budget.used_s - first.budgets.get(name, budget).used_s) / (last_s - first_s)
             for name, budget in last.budgets.items()
         )
-        return free >= demand.cpus + sum(each.start_cpus for each in starting)
+        warming = (each for began_s, each in self._starts if each.start_s <= self._now() - began_s < WARM_UP_S)
+        return free >= demand.cpus + sum(each.start_cpus for each in starting) + sum(each.cpus for each in warming)
 
     def _has_memory(self, demand: Demand, running: Sequence[Demand], starting: int) -> bool:
         """The new run and those that still start may grow as large as the others are."""

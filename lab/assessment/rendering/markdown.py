@@ -72,7 +72,9 @@ def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
         ]
         yield from (f"{level} What to change", _table(("change", "now", "where", "the vendor's view"), changes))
     if candidate.advised_rows:
-        yield from (f"{level} With all the advice", *_rows(candidate.advised_rows, links))
+        tried = [row for row in candidate.advised_rows if not row.is_skipped]
+        yield from (f"{level} With all the advice", *_rows(tried, links))
+        yield from filter(None, [phrases.skipped_text(candidate.advised_rows)])
     for title, rows in phrases.CAUTIONS.items():
         if texts := [f"{event}: {text}" for event, text in rows(candidate)]:
             yield from (f"{level} {title}", _items(texts))

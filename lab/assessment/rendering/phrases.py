@@ -173,7 +173,18 @@ def conditions(assessment: Assessment) -> str:
     """Return the sentences about what all rows have in common."""
     load = f", under a load of {assessment.load}" if assessment.load else ""
     limit = "" if assessment.downtime_s is None else f" The allowed downtime is {assessment.downtime_s:g} s."
+    if shared := listed(dict.fromkeys(f"`{row.event}`" for row in assessment.rows if row.shared_with)):
+        return (
+            f"The events were tried in the lab{load}. {shared} took turns on clusters that recovered between them; any "
+            f"other event had a new, empty one.{limit}"
+        )
     return f"Each event was tried by itself on a new, empty cluster in the lab{load}.{limit}"
+
+
+def skipped_text(rows: Sequence[Row]) -> str:
+    """Return a sentence about the events that were not run again with the advice; empty if all were."""
+    events = listed(f"`{row.event}`" for row in rows if row.is_skipped)
+    return events and f"Not run with the advice: {events}. `--thorough` runs every event."
 
 
 def side_by_side(columns: Sequence[Sequence[Row]]) -> list[tuple[str, str, list[ShownRow | None]]]:

@@ -113,7 +113,8 @@ def _of_candidate(candidate: Candidate, width: int) -> Iterator[Block]:
     yield titled_items("Audit", (f"{each.level} {each.kind}: {each.sentence}" for each in candidate.findings), width)
     yield [line for row in candidate.rows for line in _details(row, width)]
     if candidate.advised_rows:
-        yield ["With all the advice:", *_table(candidate.advised_rows, width)]
+        yield ["With all the advice:", *_table([row for row in candidate.advised_rows if not row.is_skipped], width)]
+        yield [*wrapped(phrases.skipped_text(candidate.advised_rows), width)]
     for title, rows in phrases.CAUTIONS.items():
         yield titled_items(title, (f"{event}: {text}" for event, text in rows(candidate)), width)
     if (cost := candidate.latency_cost) is not None:

@@ -17,7 +17,7 @@ HEAD: Final = ("candidate", "result", "producers stood still", *(f"send: {label}
 METHOD: Final = (
     "A send takes so long until it is acknowledged, while there is no fault; the lowest and the highest run are in "
     "brackets; where they overlap, the difference is within the noise. The times include each system's client library, "
-    f"and throughput was not measured. {LIMITS}"
+    f"and throughput was not measured. Without --thorough, parallel runs lengthen them. {LIMITS}"
 )
 UNMEASURED: Final = "Latency and throughput were not measured. Waiting for a disk or for replicas may slow sends down."
 _RESULTS: Final = {

@@ -14,6 +14,7 @@ from lab.stored.outcome import LATENCY, Outcome
 from lab.stored.spread import ENOUGH_RUNS, SEND_FIGURES, Difference, Spread, has_latency, milliseconds, send_differences
 
 LIMITS: Final = "The servers had just started. Warm servers, your disks and your network give other figures."
+ROUGH: Final = "Parallel runs slow each other down, which may hide a cost; --thorough measures it in runs of its own. "
 TURNS: Final = (False, True, True, False) * (ENOUGH_RUNS // 2)
 """For each run, whether it has the advice. In this order a machine that gets steadily slower affects both alike."""
 CALM_SENDS: Final = "calm sends"
@@ -47,11 +48,12 @@ class LatencyCost:
     def method(self) -> str:
         """Sentences that say how the figures were measured, and how far they hold."""
         median = self.differences[0]
+        noise = ROUGH if median.is_rough else ""
         runs = "before the faults of the events' runs" if median.is_rough else "in alternating runs without faults"
         return (
             f"Measured on {self.machine} {runs}, {len(median.first.values)} without the "
             f"advice and {len(median.second.values)} with it; the lowest and the highest run are in brackets. Where "
-            f"these ranges overlap, the difference is within the noise. {LIMITS}"
+            f"these ranges overlap, the difference is within the noise. {noise}{LIMITS}"
         )
 
     def to_json(self) -> dict[str, Any]:

@@ -12,7 +12,7 @@ GIB = 1 << 30
 RUN = Demand(cpus=0.5, memory_bytes=GIB, start_cpus=2.0, start_s=4.0)
 
 
-def admits_second(*, after_s=5.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(16, 15), running=1):
+def admits_second(*, after_s=9.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(16, 15), running=1):
     now = SimpleNamespace(s=0.0)
 
     def measure():
@@ -32,11 +32,20 @@ def admits_second(*, after_s=5.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(
         ({"busy": 3.0}, {"busy": 3.5}),
         ({"quota": 2.0}, {"quota": 2.0, "used_of_quota": 1.5}),
         ({"busy": 1.5}, {"busy": 1.5, "after_s": 2.0}),
+        ({"busy": 3.0}, {"busy": 3.0, "after_s": 5.0}),
         ({"running": 6}, {"running": 7}),
         ({"free": (3, 2)}, {"free": (2, 1)}),
         ({"free": (9, 5)}, {"free": (7, 3)}),
     ],
-    ids=["other processes", "quota", "a start is ahead", "runs that wait", "memory", "runs are larger than expected"],
+    ids=[
+        "other processes",
+        "quota",
+        "a start is ahead",
+        "a load is ahead",
+        "runs that wait",
+        "memory",
+        "runs are larger than expected",
+    ],
 )
 def test_what_keeps_a_run_waiting(with_room, without):
     assert (admits_second(**with_room), admits_second(**without)) == (True, False)
