@@ -5,7 +5,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, TypeVar
 
-from lab.settings.deployment import BROKER, Deployment, NodeSet
+from lab.settings.deployment import BROKER, Deployment, Fact, NodeSet, Spread
 from lab.settings.formats.compose_files import services_in
 from lab.settings.formats.compose_projects import MAIN_NAMES, Projects
 from lab.settings.formats.container_start import Start
@@ -122,6 +122,7 @@ def _servers(workload: Workload, files: Sequence[TextFile], images: Images) -> I
             continue
         server = Server(start, files, workload.count())
         if server.count is None or server.count.value:
+            server.require_scripts(images.program)
             images.read(server)
             if server.roles:
                 yield server
@@ -129,11 +130,15 @@ def _servers(workload: Workload, files: Sequence[TextFile], images: Images) -> I
 
 def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -> Unwrapped:
     brokers = [server for server in servers if BROKER in server.roles]
-    nodes = [_nodes(of_pod, images) for of_pod in grouped(servers, lambda server: server.start.workload)]
+    nodes = [_nodes(of_pod, brokers, images) for of_pod in grouped(servers, lambda server: server.start.workload)]
     if form is Form.COMPOSE and brokers[0].peers > sum(server.count.value for server in servers if server.count):
         # Each host has a compose file of its own, so only the settings tell the size.
         nodes = [replace(one, count=None, hosts=None, zones=None) for one in nodes]
-    sources = [name for one in servers for name in (one.place.name, *sorted(one.start.workload.sources))]
+    sources = [
+        name
+        for one in servers
+        for name in (one.place.name, one.start.container.image_place.name, *sorted(one.start.workload.sources))
+    ]
     sources += [word.place.name for server in servers for word in server.start.script_words]
     conditions = [text for server in servers for text in server.conditions]
     cluster = Unwrapped(
@@ -150,19 +155,34 @@ def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -
     return with_sources(cluster)
 
 
-def _nodes(servers: Sequence[Server], images: Images) -> NodeSet:
-    """Return the facts of the servers in one pod."""
+def _nodes(servers: Sequence[Server], brokers: Sequence[Server], images: Images) -> NodeSet:
+    """Return the facts of the servers in one pod. ``brokers`` are those of the whole cluster."""
     servers = sorted(servers, key=lambda server: BROKER not in server.roles)
-    main = servers[0]
+    main, alike = servers[0], sum(server.roles == servers[0].roles for server in servers)
+    nodes = main.start.workload.nodes
+    if main.start.workload.pins and brokers[1:]:
+        nodes = replace(nodes, hosts=_among(nodes.hosts, "hosts", brokers), zones=_among(nodes.zones, "zones", brokers))
     return replace(
-        main.start.workload.nodes,
+        nodes,
         roles=tuple(dict.fromkeys(role for server in servers for role in server.roles)),
-        count=main.count,
+        count=replace(main.count, value=main.count.value * alike) if main.count else None,
         storage=main.storage,
-        has_stable_names=main.has_stable_name or main.start.workload.nodes.has_stable_names,
+        has_stable_names=main.has_stable_name or nodes.has_stable_names,
         readiness=main.start.container.readiness,
-        start_scripts=tuple(dict.fromkeys(place for one in servers for place in one.start.doubts(images.program))),
+        start_scripts=tuple(dict.fromkeys(place for one in servers for place in images.doubts(one.start))),
     )
+
+
+def _among(own: Fact[Spread] | None, domain: str, brokers: Sequence[Server]) -> Fact[Spread] | None:
+    """A workload that is tied to a host or a zone shares it with the others only if they are tied to the same."""
+    if own is None or own.value is not Spread.TOGETHER:
+        return own
+    pins = [server.start.workload.pins for server in brokers]
+    names = {one.get(domain) for one in pins}
+    if any(len(same) == 1 and None not in same for same in (names, {one.get("hosts") for one in pins})):
+        return own
+    is_apart = None not in names and len(names) == sum(server.count.value for server in brokers if server.count)
+    return replace(own, value=Spread.REQUIRED) if is_apart else None
 
 
 def _doubts(brokers: Sequence[Server]) -> Iterator[str]:
@@ -171,6 +191,8 @@ def _doubts(brokers: Sequence[Server]) -> Iterator[str]:
         yield f"The image in {own.start.container.image_place} is assumed to change no setting of the vendor's image."
     if len(versions := [*dict.fromkeys(server.version.value for server in brokers if server.version)]) > 1:
         yield f"The nodes run different versions ({', '.join(versions)}), and all get the same in the lab."
+    if len(profiles := {server.start.workload.profiles for server in brokers}) > 1:
+        yield f"These profiles of Compose are assumed to be active: {', '.join(sorted(set().union(*profiles)))}."
     for server in brokers:
         for missing in server.start.container.missing_variables:
             yield f"The variables of {missing.text} are not among the files, and are assumed to change no setting."

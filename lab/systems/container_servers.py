@@ -13,6 +13,10 @@ from lab.settings.formats.placed_texts import Placed, common_length, native_file
 from lab.settings.formats.text_files import Place, TextFile
 
 IMAGE_SCRIPT: Final = re.compile(r"entry|(^|/)(run|launch|start|setup)[\w-]*(\.sh)?$", re.IGNORECASE)
+VENDORS_SCRIPT: Final = re.compile(
+    r"/opt/bitnami/scripts/|/etc/(confluent|kafka)/docker/|(.*/)?docker-entrypoint\.sh|/(run|entrypoint)\.sh"
+)
+RELEASE_NAME: Final = re.compile(r"(?:rocketmq|kafka_2\.\d+|rabbitmq_server|redis|valkey)-(\d+\.\d+\.\d+)")
 VENDORS: Final = re.compile(
     r"[^/]+|(.*/)?(library|docker\.io|apache(rocketmq)?|bitnami\w*|confluentinc|valkey|redis|wurstmeister)/[^/]+"
 )
@@ -90,6 +94,15 @@ class Server:
             return whole_text(file).lines()
         raise FormatError(str(self.place), f"this server reads {path}, which is not among the files; {_how(start)}")
 
+    def require_scripts(self, program: str) -> None:
+        """Raise FormatError if the script that starts the program lies in a mount that is missing."""
+        start = self.start
+        missing = {mount.target for mount in start.missing_mounts}
+        for script in () if start.calls(program) else (words[0] for words in start.commands):
+            mount = start.container.mount_of(script.text)
+            if mount and mount.target in missing and script.text.endswith(".sh"):
+                raise FormatError(str(script.place), f"{script.text} is not among the files; {_how(start)}")
+
     def run_alone(self, reason: str) -> None:
         """Note that the replicas of the workload do not know each other."""
         if self.count and self.count.value > 1:
@@ -98,11 +111,14 @@ class Server:
             self.count = Fact(1, self.count.place)
 
     def take_version(self, majors: Container[int]) -> None:
-        """Take the version from the tag of the image, or else from the label that Bitnami's charts add."""
+        """Take the version from the tag of the image, from the label of Bitnami's charts, or from a path."""
         container, resource = self.start.container, self.start.workload.resource
         self.version = image_version(Placed(container.image, container.image_place), majors)
         if self.version is None and resource and "bitnami" in container.image:
             self.version = version_in(resource.label("app.kubernetes.io/version").placed, majors)
+        for text in (Placed(container.image, container.image_place), *container.words):
+            if self.version is None and (found := RELEASE_NAME.search(text.text)):
+                self.version = version_in(text.with_text(found[1]), majors)
 
 
 def by_link(server: Server, _: Sequence[Server]) -> Hashable:
@@ -132,6 +148,12 @@ class Images:
             return False
         programs = [words[0].text for words in start.commands]
         return not start.container.words or bool(self.arguments(start)) or any(map(IMAGE_SCRIPT.search, programs))
+
+    def doubts(self, start: Start) -> tuple[Place, ...]:
+        """Return `Start.doubts`, or the call of a start script that lies in the user's own image."""
+        programs = () if start.calls(self.program) else (words[0] for words in start.commands)
+        unknown = [one.place for one in programs if one.text.endswith(".sh") and not VENDORS_SCRIPT.match(one.text)]
+        return start.doubts(self.program) or tuple(unknown[:1])
 
     def arguments(self, start: Start) -> list[Placed]:
         """Return the arguments of the server, which may also be given to the entry point of its image."""

@@ -11,6 +11,7 @@ from typing import Final
 from lab.settings.deployment import Fact, NodeSet, Spread, Storage
 from lab.settings.formats.compose_projects import Projects, environment_of, path_of, variables_in
 from lab.settings.formats.containers import NOWHERE, AnyContainer, Container, Mount, Workload
+from lab.settings.formats.dockerfiles import built
 from lab.settings.formats.kubernetes_resources import count_at
 from lab.settings.formats.placed_texts import Placed, whole_text
 from lab.settings.formats.shell_commands import split_words
@@ -50,6 +51,7 @@ def services_in(projects: Projects) -> Iterator[Workload]:
         for name in services:
             service = services.table(name)
             container = _with_files_of_variables(_container(name, service, project), service, projects, project)
+            container = _with_dockerfile(container, service, projects.files)
             place, host_name = container.place, service.text("hostname")
             together = None if is_swarm else Fact(Spread.TOGETHER, place)
             is_stable = Fact(
@@ -64,6 +66,7 @@ def services_in(projects: Projects) -> Iterator[Workload]:
                 scope=project,
                 names=container.names,
                 fixed_name=container.name,
+                profiles=tuple(service.texts("profiles")),
                 sources=projects.parts[project],
             )
 
@@ -123,6 +126,14 @@ def _with_files_of_variables(container: Container, service: Table, projects: Pro
     return replace(container, variables=spelled, missing_variables=tuple(missing))
 
 
+def _with_dockerfile(container: Container, service: Table, files: Mapping[str, TextFile]) -> Container:
+    context = path_of(service.text("build") or service.text("build", "context"))
+    name = posixpath.normpath(posixpath.join(context, service.text("build", "dockerfile") or "Dockerfile"))
+    if "build" not in service or name not in files:
+        return container
+    return built(container, files[name], context, files, has_entrypoint="entrypoint" in service)
+
+
 def _files_at(files: Mapping[str, TextFile], document: Table, mount: Mount) -> dict[str, Placed] | None:
     source = mount.source
     if mount.storage is None:
@@ -130,7 +141,7 @@ def _files_at(files: Mapping[str, TextFile], document: Table, mount: Mount) -> d
         if "content" in definition:
             return {"": definition.text("content").placed}
         source = path_of(definition.text("file")) if "file" in definition else source
-    elif mount.storage.value is not Storage.HOST:
+    elif mount.storage.value is Storage.PERSISTENT or not source:
         return {}
     if source in files:
         return {"": whole_text(files[source])}

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from lab.settings.formats.containers import HOST_NAME, ORDINAL, Container, Mount, Workload
+from lab.settings.formats.containers import CONFIGURATION, HOST_NAME, ORDINAL, Container, Mount, Workload
 from lab.settings.formats.placed_texts import Placed, text_of
 from lab.settings.formats.shell_commands import Command, commands_of, fields_of
 from lab.settings.formats.text_files import Place
@@ -31,7 +31,6 @@ VARIABLE: Final = re.compile(r"\$(\w+)|\$\{(\w+)(?:(:?[-=]|##\*)([^{}]*))?\}|\$\
 ARRAY: Final = re.compile(r'"?\$\{(\w+)\[[@*]\]\}"?')
 REPLACEMENT: Final = re.compile(r"s([/|#@])(\^?)((?:[\w =:%${}<>-]|\\[.$]|\.(?!\*))+)(\.\*\$?)?\1([^&\\]*)\1g?")
 """An expression of sed that replaces a fixed text, perhaps with the rest of its line."""
-CONFIGURATION: Final = re.compile(r"\.(conf|config|properties)\b|conf_|_conf|config set|set_policy", re.IGNORECASE)
 
 
 @dataclass(slots=True)
@@ -184,7 +183,7 @@ class Start:
     def _arguments(self, word: Placed) -> list[Placed]:
         if array := ARRAY.fullmatch(word.text):
             return self._arrays.get(array[1], [])
-        if word.text.strip('"') == "$@":
+        if word.text.strip('"') in ("$@", "${@}", "$*"):
             return self._arrays.get("@", [])
         return [word.with_text(text) for text in fields_of(word.text, self.expanded)]
 
@@ -205,7 +204,7 @@ class Start:
             self._output = _printed(program, operands)
         elif program in FILTERS:
             self._output = self._filtered(words, command, piped)
-        elif not CONFIGURATION.search(words[0].text[-11:]) and (script := self._script(words[0].text)):
+        elif script := self._script(words[0].text):
             self._arrays["@"] = arguments
             self._follow(script, command, depth)
         elif program not in HARMLESS:
@@ -217,7 +216,8 @@ class Start:
             self._write(self._redirected(command, sign, words[0]), command, appends=sign == ">>", is_copy=is_copy)
 
     def _script(self, path: str) -> list[Placed] | None:
-        return self.file(path) if "/" in path or path.endswith(".sh") else None
+        """A path that ends in .conf is an argument for the entry point of the image."""
+        return self.file(path) if ("/" in path or path.endswith(".sh")) and not path.endswith(".conf") else None
 
     def _without_assignments(self, words: list[Placed], command: Command) -> list[Placed]:
         """Set the variables in front of a program. One that a branch may change is unknown from then on."""

@@ -15,6 +15,8 @@ from lab.settings.formats.text_files import Place
 HOST_NAME: Final = "HOSTNAME"
 ORDINAL: Final = "POD_INDEX"
 """The variables by which the replicas of a workload differ."""
+CONFIGURATION: Final = re.compile(r"\.(conf|config|properties)\b|conf_|_conf|config set|set_policy", re.IGNORECASE)
+"""Is found in a command that may change settings."""
 NOWHERE: Final = Place("", Path())
 POD_NAMES: Final = ("HOSTNAME", "MY_POD_NAME", "POD_NAME")
 
@@ -128,6 +130,8 @@ class Workload:
     names: Collection[str]  # by which others reach it
     fixed_name: str = ""  # its host name, if that has no ordinal
     resource: Resource | None = None  # None in a compose file
+    pins: Mapping[str, str] = field(default_factory=dict)  # its only host and zone, under "hosts" and "zones"
+    profiles: tuple[str, ...] = ()  # of Compose, without which it does not start
     sources: Collection[str] = ()  # further files that were read for it
 
     @property

@@ -7,10 +7,10 @@ from functools import partial
 from typing import Any, Final
 
 from lab.settings.deployment import Fact, NodeSet, Spread, Storage
-from lab.settings.formats.containers import HOST_NAME, ORDINAL, AnyContainer, Container, Mount, Workload
+from lab.settings.formats.containers import CONFIGURATION, HOST_NAME, ORDINAL, AnyContainer, Container, Mount, Workload
 from lab.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at, resources_in
 from lab.settings.formats.placed_texts import Placed
-from lab.settings.formats.pod_facts import KUBERNETES, readiness_of, with_pod_facts
+from lab.settings.formats.pod_facts import KUBERNETES, pins_of, readiness_of, with_pod_facts
 from lab.settings.formats.yaml_documents import count_of
 from lab.settings.formats.yaml_tables import Table
 
@@ -71,8 +71,10 @@ def _workload(resource: Resource, resources: Resources) -> Workload:
     nodes = NodeSet(resource.name, has_stable_names=Fact(is_stable, place))
     if resource.kind == "DaemonSet":
         nodes = replace(nodes, hosts=Fact(Spread.REQUIRED, place))
+    is_single = resource.spec.text("replicas") in ("", "1")  # its rules can only be about other workloads
     return Workload(
-        nodes=with_pod_facts(nodes, pod, template.table("metadata", "labels")),
+        nodes=with_pod_facts(nodes, pod, None if is_single else template.table("metadata", "labels")),
+        pins=pins_of(pod),
         place=place,
         containers=[_container(one, pod, resource, resources) for one in pod.tables("containers")],
         init_containers=[_container(one, pod, resource, resources) for one in pod.tables("initContainers")],
@@ -98,7 +100,8 @@ def _files_at(resources: Resources, user: Resource, mount: Mount) -> dict[str, P
 def _container(container: Table, pod: Table, resource: Resource, resources: Resources) -> Container:
     words = tuple(word.placed for word in (*container.texts("command"), *container.texts("args")))
     variables, missing = _variables(container, resource, resources)
-    hook = container.table("lifecycle", "postStart")
+    hook = container.table("lifecycle", "postStart", "exec")
+    script = " ".join(hook.texts("command"))
     return Container(
         str(container.text("name")),
         str(container.place),
@@ -114,7 +117,7 @@ def _container(container: Table, pod: Table, resource: Resource, resources: Reso
         variables=variables,
         missing_variables=tuple(missing),
         readiness=readiness_of(container),
-        hooks=(hook.place,) if hook else (),
+        hooks=(hook.place,) if CONFIGURATION.search(script) or re.search(r"\.sh\b|join_cluster", script) else (),
     )
 
 

@@ -4,8 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from lab.settings.deployment import Fact, NodeSet, Spread
-from lab.settings.formats.text_files import Place
-from lab.settings.formats.yaml_tables import Table
+from lab.settings.formats.yaml_tables import Table, Text
 
 KUBERNETES: Final = "Kubernetes"
 GRACE_S: Final = 30.0
@@ -39,6 +38,11 @@ def with_pod_facts(nodes: NodeSet, pod: Table, labels: Table | None = None) -> N
     )
 
 
+def pins_of(pod: Table) -> dict[str, str]:
+    """Return the `Workload.pins` of a pod."""
+    return {name: str(pin) for name, domain in (("hosts", HOST), ("zones", ZONE)) if (pin := _pinned(pod, domain))}
+
+
 def readiness_of(container: Table) -> Fact[str]:
     """Return when a container counts as ready."""
     probe = container.table("readinessProbe")
@@ -46,8 +50,8 @@ def readiness_of(container: Table) -> Fact[str]:
 
 
 def _spread(pod: Table, domain: str, labels: Table | None) -> Fact[Spread] | None:
-    if place := _pinned(pod, domain):
-        return Fact(Spread.TOGETHER, place)
+    if pin := _pinned(pod, domain):
+        return Fact(Spread.TOGETHER, pin.placed.place)
     apart, constraints = pod.table("affinity", "podAntiAffinity"), pod.tables("topologySpreadConstraints")
     strict = [one for one in constraints if one.text("whenUnsatisfiable") != "ScheduleAnyway"]
     rules = {
@@ -72,15 +76,15 @@ def _selects(term: Table, labels: Table) -> bool:
     )
 
 
-def _pinned(pod: Table, domain: str) -> Place | None:
-    """Return the place that leaves the pods only one host, or only one zone."""
+def _pinned(pod: Table, domain: str) -> Text | None:
+    """Return the only host, or the only zone, that the pods may have."""
     if domain == HOST and pod.text("nodeName"):
-        return pod.text("nodeName").placed.place
+        return pod.text("nodeName")
     for key in pod.table("nodeSelector"):
         if key.endswith(domain):
-            return pod.text("nodeSelector", key).placed.place
+            return pod.text("nodeSelector", key)
     terms = pod.tables("affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms")
     for rule in terms[0].tables("matchExpressions") if len(terms) == 1 else ():
         if rule.text("key").endswith(domain) and rule.text("operator") == "In" and len(rule.texts("values")) == 1:
-            return rule.place
+            return rule.texts("values")[0]
     return None

@@ -41,6 +41,8 @@ def _read(server: Server) -> None:
         raise FormatError(str(server.place), "process.roles is filled in at the start; assess a dump of the cluster")
     server.roles = tuple(role for role in (BROKER, CONTROLLER) if role in roles or not roles)
     server.link = property_of(lines, "zookeeper.connect") if not roles else _quorum(voters)
+    if roles and not server.link and not IMAGES.doubts(start):
+        server.run_alone("each is the only voter of its quorum")
     server.peers = len(voters.split(","))
     logs = property_of(lines, "log.dirs") or property_of(lines, "log.dir")
     if not logs:

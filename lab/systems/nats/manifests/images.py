@@ -88,6 +88,8 @@ def _link(server: Server, options: Sequence[Placed], block: object) -> None:
     name, routes = option_of(options, "cluster_name"), _routes(options) or cluster.get("routes")
     server.link = f"cluster {name.text if name else cluster.get('name', '')}"
     server.peers = len(routes) if isinstance(routes, list) else 0
+    if server.count and 1 < server.peers == server.count.value:  # its routes lead to its own replicas
+        server.link = ""
 
 
 IMAGES: Final[Images] = Images(

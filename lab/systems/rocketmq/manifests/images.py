@@ -143,7 +143,7 @@ def _given_file(server: Server, start: Start) -> list[Placed]:
 
 IMAGES: Final[Images] = Images(
     mark=rf"image\W[^\n]{{0,200}}rocketmq|mq(broker|namesrv|controller)|{CHART_ROLE}",
-    names=r"(.*[-_])?rocketmq(-(broker|namesrv|nameserver|controller).*)?",
+    names=r"(.*[-_])?rocketmq([-_](broker|namesrv|nameserver|controller|\d).*)?",
     program="|".join(PROGRAMS.values()),
     variables=CHART_ROLE,
     read=_read,
