@@ -86,7 +86,8 @@ def fields_of(word: str, expanded: Callable[[str], str]) -> list[str]:
         if piece.startswith("'"):
             pieces.append(piece[1:-1])
         elif piece.startswith('"'):
-            pieces.append(re.sub(r'\\(["\\$])|\\\n', r"\1", expanded(piece[1:-1])))
+            parts = re.split(r'\\(["\\$\n])', piece[1:-1])  # every second one was escaped
+            pieces += [part.strip("\n") if at % 2 else expanded(part) for at, part in enumerate(parts)]
         else:
             pieces.append(piece[1:].strip("\n") if piece.startswith("\\") else expanded(piece))
     text = "".join(pieces)
