@@ -31,7 +31,7 @@ from lab.infrastructure import Infrastructure, NodeExit
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
-from lab.plans.topology import NAMESRV_PORT, has_effect
+from lab.plans.topology import NAMESRV_PORT
 from lab.recording.journal import Journal
 from lab.recording.merge import merge_journals, remove_journals
 from lab.recording.rundir import RunDir
@@ -48,7 +48,7 @@ from lab.run.progress_line import ProgressLine, leaders_of
 from lab.run.send_watch import JournalSends
 from lab.run.service_watch import ServiceWatch
 from lab.run.status_polling import StatusPoller
-from lab.run.store_evidence import STORE_EFFECTS, store_evidence
+from lab.run.store_evidence import hits_stores, store_evidence
 from lab.run.system_copy import with_copied_system_file
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
@@ -335,7 +335,7 @@ class Run:
             self.record.note("group-final", state)
         self.record.patterns(self.folder, cluster.supervisor.nodes(), declaration.log_patterns, declaration.log_files)
         self._elections()
-        if declaration.stores_need_evidence and has_effect(self.plan, *STORE_EFFECTS):
+        if declaration.stores_need_evidence and hits_stores(self.plan):
             cluster.stop_supervising()
             cluster.on_exit = None  # the nodes may be started with empty stores, which is no part of the run
             self.record.note("stores", await store_evidence(cluster, self.run_id))

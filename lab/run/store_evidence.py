@@ -24,6 +24,8 @@ from lab.cluster.containers.layers import resolved
 from lab.cluster.failing.disks import LOOK
 from lab.cluster.storage.power_cuts import SYNCED, UNSYNCED
 from lab.container_spec import Container, MountKind
+from lab.plans.plan import Plan
+from lab.plans.topology import has_effect
 from lab.run.testcluster import TestCluster
 from lab.systems.contract import TopicUnreadError
 from nemesis.effects import Effect
@@ -44,6 +46,12 @@ STORE_FAULTS: Final = kinds_with(*STORE_EFFECTS)
 CAUSE: Final = "store-evidence"
 SHORTEST_TEXT: Final = 8
 """Fewer bytes may be in a file by chance."""
+
+
+def hits_stores(plan: Plan) -> bool:
+    """Return whether a fault of the plan acts on a store, as a roll does on an ephemeral one."""
+    is_emptied = plan.cluster.has_ephemeral_stores and has_effect(plan, Effect.RESTARTS_PROCESS)
+    return is_emptied or has_effect(plan, *STORE_EFFECTS)
 
 
 async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:

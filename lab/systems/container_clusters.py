@@ -14,7 +14,7 @@ from lab.settings.formats.entries import FormatError
 from lab.settings.formats.kubernetes_files import workloads_in
 from lab.settings.formats.kubernetes_resources import Resource, Resources
 from lab.settings.formats.placed_texts import common_length
-from lab.settings.formats.text_files import TextFile
+from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.container_servers import Images, Server
 from lab.systems.unwrapping import Form, SourceFiles, Unwrapped
 
@@ -54,6 +54,15 @@ def operator_clusters(resources: Iterable[Resource], read: Callable[[Resource], 
             yield Unwrapped(
                 Form.MANIFEST, resource.name, [resource.body.file.name], mistakes=[f"{error.where}: {error}"]
             )
+
+
+def with_strays(cluster: Unwrapped, strays: Sequence[Resource]) -> Unwrapped:
+    """Return a cluster with a sentence about the resources that name no cluster of the files."""
+    if not strays:
+        return cluster
+    places = places_text(str(one.body.place) for one in strays)
+    sentence = f"Resources that name a cluster which is not among the files are left out: {places}."
+    return replace(cluster, conditions=[*cluster.conditions, sentence])
 
 
 def with_sources(cluster: Unwrapped) -> Unwrapped:

@@ -23,6 +23,8 @@ ALIASED_MAX: Final = 200_000
 LETTERS_PER_VALUE: Final = 64
 NULLS: Final = frozenset({"", "~", "null", "Null", "NULL"})
 SWITCHES: Final = {"true": "true", "yes": "true", "on": "true", "false": "false", "no": "false", "off": "false"}
+SURROGATES: Final = re.compile(r"\\u(?<!\\\\u)[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}")
+"""How JSON escapes a letter such as an emoji, which YAML refuses."""
 NUMBER: Final = re.compile(r"[-+]?\d[\d_]{0,30}(\.\d{1,30})?([eE]\+?\d{1,2})?")
 
 
@@ -149,7 +151,7 @@ class _Builder:
 
     def __init__(self, file: TextFile, text: str, first_line: int) -> None:
         self._file, self._first_line = file, first_line
-        self._next = LOADER(text).get_event
+        self._next = LOADER(SURROGATES.sub(lambda pair: json.loads(f'"{pair[0]}"'), text)).get_event
         self._anchors: dict[str, tuple[Any, int, int]] = {}  # each with its size and its height
         self._size = self._aliased = self._deepest = 0
 

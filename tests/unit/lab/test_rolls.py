@@ -19,6 +19,7 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import build_plan
 from lab.run.start_logs import cause_since, log_sizes
+from lab.run.store_evidence import hits_stores
 from lab.simulation.processes import SimulatedProcesses
 from lab.systems import product_of
 from lab.systems.compose.other_images import image_name
@@ -325,7 +326,7 @@ def test_an_upgrade_finds_messages_in_a_queue_from_which_consumers_remove_them(r
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("ephemeral", "word"), [(1, "valid"), (2, "invalid")])
+@pytest.mark.parametrize(("ephemeral", "word"), [(1, "valid"), pytest.param(2, "invalid", marks=pytest.mark.thorough)])
 def test_a_roll_empties_ephemeral_stores_which_only_a_slave_gets_back(tmp_path, ephemeral, word):
     cluster = {"mode": "master-slave", "replicas": 2, "ephemeral": {"broker": ephemeral}}
     verdict, history = rolled(tmp_path, {"kind": "roll:brokers", "at": "2s"}, cluster=cluster)
@@ -334,6 +335,7 @@ def test_a_roll_empties_ephemeral_stores_which_only_a_slave_gets_back(tmp_path, 
     assert verdict.valid.word == word, verdict.why
 
 
+@pytest.mark.thorough
 def test_a_store_that_stays_is_not_proven_to_be_emptied(tmp_path, monkeypatch):
     async def keep(self, node):
         return "nothing"
@@ -342,6 +344,11 @@ def test_a_store_that_stays_is_not_proven_to_be_emptied(tmp_path, monkeypatch):
     cluster = {"mode": "dledger", "ephemeral": {"broker": 3}}
     verdict, _ = rolled(tmp_path, {"kind": "roll:follower", "at": "2s"}, cluster=cluster)
     assert verdict.valid.word == "unknown"
+
+
+@pytest.mark.parametrize(("kind", "count", "expected"), [("roll", 1, True), ("roll", 0, False), ("kill", 1, False)])
+def test_a_roll_of_ephemeral_nodes_must_show_where_the_messages_lay(kind, count, expected):
+    assert hits_stores(checked(kind, cluster={"ephemeral": {"broker": count}})) is expected
 
 
 def test_only_a_role_with_stores_is_ephemeral():

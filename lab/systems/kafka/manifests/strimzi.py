@@ -15,7 +15,7 @@ from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.pod_facts import ZONE, with_pod_facts
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table
-from lab.systems.container_clusters import grouped, operator_clusters, with_sources
+from lab.systems.container_clusters import grouped, operator_clusters, with_sources, with_strays
 from lab.systems.container_servers import version_in
 from lab.systems.kafka.manifests.images import MAJORS
 from lab.systems.kafka.settings import BROKER, CONTROLLER
@@ -40,10 +40,19 @@ def strimzi_clusters(resources: Resources) -> Iterator[Unwrapped]:
 
     def of(kafka: Resource, parts: Sequence[Resource]) -> list[Resource]:
         namesakes = [one for one in kafkas if one.name == kafka.name]
-        own = (one for one in parts if one.label(CLUSTER_LABEL) == kafka.name and kafka in one.nearest(namesakes))
+        watched = kafka.spec.text("entityOperator", "topicOperator", "watchedNamespace")
+        own = (
+            one
+            for one in parts
+            if one.label(CLUSTER_LABEL) == kafka.name
+            and kafka in one.nearest(namesakes, kafka.namespace if watched and one.namespace == watched else "")
+        )
         return [only_one(same) for same in grouped(own, lambda one: one.name)]
 
-    yield from operator_clusters(kafkas, lambda kafka: _cluster(kafka, of(kafka, pools), of(kafka, topics)))
+    names = {kafka.name for kafka in kafkas}
+    strays = [one for one in (*pools, *topics) if one.label(CLUSTER_LABEL) not in names]
+    for cluster in operator_clusters(kafkas, lambda kafka: _cluster(kafka, of(kafka, pools), of(kafka, topics))):
+        yield with_strays(cluster, strays)
     if pools and not kafkas:
         mistake = f"{pools[0].body.place}: the resource Kafka of this pool is missing; {ALL_RESOURCES}"
         yield Unwrapped(Form.MANIFEST, pools[0].name, [pools[0].body.file.name], mistakes=[mistake])

@@ -11,7 +11,7 @@ from lab.settings.formats.placed_texts import Placed, defaults, json_file, nativ
 from lab.settings.formats.pod_facts import with_pod_facts
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table, json_of_value
-from lab.systems.container_clusters import operator_clusters, with_sources
+from lab.systems.container_clusters import operator_clusters, with_sources, with_strays
 from lab.systems.container_servers import image_version
 from lab.systems.rabbitmq.manifests.images import MAJORS, erlang_options
 from lab.systems.unwrapping import Form, Unwrapped
@@ -30,12 +30,14 @@ def operated_clusters(resources: Resources) -> Iterator[Unwrapped]:
     """Yield the cluster of each RabbitmqCluster; without one, the queues and policies alone."""
     clusters = resources.of_operator(GROUP, "RabbitmqCluster")
     objects = [one for kind in LISTS for one in resources.of_operator(GROUP, kind)]
+    names = {cluster.name for cluster in clusters}
+    strays = [one for one in objects if one.spec.text(REFERENCE, "name") not in names]
 
     def read(cluster: Resource) -> Unwrapped:
         namesakes = [one for one in clusters if one.name == cluster.name]
         named = (one for one in objects if one.spec.text(REFERENCE, "name") == cluster.name)
         own = [one for one in named if cluster in one.nearest(namesakes, one.spec.text(REFERENCE, "namespace"))]
-        return _cluster(cluster, own, resources)
+        return with_strays(_cluster(cluster, own, resources), strays)
 
     yield from operator_clusters(clusters, read)
     if objects and not clusters:
