@@ -6,6 +6,7 @@ import click
 
 from benches import (
     assess,
+    audit,
     backlog,
     checks,
     engine,
@@ -32,6 +33,7 @@ BENCHES: Final[tuple[Bench, ...]] = (
     history_page.BENCH,
     backlog.BENCH,
     assess.BENCH,
+    audit.BENCH,
     search.BENCH,
 )
 

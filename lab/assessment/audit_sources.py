@@ -16,6 +16,7 @@ from lab.plans.toml_reader import BYTES_MAX
 from lab.sources.reading import configuration_of
 from lab.systems.rocketmq.deployment.cluster import Cluster, is_topology, read_cluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
+from lab.systems.unwrapping import Form
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +50,8 @@ def audit_of_source(source: Path | None, choices: Choices) -> tuple[Audit, Clust
         return audit_of_nodes(saved, source), saved
     try:
         configuration = configuration_of(source, **asdict(choices), with_server=False)
-        nodes = _nodes_in(source, choices) if configuration.inventory.nodes else None
+        has_files_of_nodes = configuration.inventory.nodes and configuration.form is not Form.DUMP
+        nodes = _nodes_in(source, choices) if has_files_of_nodes else None
         own = None if nodes is None else audit_of_nodes(nodes, source)
         arguments = [*([str(source)] if source else []), *choices.arguments()]
         audit = audit_of(configuration, arguments=arguments, of_nodes=None if own is None else own.findings)

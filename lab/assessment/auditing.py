@@ -180,7 +180,7 @@ def _findings_of_nodes(configuration: Configuration) -> list[Finding]:
     if not isinstance(inventory.nodes, Cluster):
         return []
     is_overruled = any(origin.layer is Layer.OPTION for origin in configuration.value_origins.values())
-    found = node_findings(inventory.nodes, inventory.paths.get)
+    found = node_findings(inventory.nodes, inventory.paths.get, inventory.unwrapped)
     return [one for one in found if not (is_overruled and one.kind in OF_CLAIMS)]
 
 

@@ -16,6 +16,7 @@ from lab.audit.subject import Subject
 from lab.settings.deployment import BROKER, NodeSet, Spread, Storage
 from lab.settings.formats.text_files import Place, places_text
 from lab.systems.inventory import Location, NodeValue
+from lab.systems.unwrapping import Form
 
 TEMPORARY: Final = re.compile(r"(?:(?:/private)?(?:/var)?/tmp|/dev/shm|(?:/var)?/run(?!/media))(?:/.*)?")
 WITH_CONTAINER: Final = (frozenset({Failure.REPLACEMENT}), frozenset({Failure.ALL_DOWN, Failure.REBOOT}))
@@ -57,6 +58,8 @@ def _temporary_stores(subject: Subject) -> Iterator[Finding]:
     for store in stores:
         if store.place.line:
             problem, condition = f"{store.key}={store.value} puts the store into a temporary folder", ""
+        elif configuration.form is Form.DUMP:  # a whole dump has the folder in use, even if that is the default
+            continue
         else:
             problem = f"{store.key} is not set, so the store is in the temporary folder {store.value}"
             condition = "unless the command line or the environment sets it"

@@ -1,7 +1,7 @@
 """Joins the findings about RocketMQ's single nodes to those that every system has, so that nothing is said twice."""
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -10,7 +10,7 @@ from lab.audit import findings as of_nodes
 from lab.audit.deployment_findings import WITH_CONTAINER
 from lab.audit.finding import Finding, Severity
 from lab.audit.forecast import Failure
-from lab.settings.formats.text_files import places_text
+from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.inventory import Location
 from lab.systems.rocketmq.deployment.cluster import SHARED, Cluster
 
@@ -33,6 +33,7 @@ SAME_AS: Final = OF_CLAIMS | {
     "progress-outside-volume": "ephemeral-store",
     "one-host": "shared-host",
 }
+_OF_SETTINGS: Final = (*OF_CLAIMS, "slave-refuses-reads", "transient-pool", "sync-without-slave", "even-members")
 _WITH_DISK: Final = (frozenset({Failure.DISK_LOST}),)
 _HARMED_BY: Final = {
     "messages-outside-volume": WITH_CONTAINER,
@@ -42,16 +43,30 @@ _HARMED_BY: Final = {
 _SOURCE: Final = "RocketMQ, BrokerStartup.java, BrokerConfig.java and MessageStoreConfig.java"
 
 
-def node_findings(cluster: Cluster, path_of: Callable[[str], Path | None]) -> list[Finding]:
+def node_findings(
+    cluster: Cluster, path_of: Callable[[str], Path | None], unwrapped: Mapping[str, TextFile] | None = None
+) -> list[Finding]:
     """Return the findings about the nodes. Each is an error, as in all releases. ``path_of`` finds a named file."""
     found = []
-    for one in of_nodes.findings(cluster):
+    own = of_nodes.findings(cluster)
+    for one in _in_users_files(own, unwrapped) if unwrapped else own:
         place = re.match(r"([^:,]*)(?::(\d+))?", one.where)
         path = path_of(place[1]) if place else None
         location = Location(path, int(place[2]) if place[2] else None, "") if place and path else None
         harmed_by = _HARMED_BY.get(one.kind, ()) if one.severity is Severity.LOSS else ()
         found.append(replace(one, location=location, harmed_by=harmed_by, source=_SOURCE, is_error=True))
     return found
+
+
+def _in_users_files(findings: Sequence[Finding], unwrapped: Mapping[str, TextFile]) -> Iterator[Finding]:
+    """Yield the findings at the lines of the manifests or dumps. The files that are made of these have the settings,
+    and not all addresses and folders."""
+
+    def original(place: re.Match[str]) -> str:
+        return unwrapped[place[1]].where(int(place[2] or 0)) if place[1] in unwrapped else place[0]
+
+    for one in (one for one in findings if one.kind in _OF_SETTINGS):
+        yield replace(one, place=places_text([re.sub(r"([^\s:,]+)(?::(\d+))?", original, one.where)]))
 
 
 def joined(own: Sequence[Finding], common: Sequence[Finding], *, only_own_count: bool) -> list[Finding]:

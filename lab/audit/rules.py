@@ -49,7 +49,7 @@ RULES: Final = {
         "quorum", "while one of them is away, a failed leader is not replaced", "run three, on separate hosts"
     ),
     "manual-failover": Rule(
-        "quorum", "sends stop until an operator promotes a follower", "add a second group, or elect the leaders"
+        "quorum", "sends stop until an operator promotes a follower", "set up an automatic failover"
     ),
     "fragile-offsets": Rule("consumers", "a consumer group cannot join or commit while its broker is away", _THREE),
     "fragile-transaction-state": Rule(

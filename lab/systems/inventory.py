@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from lab.settings.assignments import Assignment
 from lab.settings.formats.entries import Part
-from lab.settings.formats.text_files import Place
+from lab.settings.formats.text_files import Place, TextFile
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +74,7 @@ class Inventory:
     zones: list[NodeValue] = field(default_factory=list)  # one for the file of each broker that names its zone
     addresses: dict[str, list[NodeValue]] = field(default_factory=dict)  # by role; HOST:PORT or NAME@HOST
     paths: dict[str, Path] = field(default_factory=dict)  # of the user's files, by their names in results
+    unwrapped: dict[str, TextFile] = field(default_factory=dict)  # the files that were made of manifests and dumps
     nodes: object = None  # each single node, in the product's own form, if its files tell them
 
     def name_of(self, path: Path) -> str:
@@ -82,7 +83,7 @@ class Inventory:
 
     def without_reader(self) -> "Inventory":
         """Return the inventory for a result, which must not keep the content of the files."""
-        return replace(self, read_topic=None, topics={}, nodes=None)
+        return replace(self, read_topic=None, topics={}, unwrapped={}, nodes=None)
 
 
 def node_values(parts: Sequence[Part], *names: str, default: str = "") -> list[NodeValue]:

@@ -12,7 +12,16 @@ from lab.systems.files.api import Promise, Settings
 from lab.systems.files.outlook import WRITEBACK_S, hazards_of
 from lab.systems.kafka.log_limits import retention_of
 from lab.systems.kafka.promise import promise_of
-from lab.systems.kafka.settings import BROKER, CONTROLLER, FLUSH, MIN_IN_SYNC, REPLICAS, is_java, number
+from lab.systems.kafka.settings import (
+    BROKER,
+    CONTROLLER,
+    FLUSH,
+    MIN_IN_SYNC,
+    REPLICAS,
+    ZOOKEEPER_SERVERS,
+    is_java,
+    number,
+)
 
 OFFSETS_RETENTION: Final = "offsets.retention.minutes"
 SOURCES: Final = {
@@ -56,7 +65,10 @@ def _quorums(values: Resolved, promise: Promise) -> Iterator[Quorum]:
     brokers, replicas = values.context.roles[BROKER], promise.replicas or 1
     yield _of_topic(Purpose.SENDS, values, replicas, number(values, MIN_IN_SYNC), REPLICAS, MIN_IN_SYNC)
     separate = values.context.roles.get(CONTROLLER, 0)
-    if separate or brokers > 1:
+    if values.get(ZOOKEEPER_SERVERS):
+        if size := int(values[ZOOKEEPER_SERVERS]):
+            yield Quorum(Purpose.FAILOVER, "ZooKeeper", size, majority(size), ZOOKEEPER_SERVERS, role="zookeeper")
+    elif separate or brokers > 1:
         voters, role = separate or brokers, CONTROLLER if separate else BROKER
         yield Quorum(Purpose.FAILOVER, "controller", voters, majority(voters), role=role)
     for purpose, factor, least in (

@@ -23,6 +23,7 @@ FLUSH: Final = "log.flush.interval.messages"
 ELIGIBLE_REPLICAS: Final = "eligible.leader.replicas.version"
 TRANSACTION_VERSION: Final = "transaction.version"
 ZOOKEEPER_SESSION: Final = "zookeeper.session.timeout.ms"
+ZOOKEEPER_SERVERS: Final = "zookeeper.servers"  # the audit's name for the length of zookeeper.connect; 0 is unknown
 IN_FLIGHT: Final = "max.in.flight.requests.per.connection"
 
 

@@ -309,6 +309,7 @@ def _consumer_name(consumer: Part) -> str:
 
 
 @functools.cache
+@functools.lru_cache(maxsize=1024)
 def _may_decide(key: str) -> bool:
     is_declared = f"topic.{key}" in DECLARED or key in CONSUMER_FIELDS
     return is_declared or re.fullmatch(f"no_ack|{CONSUMER.audited}|{CONSUMER.unjudged}", key) is not None

@@ -83,6 +83,7 @@ def _read(reading: Reading) -> None:
         reading.take_version(Fact(version, Place("the image of the brokers", reading.source)), SIGNS.releases)
         cluster = cluster_of_files(reading.source, reading.files, release_numbers(reading.version))
     reading.inventory.nodes = cluster
+    reading.inventory.unwrapped = {file.name: file for file in reading.files if file.origin is not None}
     _note_unread(reading, cluster)
     built = _built(reading, cluster)
     if built is not None:

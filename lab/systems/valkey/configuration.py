@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import many
 from lab.errors import SetupError
+from lab.settings.assignments import Assignment
 from lab.settings.deployment import BROKER
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.file_reading import (
@@ -31,7 +32,7 @@ from lab.systems.file_reading import (
 )
 from lab.systems.inventory import NodeValue, TopicId, node_values
 from lab.systems.servers import server_folder
-from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SENTINEL, usual_key
+from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SENTINEL, UNWATCHED, usual_key
 from lab.systems.valkey.signs import SIGNS
 
 USUAL_NODES: Final = 3
@@ -234,8 +235,10 @@ def _set_unwatched_nodes(reading: Reading, replicas: Sequence[Part]) -> None:
     if reading.replicas is None and (replicas or count > 1):
         where = replicas[0].where("replicaof") if replicas else str(deployed and deployed.place)
         advice = "add sentinel.conf if you have one, or assess the master alone with --replicas 1"
-        reading.refuse(where, f"the lab cannot build replicas without Sentinels; {advice}")
-    if count > 1:
+        reading.cannot_build(where, f"the lab cannot build replicas without Sentinels; {advice}")
+        reading.inventory.unbuilt.left_out.append(Assignment(UNWATCHED, "yes", slot=("broker", UNWATCHED)))
+        count = max(count, 1 + len(replicas))
+    elif count > 1:
         reading.conditions.append(
             "No file describes a Sentinel, so one with the defaults is assumed beside each server."
         )

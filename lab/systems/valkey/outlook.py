@@ -1,6 +1,7 @@
 """What Valkey claims beyond a short run: bounds, quorums and limits. It needs no server and no client library."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
@@ -11,7 +12,7 @@ from lab.systems.files.api import Promise
 from lab.systems.files.outlook import WRITEBACK_S, hazards_of
 from lab.systems.valkey.options import number
 from lab.systems.valkey.promise import connected_replicas, needed_sentinels, never_promoted, promise_of
-from lab.systems.valkey.settings import SENTINEL, normalized
+from lab.systems.valkey.settings import SENTINEL, UNWATCHED, normalized
 
 EVERYSEC_S: Final = 2.0  # a write waits for so long while the last sync is under way
 SOURCES: Final = {
@@ -30,6 +31,8 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
     work."""
     nodes = values.context.roles["broker"]
     promise = promise_of(values, nodes, 0.0)
+    if values.get(UNWATCHED):
+        promise = replace(promise, successor="by-hand")
     lag_s = number(values, "min-replicas-max-lag")
     to_bound = {"min-replicas-to-write": "1", "min-replicas-max-lag": str(lag_s or 10)}
     is_bounded = connected_replicas(values) > 0
@@ -66,7 +69,7 @@ def _quorums(values: Resolved, nodes: int) -> Iterator[Quorum]:
     setting = max(awaited, key=awaited.__getitem__)
     fewer = Remedy({key: str(nodes - 2) for key, count in awaited.items() if count > nodes - 2 > 0})
     yield Quorum(Purpose.SENDS, "server", nodes, awaited[setting] + 1, setting if awaited[setting] else "", fewer)
-    if nodes == 1:
+    if nodes == 1 or values.get(UNWATCHED):
         return
     own_hosts = values.context.roles.get(SENTINEL, 0)
     sentinels, role = own_hosts or nodes, SENTINEL if own_hosts else "broker"

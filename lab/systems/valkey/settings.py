@@ -9,6 +9,7 @@ from lab.systems.valkey.download import SERVER
 from lab.systems.versions import version_numbers
 
 SENTINEL: Final = "sentinel"
+UNWATCHED: Final = "without-sentinels"  # the audit's name for replicas that no Sentinel promotes
 OF_A_MASTER: Final = (
     "quorum", "down-after-milliseconds", "failover-timeout", "parallel-syncs", "master-reboot-down-after-period",
     "notification-script", "client-reconfig-script", "auth-pass", "auth-user",

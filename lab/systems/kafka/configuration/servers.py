@@ -24,7 +24,7 @@ from lab.systems.file_reading import (
 )
 from lab.systems.inventory import NodeValue, node_values
 from lab.systems.kafka.configuration.kinds import known_by, properties_of
-from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, FEATURES, MIN_IN_SYNC
+from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, FEATURES, MIN_IN_SYNC, ZOOKEEPER_SERVERS
 
 USUAL_BROKERS: Final = 3
 DEFAULT_STORE: Final = "/tmp/kafka-logs"
@@ -184,12 +184,20 @@ def _roles(server: Part) -> frozenset[str]:
 
 def _is_buildable(reading: Reading, server: Part) -> bool:
     if server.value("remote.log.storage.system.enable") == "true":
-        reading.refuse(server.where("remote.log.storage.system.enable"), "the lab cannot build tiered storage")
+        reading.cannot_build(server.where("remote.log.storage.system.enable"), "the lab cannot build tiered storage")
     if server.value("zookeeper.connect") and not server.value("process.roles"):
         words = "the lab cannot build Kafka with ZooKeeper, only with KRaft, which `lab assess --system kafka` shows"
-        reading.refuse(server.where("zookeeper.connect"), words)
-        return False
+        reading.cannot_build(server.where("zookeeper.connect"), words)
+        _note_ensemble(reading, server.entries["zookeeper.connect"])
+        return not reading.builds
     return True
+
+
+def _note_ensemble(reading: Reading, addresses: Entry) -> None:
+    """Count ZooKeeper's servers for the audit. In Kubernetes, one address may stand for all."""
+    is_service = "," not in addresses.value and any(nodes.is_pod for nodes in reading.deployment.nodes)
+    count = 0 if is_service or "$" in addresses.value else addresses.value.count(",") + 1
+    reading.keep_for_audit(ZOOKEEPER_SERVERS, addresses._replace(value=str(count)))
 
 
 def _voters(server: Part) -> int:

@@ -1,5 +1,6 @@
 """Reads a Kafka topic from properties, or from the output of kafka-topics --describe."""
 
+import functools
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -71,6 +72,7 @@ def read_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None
     reading.apply_topic(signatures, None if chosen is None else TopicId(chosen), apply, "topic")
 
 
+@functools.lru_cache(maxsize=1024)
 def _may_decide(key: str) -> bool:
     return f"topic.{key}" in DECLARED and key != "compression.type"
 

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -144,3 +145,22 @@ def test_a_consumer_that_the_lab_leaves_out_takes_the_promise_too(tmp_path):
 )
 def test_a_run_that_is_worse_than_its_forecast_is_pointed_out(event, measured, contradicts):
     assert bool(row_of(EXAMPLES / "nats", event, **measured).against_forecast) is contradicts
+
+
+def errors_in(source):
+    return {one["id"]: one for one in audited(source)[1]["findings"] if one["severity"] == "error"}
+
+
+def test_clusters_that_only_run_as_containers_are_judged_too(tmp_path):
+    (tmp_path / "replica.conf").write_text("replicaof 192.0.2.1 6379\nappendonly yes\n")
+    assert errors_in(tmp_path / "replica.conf").keys() == {"failover-loses", "manual-failover"}
+    for ensemble, kinds in (("a:2181", {"fragile-failover"}), ("a:2181,b:2181,c:2181", set())):
+        text = f"broker.id=1\nlog.dirs=/data\ndefault.replication.factor=3\nzookeeper.connect={ensemble}\n"
+        (tmp_path / "server.properties").write_text(text)
+        assert errors_in(tmp_path / "server.properties").keys() == kinds
+
+
+def test_a_dump_of_rocketmq_is_not_taken_for_the_file_of_one_broker():
+    errors = errors_in(EXAMPLES.parents[1] / "tests/inputs/dumps/rocketmq")
+    assert "no-master" not in errors
+    assert "inSyncReplicas" in Path(errors["in-sync-replicas"]["file"]).read_text()
