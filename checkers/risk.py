@@ -16,6 +16,8 @@ NOTHING_AT_RISK: Final = "nothing-at-risk"
 UNDER_WAY_NS: Final = 100_000_000
 """A message that was acknowledged more recently may be on its way to a consumer, and does not count as waiting."""
 NAMED_FAULTS: Final = 3
+NO_RISK_CELL: Final = "none at risk"
+"""Stands in a table of faults in place of the number of lost messages."""
 
 
 class RiskGap(StrEnum):
@@ -77,14 +79,14 @@ def lacks_risk(faults: Sequence[FaultRisk], needed: float = 1) -> bool:
     return sum(fault.gap in (None, RiskGap.NOTHING_SENT) for fault in deciding) < min(needed, len(deciding))
 
 
-def risk_sentences(faults: Iterable[FaultRisk], remedies: Mapping[RiskGap, str]) -> list[str]:
-    """Return a text for each kind of gap, which names its faults and says what to change. `remedies` has the sentences
-    for the gaps that depend on who makes the load."""
+def risk_sentences(faults: Iterable[FaultRisk], remedies: Mapping[RiskGap, str]) -> list[tuple[str, str]]:
+    """Return two sentences for each kind of gap: one names its faults, and one says what to change. `remedies` has the
+    second for the gaps that depend on who makes the load."""
     names: dict[RiskGap, list[str]] = {}
     for fault in faults:
         if fault.gap is not None:
             names.setdefault(fault.gap, []).append(fault.name)
-    return [f"{_subject(own)} {_CLAUSES[gap]}. {remedies.get(gap) or _REMEDIES[gap]}" for gap, own in names.items()]
+    return [(f"{_subject(own)} {_CLAUSES[gap]}.", remedies.get(gap) or _REMEDIES[gap]) for gap, own in names.items()]
 
 
 def _subject(names: Sequence[str]) -> str:

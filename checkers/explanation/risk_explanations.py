@@ -18,7 +18,7 @@ SLOWDOWN: Final = 1.5
 
 
 def riskless_fault_sentences(facts: Facts) -> list[Sentence]:
-    """Return a sentence for each kind of gap that the faults of a run have."""
+    """Return the sentences for each kind of gap that the faults of a run have."""
     if not (riskless := [risk for risk in fault_risks(facts).values() if risk.gap]):
         return []
     slower = f"Let the consumers fall behind: {_slower_pace(facts)}."
@@ -28,7 +28,7 @@ def riskless_fault_sentences(facts: Facts) -> list[Sentence]:
         RiskGap.IDLE_CONSUMER: slower,
         RiskGap.REMOVED_BY_DELIVERY: f"A run with {late} or without consumers decides.",
     }
-    return [Sentence(SentenceKind.NO_RISK, text) for text in risk_sentences(riskless, remedies)]
+    return [Sentence(SentenceKind.NO_RISK, text) for pair in risk_sentences(riskless, remedies) for text in pair]
 
 
 def _slower_pace(facts: Facts) -> str:

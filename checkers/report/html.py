@@ -32,6 +32,7 @@ from checkers.report.run_description import RunDescription, Start, describe_run
 from checkers.report.series import read_series
 from checkers.report.tables import fault_names, tables
 from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, loss_text, recovery_text
+from checkers.risk import NO_RISK_CELL
 from checkers.safe_files import replace_file
 from checkers.verdict import Anomaly, Record, Severity, Validity, Verdict
 from checkers.words import Words
@@ -211,7 +212,7 @@ def _fault(fault: Mapping[str, Any], words: Words) -> dict[str, Any]:
             for half, word in (("inject", "injected"), ("heal", "healed"))
             if fault["evidence"].get(half)
         ],
-        "rpo_text": loss_text(fault["rpo"], words),
+        "rpo_text": NO_RISK_CELL if "no_risk" in fault else loss_text(fault["rpo"], words),
         "when": f"{fault['from'][0]:.2f} – {fault['to'][1]:.2f} s"
         if fault["healed"]
         else f"{fault['from'][0]:.2f} s on",

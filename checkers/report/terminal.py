@@ -11,6 +11,7 @@ from checkers.check_names import CheckCode, name_of
 from checkers.report.escaping import visible_line
 from checkers.report.tables import tables
 from checkers.report.text_tables import column_widths, render_columns
+from checkers.risk import NO_RISK_CELL
 from checkers.summary import RecoveryState, outage_text, time_away
 from checkers.verdict import Metric, Record, Severity, Validity, Verdict
 from checkers.words import Words
@@ -147,7 +148,7 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
                 duration,
                 _proof_text(fault),
                 recovery_text(fault["rto"]),
-                loss_text(fault["rpo"], verdict.words),
+                NO_RISK_CELL if "no_risk" in fault else loss_text(fault["rpo"], verdict.words),
             ]
         )
     return ["Faults", *_render_table(["fault", "on", "when", "proof", "outage (RTO)", "lost"], rows), ""]

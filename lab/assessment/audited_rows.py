@@ -85,7 +85,7 @@ def _surprise(row: Row, forecast: Forecast) -> str:
     """Return how a run did worse than the forecast allows. A forecast names the worst, so a better run fits it."""
     oldest_s = row.lost_age_s[0] if row.lost and row.lost_age_s else 0.0
     has_bound = forecast.bound_s is not None and Failure.LEADER_ALONE not in forecast.failures
-    if row.lost and forecast.loss is Loss.NONE:
+    if row.lost and row.lost > row.removed_by_limit and forecast.loss is Loss.NONE:
         contrast = f"The forecast was no loss, and the run lost {row.lost:,}"
     elif has_bound and oldest_s > TIMER_SLACK * (forecast.bound_s or 0.0) + TIMER_SLACK_S:
         contrast = f"The forecast was a loss of {forecast.extent}, and a lost message was {oldest_s:.0f} s old"

@@ -179,6 +179,7 @@ class Row:
     evidence: Evidence | None = None  # what the event has put at risk; None without a run
     timeline: Timeline | None = None
     other_runs: tuple[OtherRun, ...] = ()  # of the same event; none has shown anything worse
+    removed_by_limit: int = 0  # those of `lost` that a limit of the topic has removed, or may have
     is_resumed: bool = False  # its run is from an earlier, interrupted call
 
     @property

@@ -10,7 +10,7 @@ from lab.assessment.events import Event, Step, Target, Victim
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plan_checks.options import RunOptions, apply_options
-from lab.plan_checks.slow_consumers import BACKLOG_S, slow_handling
+from lab.plan_checks.slow_consumers import BACKLOG_S, CONSUMED_SHARE, slow_handling
 from lab.plans.mistakes import Source, value_at
 from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
 from lab.plans.plan_from_tables import plan_from_tables
@@ -103,8 +103,9 @@ class Variant:
     @property
     def needs_backlog(self) -> bool:
         """Whether the consumers have to be slowed down, so that an event finds messages in the queue."""
-        has_own_pace = self._tables["load"].get("handling") != CONSUMERS["handling"]
-        return self.claims.consuming_removes and self.plan.load.rate > 0 and not has_own_pace
+        load = self.plan.load
+        keep_up = load.consumers > CONSUMED_SHARE * load.rate * load.handling_s
+        return self.claims.consuming_removes and load.rate > 0 and keep_up
 
     @property
     def has_costly_start(self) -> bool:

@@ -42,7 +42,7 @@ def risk_findings(
     names ``consumers`` take messages out of the queue. ``needed`` is as for `lacks_risk`."""
     risks = [FaultRisk(f"{one.spec} ({one.id})", one.hit, _gap(one, waits, consumers, removes)) for one in faults]
     severity = Severity.UNDECIDED if lacks_risk(risks, needed) else Severity.NOTE
-    return [Finding(NOTHING_AT_RISK, severity, text) for text in risk_sentences(risks, _REMEDIES)]
+    return [Finding(NOTHING_AT_RISK, severity, " ".join(pair)) for pair in risk_sentences(risks, _REMEDIES)]
 
 
 def _gap(fault: FaultTimes, waits: Sequence[Wait], consumers: Sequence[str], removes: bool) -> RiskGap | None:

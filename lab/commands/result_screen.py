@@ -18,6 +18,7 @@ from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.report.escaping import visible
 from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, own_nodes_text, render_check, render_text
+from checkers.risk import NO_RISK_CELL
 from checkers.summary import RecoveryState, Summary, outage_text, time_away
 from checkers.verdict import Validity, Verdict
 from lab.recording.rundir import RunDir
@@ -207,7 +208,8 @@ def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str]) ->
     low, high = fault["rpo"]["rpo_count"] if fault["rpo"] and fault["id"] in faults_with_losses else (0, 0)
     lost = f"{low:,}" if low == high else f"{low:,}–{high:,}"
     lost += ", same loss" if high and fault["rpo"].get("shared_with") else ""
-    cells = (period, visible(str(fault["title"])), recovery if proven else "not proven", lost if high else "")
+    no_loss = NO_RISK_CELL if "no_risk" in fault else ""
+    cells = (period, visible(str(fault["title"])), recovery if proven else "not proven", lost if high else no_loss)
     return _FaultRow(cells, (high, not proven, seconds, -begin))
 
 

@@ -9,14 +9,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from checkers.explanation.consumer_explanations import BY_LIMIT
 from checkers.explanation.formatting import joined, listed
 from checkers.reasons import SentenceKind
 from checkers.remedy import Remedy, combined
 from lab.assessment.claimed_advice import all_remedies, fewest_promising
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
-from lab.assessment.trials.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of
+from lab.assessment.trials.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of, removed_by_limit
 from lab.assessment.variant import Changes, Variant
 from lab.errors import PlanError
 from lab.stored.outcome import Outcome
@@ -102,7 +101,7 @@ class AdviceSearch:
             sentences.append(f"The settings promise this only with {_listed(further)} as well.")
         elif not self.event.is_promised(self._users.changed(last.changes).claims):
             sentences.append("No known setting makes the system promise this, so a loss may only be rarer.")
-        if _has_met_limit(self._outcome):
+        if removed_by_limit(self._outcome):
             sentences.append(_SIZE_OF_LIMIT)
         if last.avoids_loss and last.outcome.verdict == INVALID:
             findings = findings_of(last.outcome) or last.outcome.why[1:2]
@@ -133,7 +132,7 @@ class AdviceSearch:
             return Advice(changes, text, version=remedy.version, client=remedy.client)
         if self._outcome.sentences_of(SentenceKind.ODD_SETTING):
             return Advice(text="The servers run with other settings than they were given. Correct that first.")
-        if _has_met_limit(self._trials[-1].outcome if self._trials else self._outcome):
+        if removed_by_limit(self._trials[-1].outcome if self._trials else self._outcome):
             limits = listed([f"`{limit.setting}`" for limit in self._users.claims.limits])
             return Advice(text=f"Raise or remove {limits}. {_SIZE_OF_LIMIT} {self._failures_text()}".strip())
         harm = "loss" if lost_in(self._outcome) else "outage"
@@ -177,11 +176,6 @@ class AdviceSearch:
             return self._users.changed(changes)
         except PlanError:
             return None
-
-
-def _has_met_limit(outcome: Outcome) -> bool:
-    """Return whether a limit of the topic has removed messages that no consumer had handled."""
-    return any(cause.name in BY_LIMIT for cause in outcome.causes)
 
 
 def _remedy_of_causes(outcome: Outcome) -> Remedy:

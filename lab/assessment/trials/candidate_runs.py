@@ -260,7 +260,9 @@ class CandidateRuns:
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:
         settings = ", ".join(f"{key}={value}" for key, value in sorted(variant.changes.items()))
         column = f"{self.name} with {settings}" if settings else self.name
-        cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=event.repeats)
+        is_emptied = variant.claims.consuming_removes and variant.claims.to_acknowledge_late  # in every run alike
+        repeats = 0 if is_emptied and event.victim is not Victim.CONSUMER else event.repeats
+        cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=repeats)
         cell = replace(cell, demand=demand_of(variant), is_alone=needs_all_cpus(variant, event, self._method.cpus))
         try:
             plan = _plan_for_this_machine(event, variant) if self._is_local else variant.plan_of(event)

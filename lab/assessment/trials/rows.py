@@ -9,6 +9,7 @@ import msgspec
 
 from checkers.check_descriptions import meaning_of
 from checkers.claims import Claims
+from checkers.explanation.consumer_explanations import BY_LIMIT
 from checkers.explanation.formatting import first_clause, many
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
@@ -96,6 +97,11 @@ def _proven_lost(outcome: Outcome) -> int | None:
     return None if outcome.lost and outcome.verdict == UNKNOWN else outcome.lost
 
 
+def removed_by_limit(outcome: Outcome) -> int:
+    """Return how many messages a limit of the topic has removed before a consumer handled them, or may have."""
+    return sum(cause.messages for cause in outcome.causes if cause.name in BY_LIMIT)
+
+
 def may_hide_loss(outcome: Outcome) -> bool:
     """Return whether the check for lost messages was undecided, as it may be beside another check that fails."""
     return bool(outcome.undecided) or "acknowledged-survive" in outcome.undecided_checks
@@ -153,6 +159,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         processor_wait_s=_longest_processor_wait(faults).get("s", 0.0),
         findings=findings_of(outcome),
         never_handled=outcome.never_handled or 0,
+        removed_by_limit=removed_by_limit(outcome),
         is_decided=_is_decided(outcome),
         needs_promotion=bool(_promoted(faults)),
         reaches_back=_reaches_back(outcome, faults),

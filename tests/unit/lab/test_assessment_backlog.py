@@ -22,7 +22,8 @@ def test_consumers_fall_behind_only_where_they_would_empty_the_queue(event, rate
     assert (load.consumers / load.handling.s < 0.7 * rate) is consuming_removes
 
 
-def test_the_pace_of_a_user_of_an_event_and_of_a_latency_run_is_kept():
-    assert variant(consuming_removes=True, handling="5ms").plan_of(EVENT["restart"]).load.handling.s == 0.005
+def test_the_slow_pace_of_a_user_and_that_of_an_event_and_of_a_latency_run_is_kept():
+    assert variant(consuming_removes=True, handling="5ms").plan_of(EVENT["restart"]).load.handling.s > 0.05
+    assert variant(consuming_removes=True, handling="1s").plan_of(EVENT["restart"]).load.handling.s == 1
     assert variant(consuming_removes=True).plan_of(EVENT["kill-consumer"]).load.handling.s == 0.01
     assert variant(consuming_removes=True).calm_plan(1).load.handling.s == 0.001

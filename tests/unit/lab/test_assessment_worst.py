@@ -68,7 +68,9 @@ def test_a_standstill_counts_although_it_did_not_begin_with_the_event(run, fault
 def test_a_limit_is_no_defect_of_the_system(runs, cause, is_unavoidable):
     causes = (Cause(cause, "never handled", 75),)
     runs.outcome_of = lambda plan: replace(SURVIVED, verdict="invalid", never_handled=75, causes=causes)
-    assert assess(only="late-requests").rows[0].advice.is_unavoidable is is_unavoidable
+    (losing,) = assess(only="late-requests").rows
+    assert losing.advice.is_unavoidable is is_unavoidable
+    assert is_unavoidable or not losing.against_forecast
 
 
 @pytest.mark.parametrize("is_rebuilt", [False, True])
