@@ -46,6 +46,7 @@ class SentenceKind(StrEnum):
     WINDOW = "window"  # the sends in the windows before faults
     REDELIVERIES = "redeliveries"
     WEAKER_ANSWERS = "weaker-answers"
+    OVERLOAD = "overload"  # the load fell short of its rate
     CPU_WAIT = "cpu-wait"
     CAVEAT = "caveat"  # a limit of the result that the system has declared
     CRASH = "crash"  # brokerlab failed while it judged or explained the run

@@ -35,7 +35,7 @@ from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
 from checkers.explanation.window_text import window_texts
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.load_shortfall import shortfall_text
+from checkers.facts.load_shortfall import shortfall_of
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.facts.restarts import FAILED_START
@@ -101,9 +101,9 @@ def explain(
         if is_broken and pair[0].checker == CheckCode.TRANSACTIONS_HOLD and not is_open(*pair)
     ]
     undecided_checks = names_of_undecided(other_reasons)
-    short = "" if _has_stalled_group(records) else shortfall_text(facts)
+    shortfall = None if _has_stalled_group(records) else shortfall_of(facts)
     loss_sentences = _loss_texts(facts.history.meta, explained)
-    overload = f"Overloaded: {short}. Latencies and recovery times include that overload." if short else ""
+    overload = Sentence(SentenceKind.OVERLOAD, shortfall.sentences) if shortfall else ""
     caveats = facts.history.meta.claims.caveats
     why: list[Sentence | str] = [
         Sentence(SentenceKind.RESULT, result[0]),

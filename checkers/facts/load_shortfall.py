@@ -3,11 +3,14 @@ measured times say little about the cluster."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+from enum import Enum
 from typing import Final
 
 import numpy as np
 
 from checkers.facts.facts import Facts
+from checkers.facts.node_samples import all_samples
 from checkers.history.columns import INFO, OK
 
 MIN_SHARE: Final = 0.9
@@ -25,10 +28,44 @@ FEW_ANSWERS: Final = 10
 
 SECOND: Final = 1_000_000_000
 
+BUSY: Final = 0.7
+"""A Python process that runs or waits for a CPU for this share of the time delays its operations."""
+
+
+class Bottleneck(Enum):
+    """What kept the load from its rate, with the sentence that says so."""
+
+    CLIENTS = "The lab's clients were the limit, since they lacked CPU time."
+    SERVER_CPU = "The servers were the limit: they took most of this machine's CPU time."
+    SERVER_LATENCY = "The servers were the limit: each producer waits for its answer, so more producers may help."
+    MACHINE = "The lab's clients waited for CPUs that other processes of this machine used."
+
+
+@dataclass(frozen=True, slots=True)
+class Shortfall:
+    """Sends a second. `bottleneck` is None in a history without samples of the clients' processes."""
+
+    asked: float
+    managed: float
+    bottleneck: Bottleneck | None
+
+    def __str__(self) -> str:
+        return f"asked for {self.asked:,.0f} sends/s, managed {self.managed:,.0f}"
+
+    @property
+    def sentences(self) -> str:
+        """What a verdict says about it."""
+        cause = f" {self.bottleneck.value}" if self.bottleneck else ""
+        return f"Overloaded: {self}.{cause} Latencies and recovery times include that overload."
+
 
 def shortfall_text(facts: Facts, until: int | None = None) -> str:
-    """Return a text with the requested and the managed rate of sends, if the clients managed clearly less before the
-    first fault; else an empty text.
+    """Return the two rates of `shortfall_of` as a clause; empty without a shortfall."""
+    return str(shortfall_of(facts, until) or "")
+
+
+def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
+    """Return the requested and the managed rate of sends, if the clients managed clearly less before the first fault.
 
     Before the first fault nothing but the machine, or brokers at their limit, holds clients back. `until` is an instant
     from which on something else held them back.
@@ -36,17 +73,40 @@ def shortfall_text(facts: Facts, until: int | None = None) -> str:
     history, span = facts.history, facts.span
     rate, sends = history.meta.rate, history.sends
     if rate is None or rate <= 0 or history.meta.workload != "queue":
-        return ""
+        return None
     begun = history.events.time[sends.invoked[sends.sentinel == 0]]
     ends = [int(begun.max(initial=0)), *(window.inject_begin for window in facts.windows)]
     calm_until = min(ends if until is None else [*ends, until])
     seconds = (calm_until - span.load_begin) // SECOND
     if seconds < MIN_CALM_S:
-        return ""
+        return None
     managed = np.count_nonzero((begun >= span.load_begin) & (begun < span.load_begin + seconds * SECOND)) / seconds
     if managed >= MIN_SHARE * rate or _waited_for_silence(facts, calm_until):
-        return ""
-    return f"asked for {rate:,.0f} sends/s, managed {managed:,.0f}"
+        return None
+    return Shortfall(rate, float(managed), _bottleneck(facts, span.load_begin + SECOND, calm_until - SECOND))
+
+
+def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
+    """Compare the CPU time of the clients' processes with that of the nodes."""
+    client_cpus = server_cpus = 0.0
+    busy_shares = []
+    for samples in all_samples(facts.history)[0]:
+        if len(samples.time) < 2 or samples.time[0] > end:
+            continue
+        cpus = samples.rate("cpu_s", begin, end) * SECOND
+        if samples.node in facts.history.meta.clients:
+            client_cpus += cpus
+            busy_shares.append(cpus + samples.rate("delayed_ns", begin, end))
+        else:
+            server_cpus += cpus
+    if not busy_shares:
+        return None
+    if max(busy_shares) < BUSY:
+        return Bottleneck.SERVER_LATENCY
+    if max(client_cpus, server_cpus) < BUSY:
+        return Bottleneck.MACHINE
+    is_one_saturated = client_cpus >= BUSY * len(busy_shares)
+    return Bottleneck.CLIENTS if is_one_saturated or client_cpus >= server_cpus else Bottleneck.SERVER_CPU
 
 
 def _waited_for_silence(facts: Facts, until: int) -> bool:

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from lab.assessment.chosen_load import with_load
 from lab.assessment.event_choice import refuse_unknown_events
 from lab.assessment.progress import OnProgress
 from lab.assessment.rendering import PAGE, render_row, write_page
@@ -73,6 +74,8 @@ def assess(
     replicas: int | None = None,
     thorough: bool = False,
     offline: bool = False,
+    rate: int | None = None,
+    size: int | None = None,
 ) -> Assessment:
     """Do what `lab assess` does, with its arguments and options; `downtime` is in seconds.
 
@@ -94,7 +97,7 @@ def assess(
     with contextlib.nullcontext() if offline else fetching(Silent()):
         if may_fetch():
             fetch_servers(read(), upgrade_to)
-        configurations = read()  # a server tells which of the settings it knows
+        configurations = with_load(read(), rate, size)  # a server tells which of the settings it knows
     gate, execution = Gate(downtime, event_names(accept)), Execution(jobs, scheduler, fresh)
     request = Request(
         event_names(only), gate, advice, latency, execution, Path(out), upgrade_to=upgrade_to, is_thorough=thorough

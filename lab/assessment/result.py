@@ -177,6 +177,7 @@ class Row:
     contradicted_by: tuple[Finding, ...] = ()  # the user's cluster may do worse than this run, so nothing is promised
     against_forecast: str = ""  # how the measurement contradicts the forecast, if it does
     evidence: Evidence | None = None  # what the event has put at risk; None without a run
+    overload: str = ""  # the rate that the load reached and what limited it, if that is less than was asked for
     timeline: Timeline | None = None
     other_runs: tuple[OtherRun, ...] = ()  # of the same event; none has shown anything worse
     removed_by_limit: int = 0  # those of `lost` that a limit of the topic has removed, or may have
@@ -237,6 +238,7 @@ class Row:
             "consumers_down_s": _bounds(self.consumers_down_s),
             "waited_for_healing": list(self.waited_for_healing),
             "processor_wait_s": self.processor_wait_s or None,
+            "overload": self.overload or None,
             "never_recovered": self.never_recovered,
             "findings": list(self.findings),
             "forecast": self.forecast and self.forecast.to_json(),

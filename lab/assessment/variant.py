@@ -6,6 +6,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from checkers.claims import Claims
+from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_for
 from lab.assessment.events import Event, Step, Target, Victim
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
@@ -123,7 +124,8 @@ class Variant:
         load, consume_within = event.load, Drain().consume_within.s
         if event.victim is Victim.CONSUMER:  # it catches up with what was sent while the group waited for it
             consume_within += self.claims.redelivery_s or 0.0
-            load = {**load, "handling": f"{1000 * BUSY_SHARE / self.plan.load.rate:.3f}ms"}
+            rate = min(self.plan.load.rate, RATE_OF_CONSUMER)
+            load = {**load, "rate": rate, "handling": f"{1000 * BUSY_SHARE / rate:.3f}ms"}
         elif self.needs_backlog:
             load = {"handling": slow_handling(self.plan.load.consumers, self.plan.load.rate), **load}
             consume_within += BACKLOG_S
@@ -166,9 +168,10 @@ def users_variant(
     assumed, conditions = [*configuration.assumed], [*configuration.conditions]
     if variant.target.needs_operator:
         tables["cluster"] = {**BY_HAND, **tables["cluster"]}
+    consumers = CONSUMERS | {"consumers": consumers_for(variant.plan.load.rate)}
     try:
-        variant = Variant(tables | {"load": {**CONSUMERS, **tables["load"]}}, origins=origins)
-        tables["load"] = {**CONSUMERS, **tables["load"]}
+        variant = Variant(tables | {"load": {**consumers, **tables["load"]}}, origins=origins)
+        tables["load"] = {**consumers, **tables["load"]}
         no_consumers = "" if variant.plan.load.consumes else "The load has no consumer group."
     except PlanError as error:
         no_consumers = f"The lab has no consumers for this cluster: {error}"

@@ -32,6 +32,7 @@ class _WithEvents(click.Command):
 def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run: bool) -> list["Configuration"]:
     """Return the clusters that the command names. Raises PlanError, also for an event that none of them has."""
     from lab.assessment.assess import event_names, read_candidates
+    from lab.assessment.chosen_load import with_load
     from lab.assessment.event_choice import refuse_impossible_events
 
     configurations = read_candidates(
@@ -46,7 +47,7 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
     )
     only, accepted = event_names(asked["only"]), event_names(asked["accept"])
     refuse_impossible_events(configurations, only, accepted, is_upgraded=bool(asked["upgrade_to"]))
-    return configurations
+    return with_load(configurations, asked["rate"], asked["size"])
 
 
 def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
@@ -82,6 +83,8 @@ def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
 @click.option("--cluster", metavar="NAME,…", help="The cluster or environment, if the files have several.")
 @click.option("--replicas", type=int, metavar="N", help="The number of nodes that hold messages; RocketMQ: per group.")
 @click.option("--topic", metavar="NAME", help="The topic, stream or queue, if the files have several.")
+@click.option("--rate", type=click.IntRange(10, 100_000), metavar="N", help="Sends a second; by default 20 to 50.")
+@click.option("--size", metavar="BYTES", help="The size of a message, such as 2048 or 2KiB; by default 300.")
 @click.option("--only", multiple=True, metavar="EVENT,…", help="Only these events; repeatable.")
 @click.option("--accept", multiple=True, metavar="EVENT,…", help="These rows do not count for the exit code.")
 @click.option("--downtime", metavar="TIME", help="The longest allowed standstill of producers or consumers: 30s.")

@@ -1,7 +1,7 @@
 """Estimates what runs need of the machine, and how long they take. No verdict depends on these figures."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lab.assessment.events import Event, Victim
@@ -13,6 +13,7 @@ from lab.plans.plan import Plan
 from nemesis.catalogue import kind_of
 
 COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8, start_s=4.0)
+CPU_S_OF_MESSAGE: Final = 0.002
 AROUND_FAULTS_S: Final = 14.0
 """Warm-up, drain and judging."""
 RECOVERY_S: Final = 7.0
@@ -23,6 +24,11 @@ SHARES_OF_LIMIT: Final = {FAILOVER: 0.5, SERVICE: 0.15}
 
 def demand_of(variant: Variant) -> Demand:
     """Return what a run of this cluster is expected to need."""
+    usual = _usual_demand(variant)
+    return replace(usual, cpus=max(usual.cpus, variant.plan.load.rate * CPU_S_OF_MESSAGE))
+
+
+def _usual_demand(variant: Variant) -> Demand:
     if not variant.has_costly_start:
         return Demand()
     nodes, one = len(variant.checked.topology.nodes), COSTLY_NODE

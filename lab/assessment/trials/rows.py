@@ -43,6 +43,7 @@ _ASIDES: Final = (
     SentenceKind.CONSEQUENCES,
     SentenceKind.REDELIVERIES,
     SentenceKind.CPU_WAIT,
+    SentenceKind.OVERLOAD,
     SentenceKind.WINDOW,
     SentenceKind.STANDSTILL,
 )
@@ -165,6 +166,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         reaches_back=_reaches_back(outcome, faults),
         stalls=PRODUCERS in waited and event.victim is not Victim.ALL_BROKERS,
         handover=_handover(faults),
+        overload=" ".join(texts_of(outcome.sentences_of(SentenceKind.OVERLOAD))),
         timeline=timeline_of(outcome),
         evidence=evidence,
         fault_s=max((fault.lasted_s for fault in lasting), default=0.0),

@@ -15,6 +15,35 @@ class NoReturnError(TimeoutError):
     """A call has not returned in time, and may still occupy its thread."""
 
 
+async def _result_within(result: asyncio.Future[Any], timeout_s: float) -> Any:
+    """Return the result of a future, or cancel it and raise NoReturnError. This does not wait for the cancellation,
+    which a library may ignore."""
+    left_s = timeout_s
+    try:
+        while left_s > 0 and not result.done():
+            await asyncio.wait([result], timeout=min(left_s, 1.0))
+            left_s -= 1.0
+    finally:
+        is_late = result.cancel()
+    if is_late or result.cancelled():
+        raise NoReturnError(f"it did not return within {timeout_s:g} s")
+    return result.result()
+
+
+class CallsInLoop:
+    """Takes the place of `CallThread` for code that never blocks: it runs in the caller's event loop. Passing each
+    call to a thread and back costs more CPU time than a send itself."""
+
+    async def call(self, call: Callable[[], Any], timeout_s: float) -> Any:
+        """See `CallThread`."""
+        if not inspect.isawaitable(result := call()):
+            return result
+        return await _result_within(asyncio.ensure_future(result), timeout_s)
+
+    def close(self) -> None:
+        """There is no thread to end."""
+
+
 class CallThread:
     """A daemon thread that carries out calls one after the other; a call may block, or return an awaitable.
 
@@ -48,17 +77,12 @@ class CallThread:
         """Return the result of a call. Raises what the call raises, or NoReturnError; a coroutine is cancelled then,
         while a blocking call goes on. A pause of this whole process uses up one second of the time at most, since the
         call is paused, too."""
-        result, left_s = asyncio.wrap_future(self.submit(call)), timeout_s
+        result = asyncio.wrap_future(self.submit(call))
         try:
-            while left_s > 0 and not result.done():
-                await asyncio.wait([result], timeout=min(left_s, 1.0))
-                left_s -= 1.0
+            return await _result_within(result, timeout_s)
         finally:
-            if result.cancel():
+            if result.cancelled():
                 self._loop.call_soon_threadsafe(self._cancel_awaited)
-        if result.cancelled():
-            raise NoReturnError(f"it did not return within {timeout_s:g} s")
-        return result.result()
 
     def close(self) -> None:
         """End the thread after the queued calls, without waiting for it."""

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from checkers.report.escaping import visible_line
 from lab.systems.files.api import POSITION_LIMIT, Client, NeverComplete, Node, NotStored, Stored
-from lab.systems.files.call_thread import CallThread
+from lab.systems.files.call_thread import CallsInLoop, CallThread
 from lab.systems.files.system_file import CLIENT_METHODS, OPTIONAL_CLIENT_METHODS, CallFailedError, SystemFile
 
 Entry = tuple[int, bytes]
@@ -49,12 +49,14 @@ class Connection:
     """A client in a thread of its own. All methods but `close` raise CallFailedError; do not use it after that."""
 
     def __init__(
-        self, file: SystemFile, nodes: Sequence[Node], first: int, enter: Callable[[], None] = lambda: None
+        self, file: SystemFile, nodes: Sequence[Node], first: int, enter: Callable[[], None] | None = None
     ) -> None:
         self._file = file
         first %= len(nodes)  # the number of the node that the client tries first
         self._nodes = (*nodes[first:], *nodes[:first])
-        self._thread = CallThread(enter)
+        self._thread = (
+            CallsInLoop() if file.clients_never_block and enter is None else CallThread(enter or (lambda: None))
+        )
         self._client: Client | None = None
 
     async def open(self) -> Client:

@@ -11,7 +11,7 @@ from lab.plans.plan import Load
 from lab.plans.topology import Queue
 from lab.recording.event import fault_text
 from lab.systems.files.api import Consumer, Delivery, Node
-from lab.systems.files.call_thread import CallThread, NoReturnError
+from lab.systems.files.call_thread import CallsInLoop, CallThread, NoReturnError
 from lab.systems.files.connection import CLOSE_S, CONNECT_S, READ_S, as_list, is_position
 from lab.systems.files.system_file import CONSUMER_METHODS, CallFailedError, SystemFile
 from lab.workloads.client_process import ClientProcess, Entries
@@ -34,14 +34,16 @@ class Member:
         first: int,
         load: Load,
         name: str,
-        enter: Callable[[], None] = lambda: None,
+        enter: Callable[[], None] | None = None,
     ) -> None:
         self.name = name
         self._file = file
         first %= len(nodes)  # the number of the node that the consumer tries first
         self._nodes = (*nodes[first:], *nodes[:first])
         self._load = load
-        self._thread = CallThread(enter)
+        self._thread = (
+            CallsInLoop() if file.clients_never_block and enter is None else CallThread(enter or (lambda: None))
+        )
         self._consumer: Consumer | None = None
         self._made: Any = None  # what consumer() has returned, even if too late: it must leave the group again
         self._hangs = False

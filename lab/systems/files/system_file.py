@@ -191,6 +191,7 @@ class SystemFile:
             self._switch(name) for name in ("positions", "resends", "leaders", "other_settings")
         )
         self.consumer_reconnects = self._attribute("consumer_reconnects", False) is True
+        self.clients_never_block = self._is_shipped and self._attribute("_clients_never_block", False) is True
         self.roles: tuple[Role, ...] = tuple(self._declared_roles() or [Role(BROKER)])
         declared = self._attribute("declared_settings", None)
         self.declared = declared if isinstance(declared, Declarations) else Declarations()

@@ -49,6 +49,7 @@ class System:
     settings: Mapping[str, str] = DECLARED.fixed_values()
     message_files = "jetstream/*/streams/**/*.blk"  # the Raft log has the messages, too
     hands_over_at_exit = True  # in lame duck mode
+    _clients_never_block = True  # this does not count in a subclass, whose clients may
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         return promise_of(checked_values(settings), node_count, settings.topic)

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 
 from checkers.explanation.explain_verdict import command_with
 from checkers.facts.facts import gather
-from checkers.facts.load_shortfall import shortfall_text
+from checkers.facts.load_shortfall import Bottleneck, shortfall_of, shortfall_text
 from checkers.history.meta import Meta, Started
 from checkers.judgement import judge
 from checkers.remedy import Remedy
@@ -62,6 +62,23 @@ def test_a_load_that_fell_short_before_anything_was_broken_is_told() -> None:
         assert shortfall_text(gather(story.history())) == "asked for 100 sends/s, managed 60"
     for story in (loaded(95), loaded(60, fault=2), loaded(60, rate=None), loaded(60, workload="log")):
         assert shortfall_text(gather(story.history())) == ""
+
+
+@pytest.mark.parametrize(
+    ("client_cpus", "waiting", "server_cpus", "bottleneck"),
+    [
+        (0.95, 0.0, 2.0, Bottleneck.CLIENTS),
+        (0.3, 0.6, 1.6, Bottleneck.SERVER_CPU),
+        (0.1, 0.0, 0.1, Bottleneck.SERVER_LATENCY),
+        (0.1, 0.8, 0.1, Bottleneck.MACHINE),
+    ],
+)
+def test_the_cpu_times_tell_what_limited_the_load(client_cpus, waiting, server_cpus, bottleneck):
+    story = loaded(60, clients=["client-0"])
+    for node, cpus in (("client-0", client_cpus), (NODES[0], server_cpus)):
+        figures = {"t": [0, 10**10], "cpu_s": [0, 10 * cpus], "delayed_ns": [0, waiting * 10**10]}
+        story.add("lab", "info", "node-samples", {"node": node, "incarnation": 1, **figures})
+    assert shortfall_of(gather(story.history())).bottleneck is bottleneck
 
 
 @pytest.mark.parametrize(("rate", "overloaded"), [(5.0, False), (20.0, True)])
