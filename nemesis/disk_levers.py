@@ -66,7 +66,7 @@ class SyncHoldingDisks(DisarmableDisks, Protocol):
     """`Disks` whose syncs can be held before a power cut."""
 
     async def hold_syncs(self, node: str) -> None:
-        """Let no sync of the node complete until it loses its power, or until `disarm`. Raises LeverError."""
+        """Hold the syncs of what the node writes from now on, until its power cut or `disarm`. Raises LeverError."""
         ...
 
 

@@ -7,7 +7,7 @@ between an early acknowledgement and the step that makes its message safe.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -15,6 +15,7 @@ from typing import Final
 from nemesis.disk_levers import SyncHoldingDisks
 from nemesis.fault import UnsupportedError
 from nemesis.targets import TargetError
+from nemesis.watching import SendsSeen
 from nemesis.world import Matrix, NodeState, Pair, Part, Role, RoleReport, World
 
 LONGEST_S: Final = 0.5
@@ -24,7 +25,7 @@ SENDS: Final = 5
 """A window ends when so many of its sends are acknowledged, or have waited for `ANSWER_SHARE` of its longest time."""
 ANSWER_SHARE: Final = 0.3
 ATTEMPTS: Final = 5
-"""So often a window is opened at most. It is closed again, without the fault, if it has met no send."""
+"""So often a window is opened at most. It is closed again, without the fault, if it has shown nothing."""
 POLL_S: Final = 0.01
 _WITHOUT_REPLICAS: Final = (Role.CLIENT, Role.PROXY, Role.NAME_SERVER)
 
@@ -69,11 +70,7 @@ class RiskWindow:
         if self._request.stopped is Stopped.REPLICATION and not self.pairs:
             raise TargetError(f"window=replication: no other node copies from {', '.join(self._nodes)}")
         for attempt in range(1, ATTEMPTS + 1):
-            await self._open()
-            begin_ns = self._world.now_ns()
-            has_met_sends = await self._await_sends()
-            self._spans.append((begin_ns, self._world.now_ns()))
-            if has_met_sends or attempt == ATTEMPTS:
+            if await self._attempt() or attempt == ATTEMPTS:
                 return
             await self.abandon()
             await asyncio.sleep(2 * self._request.longest_s)  # TCP retransmits, so the failure timers start anew
@@ -119,14 +116,30 @@ class RiskWindow:
             "earlier": earlier,
         }
 
+    async def _attempt(self) -> bool:
+        """Open the window and wait for its end. Return False if the sends of the lab's load have shown nothing.
+
+        That is also so if a message was under way while the fsyncs of several nodes were stopped. One node may have
+        synced it, and another may take no further message until its own fsync returns.
+        """
+        world, sends = self._world, self._world.sends
+        look_with_opening = None if sends is None else sends.watch(self._groups)
+        await self._open()
+        begin_ns = world.now_ns()
+        if sends is None or look_with_opening is None:
+            await asyncio.sleep(self._request.longest_s)
+            has_shown = True
+        else:
+            seen, with_opening = await self._await_sends(sends.watch(self._groups)), look_with_opening()
+            may_be_stuck = len(self._held) > 1 and with_opening.acknowledged + with_opening.acknowledged_older > 0
+            has_shown = seen.acknowledged > 0 or (self._tested(seen) > 0 and not may_be_stuck)
+        self._spans.append((begin_ns, world.now_ns()))
+        return has_shown
+
     async def _open(self) -> None:
         world = self._world
         if self._request.stopped is Stopped.FSYNC:
-            disks = self._disks()
-            for node in self._nodes:
-                if world.processes.state(node) in (NodeState.RUNNING, NodeState.PAUSED):
-                    await disks.hold_syncs(node)
-                    self._held.append(node)
+            await self._hold_syncs()
             return
         async with world.ledger.network_lock:
             await world.network.cut(self._cut_id, self.pairs)
@@ -134,23 +147,27 @@ class RiskWindow:
         self._is_cut = True
         self._probing = asyncio.ensure_future(world.network.matrix(world.ledger.intended()))
 
-    async def _await_sends(self) -> bool:
-        """Wait for the end of the window. Return False if the lab's load is known to have had no send in it that was
-        acknowledged or had the time for that."""
-        world, longest_s = self._world, self._request.longest_s
-        if world.sends is None:
-            await asyncio.sleep(longest_s)
-            return True
-        look = world.sends.watch(self._groups)
+    async def _hold_syncs(self) -> None:
+        disks, state = self._disks(), self._world.processes.state
+        self._held = [node for node in self._nodes if state(node) in (NodeState.RUNNING, NodeState.PAUSED)]
+        for outcome in await asyncio.gather(*map(disks.hold_syncs, self._held), return_exceptions=True):
+            if outcome is not None:  # raised only now, so that no disk is held after `abandon`
+                raise outcome
+
+    async def _await_sends(self, look: Callable[[], SendsSeen]) -> SendsSeen:
+        """Wait until enough sends have met the window, or its time is over; return its sends."""
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + longest_s
+        deadline = loop.time() + self._request.longest_s
         while True:
             await asyncio.sleep(POLL_S)
             seen = look()
-            due_ns = world.now_ns() - int(ANSWER_SHARE * longest_s * 1e9)
-            tested = max(seen.acknowledged, sum(begun_ns <= due_ns for begun_ns in seen.begun_ns))
-            if tested >= SENDS or loop.time() + POLL_S > deadline:
-                return tested > 0
+            if self._tested(seen) >= SENDS or loop.time() + POLL_S > deadline:
+                return seen
+
+    def _tested(self, seen: SendsSeen) -> int:
+        """Return how many sends are acknowledged, or have had the time for that."""
+        due_ns = self._world.now_ns() - int(ANSWER_SHARE * self._request.longest_s * 1e9)
+        return max(seen.acknowledged, sum(begun_ns <= due_ns for begun_ns in seen.begun_ns))
 
     def _disks(self) -> SyncHoldingDisks:
         if not isinstance(self._world.disks, SyncHoldingDisks):

@@ -70,6 +70,7 @@ class SendsSeen:
 
     begun_ns: tuple[int, ...]
     acknowledged: int
+    acknowledged_older: int = 0  # the acknowledgements since then of sends that had begun before
 
 
 class Sends(Protocol):

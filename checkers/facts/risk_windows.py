@@ -25,7 +25,7 @@ class RiskWindow(msgspec.Struct, frozen=True):
     begin: _Instant = msgspec.field(name="from")
     end: _Instant = msgspec.field(name="to")
     groups: tuple[str, ...] = ()  # those whose sends only the targets could acknowledge
-    earlier: tuple[tuple[_Instant, _Instant], ...] = ()  # the attempts that met no send, and were closed again
+    earlier: tuple[tuple[_Instant, _Instant], ...] = ()  # the attempts that showed nothing, and were closed again
 
 
 def risk_window_in(evidence: Any) -> RiskWindow | None:

@@ -32,6 +32,7 @@ class _Watch:
         self._groups = groups
         self._begun_ns: dict[str, int] = {}  # by the value of a send
         self._acknowledged = 0
+        self._acknowledged_older = 0
 
     def look(self) -> SendsSeen:
         for path in self._offsets:
@@ -42,7 +43,7 @@ class _Watch:
                     continue
                 if event["f"] in _SENDS:
                     self._take(event)
-        return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged)
+        return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_older)
 
     def _new_lines(self, path: Path) -> list[bytes]:
         with path.open("rb") as journal:
@@ -60,3 +61,5 @@ class _Watch:
             self._begun_ns[value] = event["time"]
         elif event["type"] == "ok" and value in self._begun_ns:
             self._acknowledged += 1
+        elif event["type"] == "ok":
+            self._acknowledged_older += 1

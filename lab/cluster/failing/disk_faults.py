@@ -18,7 +18,7 @@ CHANGES: Final = frozenset(
 SYNCS: Final = frozenset({Op.FSYNC, Op.FSYNCDIR})
 FOR_EVER_S: Final = 3600.0
 """A sync with this delay is not meant to return."""
-_CODED: Final = struct.Struct("<ii?d")
+_CODED: Final = struct.Struct("<ii?d?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +29,7 @@ class DiskFaults:
     syncs: int = 0
     hold: bool = False  # no request is answered until this fault has ended
     sync_delay_s: float = 0.0
+    spares_old_data: bool = False  # the sync of a file is delayed only if it was written to during this fault
 
     @property
     def any(self) -> bool:
@@ -50,7 +51,7 @@ class DiskFaults:
 
     def encoded(self) -> bytes:
         """Return the faults as one message."""
-        return _CODED.pack(self.writes, self.syncs, self.hold, self.sync_delay_s)
+        return _CODED.pack(self.writes, self.syncs, self.hold, self.sync_delay_s, self.spares_old_data)
 
     @classmethod
     def decoded(cls, message: bytes) -> DiskFaults:
@@ -60,3 +61,8 @@ class DiskFaults:
 
 NO_SYNC: Final = DiskFaults(sync_delay_s=FOR_EVER_S)
 """The fault of a disk whose power is being cut: no sync returns any more."""
+NO_NEW_SYNC: Final = DiskFaults(sync_delay_s=FOR_EVER_S, spares_old_data=True)
+"""The fault of the window before a power cut: nothing that is written from now on gets synced.
+
+FUSE locks a file during its sync. If a sync of older data were held, the node could not write a new message, and so
+could not acknowledge it too early."""

@@ -18,7 +18,7 @@ from functools import reduce
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.failing.disk_faults import NO_SYNC, DiskFaults
+from lab.cluster.failing.disk_faults import NO_NEW_SYNC, NO_SYNC, DiskFaults
 from lab.cluster.failing.fuse_mount import FuseMount
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.storage.disks import DiskError
@@ -172,7 +172,7 @@ class FailingDisks:
 
     async def _apply(self, node: str, layer: FuseMount) -> int:
         """Send the disk its present faults; return how many requests the previous faults have affected."""
-        if layer.faults is NO_SYNC and not self._eased[node]:
+        if (layer.faults is NO_SYNC or layer.faults is NO_NEW_SYNC) and not self._eased[node]:
             return 0  # the waiting syncs would save what the power cut must lose; its kill applies the faults
         wrongs = () if self._eased[node] else [wrong for _, wrong in self._troubles[node].values()]
         try:

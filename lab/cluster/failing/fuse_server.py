@@ -245,6 +245,10 @@ class Files:
         caching, entry.is_cache_wrong = 0 if entry.is_cache_wrong else fuse_protocol.KEEP_CACHE, False
         return fuse_protocol.OPENED.pack(handle, caching, 0)
 
+    def identity(self, node: int) -> tuple[int, int]:
+        """Return what tells a file from all others, even after the kernel has forgotten its number."""
+        return self._nodes[node].identity
+
     def note_refused_write(self, node: int, body: Body) -> None:
         """Have the next opening of a file drop its cached pages. The kernel copies the bytes of a write() there before
         it asks, and a node would find what it has failed to write. A failed writeback stays cached, as on any disk."""
@@ -321,6 +325,7 @@ class Server:
         self._held: list[bytes] = []
         self._later: list[tuple[float, int, bytes]] = []  # when to answer, request's number, request
         self._interrupted: set[int] = set()  # numbers of delayed syncs whose process has got a signal
+        self._written: set[tuple[int, int]] = set()  # the files with new data, during a fault that spares old data
 
     def serve(self) -> None:
         """Handle requests and commands until the end."""
@@ -372,7 +377,10 @@ class Server:
                     self._files.note_refused_write(node, request[HEAD_BYTES:])
                 self._reply(number, b"", code)
                 return
-            if wrong.sync_delay_s and op in SYNCS:
+            if wrong.spares_old_data and op == Op.WRITE:
+                self._written.add(self._files.identity(node))
+            is_spared = wrong.spares_old_data and op == Op.FSYNC and self._files.identity(node) not in self._written
+            if wrong.sync_delay_s and op in SYNCS and not is_spared:
                 self._hit += 1
                 heapq.heappush(self._later, (time.monotonic() + wrong.sync_delay_s, number, bytes(request)))
                 return
@@ -425,6 +433,8 @@ class Server:
         if command != b"?":
             self._hit = 0
             self._wrong = DiskFaults.decoded(command)
+            if not self._wrong.spares_old_data:
+                self._written.clear()
             if not self._wrong.hold:
                 requests, self._held = self._held, []
                 for request in requests:

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.failing.disk_faults import NO_SYNC
+from lab.cluster.failing.disk_faults import NO_NEW_SYNC, NO_SYNC
 from lab.cluster.failing.fuse_mount import FuseMount
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.privileges.permissions import read_file
@@ -80,7 +80,7 @@ class PowerCuts:
     async def hold_syncs(self, node: str) -> None:
         """See ``nemesis.disk_levers.SyncHoldingDisks``."""
         try:
-            await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_SYNC)
+            await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_NEW_SYNC)
         except (DiskError, OSError) as error:
             await self.disarm(node)
             raise LeverError(f"the syncs of {node} cannot be held: {error}") from error

@@ -8,7 +8,7 @@ import socket
 import pytest
 
 from lab.cluster.failing import fuse_protocol
-from lab.cluster.failing.disk_faults import FOR_EVER_S, NO_SYNC, DiskFaults
+from lab.cluster.failing.disk_faults import FOR_EVER_S, NO_NEW_SYNC, NO_SYNC, DiskFaults
 from lab.cluster.failing.fuse_protocol import Op
 from lab.cluster.failing.fuse_server import Server
 
@@ -47,6 +47,20 @@ def answers(kernel):
         _, code, number = fuse_protocol.ANSWER.unpack_from(kernel.recv(1000))
         received.append((number, -code))
     return received
+
+
+def test_the_window_before_a_power_cut_holds_only_the_syncs_of_new_data(disk, tmp_path):
+    server, kernel, lab = disk
+    with (tmp_path / "log").open("wb") as log:
+        sync = fuse_protocol.FSYNC.pack(log.fileno(), 0, 0)
+        write = fuse_protocol.WRITE.pack(log.fileno(), 0, 1, 0, 0, 0, 0) + b"x"
+        for _ in range(2):
+            set_faults(server, lab, NO_NEW_SYNC)
+            for number, (op, body) in enumerate([(Op.FSYNC, sync), (Op.WRITE, write), (Op.FSYNC, sync)]):
+                server._take(request(op, number, body))
+            assert answers(kernel) == [(0, 0), (1, 0)]
+            set_faults(server, lab, DiskFaults())
+            assert answers(kernel) == [(2, 0)]
 
 
 def test_a_sync_under_way_does_not_outlive_the_power(disk):

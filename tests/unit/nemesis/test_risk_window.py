@@ -48,7 +48,7 @@ def test_replication_stays_cut_only_for_a_lost_host(fault, stays_cut):
         return await one.inject(), fake.network.lost(), await one.heal()
 
     injected, lost, healed = asyncio.run(both())
-    ((in_window, held),) = fake.looks
+    in_window, held = fake.looks[0]
     assert (TO_FOLLOWER in in_window, held) == (True, set())
     assert all(source == "broker-a-0" and peer.startswith("broker") for source, peer in in_window)
     assert (TO_FOLLOWER in lost, TO_FOLLOWER in injected.cut) == (stays_cut, stays_cut)
@@ -60,13 +60,22 @@ def test_replication_stays_cut_only_for_a_lost_host(fault, stays_cut):
 def test_held_fsyncs_leave_the_network_alone():
     fake = LoadedWorld()
     injected, _ = run(fake, "power:broker-a-0,window=fsync")
-    assert fake.looks == [(frozenset(), {"broker-a-0"})]
+    assert fake.looks[0] == (frozenset(), {"broker-a-0"})
     assert risk_window_in(injected.evidence).stopped == "fsync"
 
 
 def test_a_window_without_sends_is_opened_again_and_does_not_prevent_the_fault():
     injected, _ = run(LoadedWorld(SendsSeen((), 0)), "kill:broker-a-0,window=replication,longest=1ms")
     assert (injected.verified, len(risk_window_in(injected.evidence).earlier)) == (Verified.TRUE, ATTEMPTS - 1)
+
+
+@pytest.mark.parametrize(
+    ("target", "older", "is_repeated"), [("all", 1, True), ("all", 0, False), ("master", 1, False)]
+)
+def test_a_window_is_repeated_if_only_some_disks_may_have_the_last_message(target, older, is_repeated):
+    fake = LoadedWorld(SendsSeen((-(10**9),) * SENDS, 0, older))
+    injected, _ = run(fake, f"power:{target},window=fsync,longest=1ms")
+    assert bool(risk_window_in(injected.evidence).earlier) is is_repeated
 
 
 def test_a_window_whose_cut_did_nothing_is_not_proven():
@@ -110,4 +119,4 @@ def test_only_new_sends_to_the_watched_groups_are_counted(tmp_path):
     for process, (value, group) in enumerate({"old": "a", "new": "a", "elsewhere": "b"}.items()):
         journal.write(process, "ok", "send", value, queue=f"T/broker-{group}/0")
     journal.close()
-    assert look() == look() == SendsSeen((new["time"],), 1)
+    assert look() == look() == SendsSeen((new["time"],), 1, acknowledged_older=1)
