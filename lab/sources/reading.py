@@ -25,7 +25,7 @@ from lab.sources.choice import Choice
 from lab.sources.listing import is_stream
 from lab.sources.preview import configuration_text as configuration_text
 from lab.sources.user_files import UnappliedFiles, UsersCluster, compose_file_in, is_compose_file, users_cluster
-from lab.sources.versions import current_release, nearest_releases
+from lab.sources.versions import current_release, former_major_release, nearest_releases
 from lab.systems.configuration import Configuration, Location
 from lab.systems.fetching import may_fetch, obtain_server
 from lab.systems.file_reading import NODES_MAX
@@ -96,7 +96,11 @@ def _of_users_cluster(users: UsersCluster, options: RunOptions, topic: str | Non
         return replace(_of_containers(compose, options, topic), conditions=[condition, *error.mistakes[:1]])
     if for_run and not options.version:
         configuration = _obtainable(configuration, read)
-    return _checked(configuration) if users.builds else configuration
+    if not users.builds:
+        return configuration
+    if not options.version and configuration.deployment.version is None:
+        configuration = _with_doubt_about_version(configuration)
+    return _checked(configuration)
 
 
 def _obtainable(wanted: Configuration, read: Callable[[str], Configuration]) -> Configuration:
@@ -119,6 +123,20 @@ def _obtainable(wanted: Configuration, read: Callable[[str], Configuration]) -> 
             )
             return replace(other, conditions=[sentence, *other.conditions])
     return wanted
+
+
+def _with_doubt_about_version(assumed: Configuration) -> Configuration:
+    """Put the assumed version into the first lines if an acknowledgement means more or less in the major one before."""
+    cluster = assumed.tables["cluster"]
+    if (former := former_major_release(cluster["system"], cluster["version"])) is None:
+        return assumed
+    other = replace(assumed, tables={**assumed.tables, "cluster": {**cluster, "version": former}})
+    try:
+        meanings = {(claims.copies, claims.written, claims.synced) for claims, _, _ in map(_claimed, (assumed, other))}
+    except (PlanError, ValueError):  # the settings need the newer one
+        return assumed
+    sentence = f"Version {cluster['version']} is assumed, and {former} confirms messages differently (`--version`)."
+    return replace(assumed, conditions=[*assumed.conditions, sentence]) if len(meanings) > 1 else assumed
 
 
 def _claimed(configuration: Configuration) -> tuple[Claims, list[str], list[bool]]:

@@ -144,7 +144,10 @@ class UsersCluster:
         """Return the facts of the unwrappers, or what lies around native files: archives, Dockerfiles and scripts."""
         found, deployment = self.found, self.found.unwrapped.deployment
         if found.unwrapped.form is not Form.NATIVE:
-            return deployment
+            if deployment.version:
+                return deployment
+            own = [file for file in self.listing.files if file.name in found.names]
+            return replace(deployment, version=version_in_names(found, self.listing, own), server="")
         scripts = [file for file in found.beside if SCRIPT.search(file.name)]
         scripts += self._mounting
         version = deployment.version or version_in_names(found, self.listing, [*found.unwrapped.servers, *scripts])

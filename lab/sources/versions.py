@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable
+from typing import Final
 
 from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import Place, TextFile
@@ -12,6 +13,9 @@ from lab.sources.unread import plain_text
 from lab.systems.downloading import VERSION, cache_root
 from lab.systems.registry import product_named, readers
 from lab.systems.versions import version_numbers
+
+_CHART: Final = re.compile(r"chart|helm")
+"""A chart is named like a release, and has a version of its own."""
 
 
 def current_release(system: str) -> str:
@@ -32,6 +36,7 @@ def version_in_names(found: Found, listing: Listing, files: Iterable[TextFile]) 
     for file in files:
         if archive.search(text := f"{plain_text(file)}\n"):
             texts += [(f"{line}\n", file.place(number)) for number, line in enumerate(text.split("\n"), 1)]
+    texts = [(text, place) for text, place in texts if not _CHART.search(text)]
     places: dict[str, Place] = {}
     for text, place in texts:
         for match in archive.finditer(text):
@@ -52,3 +57,9 @@ def nearest_releases(system: str, version: str) -> list[str]:
         return is_other_server, gaps, other
 
     return sorted(known - {version}, key=distance)
+
+
+def former_major_release(system: str, version: str) -> str | None:
+    """Return the last known release of an earlier major version."""
+    earlier = [one for one in readers()[system].signs.releases if version_numbers(one) < version_numbers(version)[:1]]
+    return max(earlier, key=version_numbers, default=None)

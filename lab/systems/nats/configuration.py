@@ -39,9 +39,10 @@ USUAL_NODES: Final = 3
 STORE_KEYS: Final = ("jetstream.store_dir", "jetstream.storedir", "jetstream.store", "store_dir", "storedir")
 DEFAULT_STORE: Final = "/tmp/nats/jetstream"
 SERVER_MARK: Final = re.compile(
-    r"""(?ims)^[ \t{]*+"?(?:jetstream"?(?:\s*[:={]|[ \t]+(?:enable|true))|cluster"?\s*[:=]?\s*\{.{0,2000}?\broutes\b"""
+    r"""(?is)\n[ \t{]*+"?(?:jetstream"?(?:\s*[:={]|[ \t]+(?:enable|true))|cluster"?\s*[:=]?\s*\{.{0,2000}?\broutes\b"""
     r"""|(?:server_name|http_port|max_payload)"?[ \t]*[:=]|(?:leafnodes|gateway)"?\s*[:=]?\s*\{)"""
 )
+OPTION: Final = re.compile(r"(?<![\w-])--?(js|jetstream)\b")
 STREAM_MARK: Final = re.compile(r'"(?:num_replicas|max_msgs|duplicate_window|ack_policy)"\s*:|"subjects"\s*:\s*\[')
 SWITCHES: Final = ("jetstream.enable", "jetstream.enabled")  # they mean the same as the key jetstream
 SIZES: Final = re.compile(r"(jetstream\.)?max_\w+")
@@ -117,7 +118,7 @@ def _is_server(file: TextFile) -> bool:
     is_other = file.name.lower().endswith((".yml", ".yaml", ".properties", ".ini"))
     if is_other or (file.name.lower().endswith(".json") and '"jetstream"' not in file.text):
         return False
-    return SERVER_MARK.search("\n".join(file.lines)) is not None and not _is_stream(file)
+    return SERVER_MARK.search("\n".join(["", *file.lines])) is not None and not _is_stream(file)
 
 
 def _is_stream(file: TextFile) -> bool:
@@ -131,11 +132,12 @@ def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
 def _read(reading: Reading) -> None:
     streams, consumers = _streams_and_consumers(reading)
     servers = _servers(reading)
-    has_option = streams or any(re.search(r"(?<![\w-])--?(js|jetstream)\b", file.text) for file in reading.files)
+    has_option = streams or any(OPTION.search(file.text) for file in reading.files if "-j" in file.text)
     for server in servers:
         switch = server.value("jetstream").lower()
         if switch in ("false", "off", "no", "disable", "disabled") or not (switch or has_option):
-            hint = "" if switch else "; if an option enables it, add the JSON of a stream"
+            hint = "; `lab assess --system nats` shows JetStream"
+            hint += "" if switch else "; if an option enables it, add the JSON of a stream"
             reading.refuse(server.where("jetstream"), f"JetStream is off, and Core NATS stores no message{hint}")
         elif not switch:
             reading.assumed.append("An option of the command line enables JetStream where a file does not.")
@@ -153,7 +155,7 @@ def _read(reading: Reading) -> None:
 def _servers(reading: Reading) -> list[Part]:
     """Return the settings of each file that no other one includes."""
     files = candidates(reading.files)
-    including = [file for file in files if re.search(r"(?im)^\s*include\s", file.text) and file.name.endswith(".conf")]
+    including = [file for file in files if file.name.endswith(".conf") and re.search(r"(?im)^\s*include\s", file.text)]
     parsed = {file: _parsed(reading, file) for file in files if _is_server(file) or file in including}
     included = {other for file, (_, others, _) in parsed.items() for other in others if other != file}
     servers = []

@@ -37,9 +37,9 @@ from lab.systems.valkey.signs import SIGNS
 
 USUAL_NODES: Final = 3
 INCLUDES_MAX: Final = 100
-SENTINEL_MARK: Final = re.compile(r"(?im)^[ \t]*sentinel[ \t]+(monitor|down-after-milliseconds)[ \t]")
+SENTINEL_MARK: Final = re.compile(r"(?i)\n[ \t]*+sentinel[ \t]+(monitor|down-after-milliseconds)[ \t]")
 SERVER_MARK: Final = re.compile(
-    r"(?im)^[ \t]*(appendonly|appendfsync|replicaof|slaveof|maxmemory(-policy)?|dbfilename|requirepass|masterauth"
+    r"(?i)\n[ \t]*+(appendonly|appendfsync|replicaof|slaveof|maxmemory(-policy)?|dbfilename|requirepass|masterauth"
     r"""|protected-mode|cluster-enabled|min-(replicas|slaves)-to-write|save(?=[ \t]+["'\d]))[ \t]+[^\s=:]"""
 )
 RULES: Final = Rules(
@@ -80,7 +80,7 @@ def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
 
 
 def _has(mark: re.Pattern[str], file: TextFile) -> bool:
-    return mark.search("\n".join(file.lines)) is not None
+    return mark.search("\n".join(["", *file.lines])) is not None
 
 
 def _is_named(file: TextFile) -> bool:

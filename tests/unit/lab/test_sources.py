@@ -219,6 +219,17 @@ def test_a_missing_version_is_replaced_only_by_one_with_the_same_claims(monkeypa
     assert any(named in line and runs in line for line in configuration.conditions) == (runs != named)
 
 
+@pytest.mark.parametrize(("role", "decides"), [("SYNC_MASTER", True), ("ASYNC_MASTER", False)])
+def test_an_assumed_version_is_in_the_first_lines_if_it_decides(role, decides):
+    files = {"a.conf": f"brokerName=a\nbrokerRole={role}\n", "b.conf": "brokerName=a\nbrokerId=1\nbrokerRole=SLAVE\n"}
+    assert bool(read(files).conditions) == decides
+
+
+def test_a_chart_gives_way_to_its_output_which_gets_the_export_beside_it():
+    files = {"Chart.yaml": CHART, "out.yaml": f"# Source: shop/q.yaml\n{WORKLOAD}", "definitions.json": definitions()}
+    assert read(files).files == ["definitions.json", "out.yaml"]
+
+
 def test_a_value_is_assumed_if_no_file_gives_it_or_a_script_may_change_it():
     def assumed(files):
         return {one.name for one in read(files, settings=["appendfsync=no"]).settings if one.is_assumed}

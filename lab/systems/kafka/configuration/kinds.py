@@ -26,6 +26,7 @@ TOPIC_KEYS: Final = re.compile(
     r"cleanup\.policy|(retention|segment)\.(ms|bytes)|min\.insync\.replicas|flush\.(messages|ms)"
     r"|unclean\.leader\.election\.enable|replication[.-]factor"
 )
+ANY_KEY: Final = re.compile(rf"\n[ \t]*+(?:spring\.|{SERVER_KEYS.pattern}|{CLIENT_KEYS.pattern}|{TOPIC_KEYS.pattern})")
 OTHER_PROGRAMS: Final = re.compile(r"key\.converter|connector\.class|clusters|kafkastore\..*|ksql\..*")
 """Keys of Kafka Connect, MirrorMaker and the like, whose files name bootstrap servers too."""
 DESCRIPTION: Final = re.compile(r"^[ \t]*Topic:[ \t]*(\S+)[ \t].{0,80}?PartitionCount:", re.MULTILINE)
@@ -53,9 +54,11 @@ def kind_of(file: TextFile) -> Kind | None:
     text = "\n".join(file.lines)
     if name.endswith((".yml", ".yaml")):
         return Kind.SPRING if SPRING_YAML.search(textwrap.dedent(text)) else None
-    if DESCRIPTION.search(text):
+    if "PartitionCount" in text and DESCRIPTION.search(text):
         return Kind.DESCRIPTION
-    keys = [] if name.endswith(".json") else re.findall(r"(?m)^[ \t]*([\w.-]+)[ \t=:]", text)
+    if name.endswith(".json") or not ANY_KEY.search(f"\n{text}"):
+        return None
+    keys = re.findall(r"(?m)^[ \t]*([\w.-]+)[ \t=:]", text)
     if any(re.match(r"spring\.(cloud\.stream\.)?kafka\.", key) for key in keys):
         return Kind.SPRING
     if any(map(OTHER_PROGRAMS.fullmatch, keys)):
