@@ -157,9 +157,9 @@ class _SystemFiles:
     def clusters(self, pieces: Sequence[Found], as_one: bool) -> list[Found]:
         """Return the clusters of the native files and of what the unwrappers have made."""
         groups = [self._servers] if as_one and self._servers else self._server_groups()
-        clusters = [*(piece for piece in pieces if piece.unwrapped.has_servers), *map(self._of_servers, groups)]
+        clusters = [*(piece for piece in pieces if piece.unwrapped.has_servers), *self._with_coordinators(groups)]
         clusters = _with_dumps_joined(clusters)
-        parts = [piece for piece in pieces if not piece.unwrapped.has_servers]
+        parts = [part for piece in pieces if not piece.unwrapped.has_servers for part in _by_folder(piece)]
         parts += [replace(self._native([file]), beside=[file]) for file in self._topics]
         clusters = self._for_each_environment(clusters, parts)
         parts += [replace(self._native([file]), beside=[file]) for file in self._applications]
@@ -185,6 +185,24 @@ class _SystemFiles:
             groups = [group for group in groups if not group[0] & marks]
             groups.append((marks.union(*(one[0] for one in same)), [*(its for one in same for its in one[1]), file]))
         return [sorted(files, key=lambda file: file.path) for _, files in groups]
+
+    def _with_coordinators(self, groups: Sequence[Sequence[TextFile]]) -> list[Found]:
+        """Return a cluster for each group. Sentinels or controllers alone join the nearest servers that lack them."""
+        mark = re.compile(self._reader.signs.coordinators, re.MULTILINE)
+        coordinators = {file for file in self._servers if mark.search(plain_text(file))}
+        clusters = {self._of_servers(files): [*files] for files in groups}
+        lacking = [cluster for cluster, files in clusters.items() if coordinators.isdisjoint(files)]
+        for alone in [cluster for cluster, files in clusters.items() if coordinators.issuperset(files)]:
+            shared = [cluster for cluster in lacking if not cluster.environment and not alone.is_for_development]
+            if nearest := _nearest(alone, lacking):
+                files = clusters.pop(alone)
+                clusters |= {
+                    cluster: [*clusters.get(cluster, cluster.unwrapped.servers), *files] for cluster in nearest
+                }
+            elif len(shared) == 1:  # the environments differ only in their coordinators
+                clusters[alone] += shared[0].unwrapped.servers
+                clusters.pop(shared[0], None)
+        return [*map(self._of_servers, clusters.values())]
 
     def _native(self, files: Sequence[TextFile]) -> Found:
         names = [file.name for file in files]
@@ -227,6 +245,20 @@ class _SystemFiles:
                 and not spring.FILE_NAME.fullmatch(file.path.name)
             ]
         return replace(cluster, unwrapped=whole, beside=beside)
+
+
+def _by_folder(piece: Found) -> list[Found]:
+    """Split the topics of manifests, since those of each folder may have other servers beside them."""
+    folders: dict[str, list[TextFile]] = {}
+    for file in piece.unwrapped.topics:
+        folders.setdefault(posixpath.dirname(file.place().name), []).append(file)
+    if piece.unwrapped.form is not Form.MANIFEST or len(folders) < 2:
+        return [piece]
+    parts = []
+    for files in folders.values():
+        names = [*dict.fromkeys(place.name for file in files for place in (file.place(), *file.places))]
+        parts.append(replace(piece, names=names, unwrapped=replace(piece.unwrapped, sources=names, topics=files)))
+    return parts
 
 
 def _included(servers: Sequence[TextFile]) -> set[TextFile]:

@@ -35,9 +35,10 @@ def find_kustomizations(files: Sequence[TextFile], unread: UnreadFiles) -> None:
     inner = {path for file, build in builds.items() for path, one in build.files.items() if one.path != file.path}
     parts = {path: file for build in builds.values() for path, file in build.files.items()}
     deployed = {path: _systems_in(file) for path, file in parts.items()}
+    changed = {path for build in builds.values() if build.changes for path in build.files if deployed[path]}
     for file, build in builds.items():
         systems = dict.fromkeys(system for path in build.files for system in deployed[path])
-        if not build.changes or file.path.resolve() in inner:
+        if (not build.changes and changed.isdisjoint(build.files)) or file.path.resolve() in inner:
             continue
         if systems:
             unread.withheld |= {known[path].name for path in build.files if path in known}

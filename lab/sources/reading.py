@@ -27,7 +27,7 @@ from lab.sources.preview import configuration_text as configuration_text
 from lab.sources.user_files import UnappliedFiles, UsersCluster, compose_file_in, is_compose_file, users_cluster
 from lab.sources.versions import current_release, former_major_release, nearest_releases
 from lab.systems.configuration import Configuration, Location
-from lab.systems.fetching import may_fetch, obtain_server
+from lab.systems.fetching import obtain_server
 from lab.systems.file_reading import NODES_MAX
 from lab.systems.plan_settings import origins_in
 from lab.systems.registry import product_named
@@ -116,10 +116,9 @@ def _obtainable(wanted: Configuration, read: Callable[[str], Configuration]) -> 
         except (PlanError, ValueError):
             continue
         if is_alike and obtain_server(system, release):
-            why = "cannot be downloaded" if may_fetch() else "is not on this machine"
             sentence = (
-                f"Version {release} runs in place of your {version} ({wanted.deployment.version.place}), which {why}. "
-                "With your settings both make the same claims, but their defects may differ."
+                f"Version {release} runs in place of your {version} ({wanted.deployment.version.place}), which "
+                "cannot be had here. With your settings both make the same claims, but their defects may differ."
             )
             return replace(other, conditions=[sentence, *other.conditions])
     return wanted

@@ -133,7 +133,7 @@ def _described_in(file: TextFile, form: UnreadForm) -> Iterator[Unread]:
 
 
 def _managed_services(file: TextFile, text: str) -> Iterator[Unread]:
-    definitions = "\n".join(re.findall(r'(?m)^\s*(?:resource |source *=|"?type"? *:|"\w+": *\{).*', text))
+    definitions = "\n".join(re.findall(r'(?m)^[ \t]*(?:resource |source *=|"?type"? *:|"\w+": *\{).*', text))
     for system, reader in readers().items():
         for service, resources in reader.signs.managed.items():
             if re.search(resources, definitions):

@@ -17,6 +17,7 @@ class Signs:
     servers: str = NOTHING  # the whole name of an image or a chart that runs servers
     kinds: str = NOTHING  # of the resources from which operators make servers
     keys: str = NOTHING  # settings that only servers have
+    coordinators: str = NOTHING  # a line that only the files of nodes without messages have
     identity: str = NOTHING  # its group is the same in the files of all nodes of one cluster
     options: str = NOTHING  # a command line or a variable that overrules the server's file
     archive: str = NOTHING  # the name of a release's archive, folder or image; its group is the version

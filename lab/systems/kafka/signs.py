@@ -11,7 +11,8 @@ SIGNS: Final = Signs(
     kinds=r"kafka|kafkanodepool|kafkacluster",
     keys=r"process[._]roles|log\.dirs|zookeeper[._]connect\b|advertised[._]listeners|controller[._]quorum"
     r"|offsets[._]topic[._]replication|default[._]replication[._]factor",
-    identity=r"^\s*(?:controller\.quorum\.(?:voters|bootstrap\.servers)|zookeeper\.connect)\s*[=:]\s*(\S+)",
+    coordinators=r"^[ \t]*process\.roles\s*[=:]\s*controller[ \t]*$",
+    identity=r"^[ \t]*(?:controller\.quorum\.(?:voters|bootstrap\.servers)|zookeeper\.connect)\s*[=:]\s*(\S+)",
     options=r"--override\s+\w+\.|kafka_(?:cfg_)?(?:min_insync|default_replication|log_flush|unclean|offsets_topic)",
     archive=r"kafka_2\.1\d-(\d\.\d+\.\d+)|/kafka:(\d\.\d+(?:\.\d+)?)",
     managed={

@@ -10,7 +10,7 @@ SIGNS: Final = Signs(
     servers=r"rabbitmq(?:-(?:ha|cluster|server))?",
     kinds=r"rabbitmqcluster",
     keys=r"cluster_partition_handling|cluster_formation\.|loopback_users|vm_memory_high_watermark|listeners\.tcp",
-    identity=r"^\s*cluster_formation\.(?:classic_config\.nodes\.\w+|dns\.hostname)\s*=\s*(\S+)",
+    identity=r"^[ \t]*cluster_formation\.(?:classic_config\.nodes\.\w+|dns\.hostname)\s*=\s*(\S+)",
     options=r"server_(?:additional_erl|start)_args.*-(?:rabbit|kernel|ra) |rabbitmqctl.* (?:set_policy|join_cluster)",
     archive=r"rabbitmq(?:[-_]server[-_](?:generic-unix-)?|:)([34]\.\d+(?:\.\d+)?)",
     managed={

@@ -9,7 +9,7 @@ SIGNS: Final = Signs(
     words=("rocketmq",),
     servers=r"rocketmq(?:-(?:broker|cluster|[\d.]+))?",
     keys=r"broker(?:role|clustername|ip1)\b|flushdisktype|dlegerselfid",
-    identity=r"^\s*namesrvaddr\s*[=:]\s*(\S+)",
+    identity=r"^[ \t]*namesrvaddr\s*[=:]\s*(\S+)",
     options=r"mqadmin\s+updatebrokerconfig",
     archive=r"rocketmq(?:-all-|-|:)([45]\.\d+\.\d+)",
     managed={"ApsaraMQ for RocketMQ": r"alicloud_(?:ons|rocketmq)_instance"},

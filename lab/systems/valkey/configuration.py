@@ -76,7 +76,12 @@ class Line(NamedTuple):
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
     own = [file for file in candidates(files) if not file.name.lower().endswith((".yml", ".yaml", ".json"))]
-    return [file for file in own if _has(SENTINEL_MARK, file) or _has(SERVER_MARK, file) or _is_named(file)]
+    return [file for file in own if is_sentinel(file) or _has(SERVER_MARK, file) or _is_named(file)]
+
+
+def is_sentinel(file: TextFile) -> bool:
+    """Return whether a file has the lines of a Sentinel."""
+    return _has(SENTINEL_MARK, file)
 
 
 def _has(mark: re.Pattern[str], file: TextFile) -> bool:

@@ -10,7 +10,7 @@ from lab.settings.formats.text_files import Place, TextFile
 from lab.systems.dump_reading import ONLY_RELEVANT, Dump, Values, text_of, unwrap_dumps, without_minor_defaults
 from lab.systems.file_reading import NODES_MAX
 from lab.systems.unwrapping import Lack, SourceFiles, Unwrapped
-from lab.systems.valkey.configuration import READER, SENTINEL_MARK
+from lab.systems.valkey.configuration import READER, is_sentinel
 from lab.systems.valkey.dump_commands import CONFIG, INFO, MASTERS
 from lab.systems.valkey.replies import OF_A_SENTINEL, fields, has_fields, has_info, info_replies
 from lab.systems.valkey.settings import DECLARED, SENTINEL, usual_key
@@ -194,7 +194,7 @@ def _place(values: Values) -> Place:
 
 
 def _is_sentinel(file: TextFile) -> bool:
-    return bool(SENTINEL_MARK.search(file.text) and READER.recognized([file]))
+    return bool(is_sentinel(file) and READER.recognized([file]))
 
 
 def _is_server(file: TextFile) -> bool:

@@ -10,7 +10,8 @@ SIGNS: Final = Signs(
     servers=r"(?:redis|valkey)(?:-(?:ha|cluster|server|sentinel|replication|stack|stack-server))?",
     kinds=r"(?:redis|valkey)(?:failover|replication|sentinel|cluster|enterprisecluster)?",
     keys=r"appendonly\b|appendfsync|replicaof |slaveof |sentinel monitor|maxmemory-policy|requirepass ",
-    identity=r"^\s*(?:sentinel\s+monitor\s+\S+|replicaof|slaveof)\s+(\S+\s+\d+)",
+    coordinators=r"^[ \t]*sentinel[ \t]",
+    identity=r"^[ \t]*(?:sentinel\s+monitor\s+\S+|replicaof|slaveof)\s+(\S+\s+\d+)",
     options=r"--(?:appendonly|appendfsync|replicaof|slaveof|min-(?:replicas|slaves)|maxmemory)|-cli.* config set ",
     archive=r"(redis[-:]\d\.\d+\.\d+)(?=\.tar\.gz|/|-alpine|\s)|valkey[-:](\d+\.\d+\.\d+)(?!\.tgz)",
     managed={

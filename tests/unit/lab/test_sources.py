@@ -94,6 +94,20 @@ def test_folders_with_any_names_are_one_cluster_if_they_name_the_same_peers_or_t
     assert read(files, system="valkey", cluster="all").files == sorted(files)
 
 
+@pytest.mark.parametrize(("own", "shared"), [("redis.conf", "sentinel.conf"), ("sentinel.conf", "redis.conf")])
+def test_environments_may_share_the_file_of_one_role(own, shared):
+    texts = {"redis.conf": SYNCED, "sentinel.conf": SENTINEL}
+    files = {f"prod/{own}": texts[own], f"qa/{own}": texts[own], shared: texts[shared]}
+    assert [choice.cluster for choice in refused(files).choices] == ["prod", "qa"]
+    assert read({}, cluster="qa").files == [f"qa/{own}", shared]
+
+
+def test_the_resources_of_streams_join_the_servers_in_their_folder():
+    stream = "apiVersion: jetstream.nats.io/v1beta2\nkind: Stream\nspec: {name: orders}\n"
+    files = {"eu/nats.conf": NATS, "eu/s.yaml": stream, "us/nats.conf": NATS, "us/s.yaml": stream}
+    assert read(files, cluster="us").files == ["us/nats.conf", "us/s.yaml"]
+
+
 def test_each_environment_gets_the_shared_servers_and_its_own_topics():
     files = {"nats.conf": NATS, "prod/s.json": '{"num_replicas": 3}', "staging/s.json": '{"num_replicas": 1}'}
     assert [choice.cluster for choice in refused(files).choices] == ["prod", "staging"]
