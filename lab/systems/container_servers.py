@@ -205,7 +205,7 @@ def _closest(source: str, files: Sequence[TextFile]) -> TextFile | None:
 def _how(start: Start) -> str:
     """Return how the user gets a missing file."""
     if start.workload.resource is None:
-        return f"add it, or assess the containers themselves with `lab assess {start.workload.scope}`"
+        return "name a folder that has both the compose file and what it mounts"
     if missing := dict.fromkeys("/".join(mount.source.split("/")[:2]).lower() for mount in start.missing_mounts):
         return f"add the output of `kubectl get {' '.join(missing)} -o yaml`"
     return "add a copy of it (`kubectl cp`), or a dump of the running cluster"

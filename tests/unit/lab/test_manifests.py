@@ -13,6 +13,7 @@ from lab.plans.planfile import build_plan
 from lab.settings.deployment import Spread, Storage
 from lab.sources.choice import NoSingleCluster
 from lab.sources.reading import configuration_of
+from lab.sources.user_files import UnappliedFiles
 from lab.systems.registry import product_of
 
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
@@ -340,6 +341,12 @@ def test_a_compose_file_is_read_with_the_files_around_it(read):
     assert set(configuration.files) == set(COMPOSED)
 
 
+def test_the_services_of_redis_cluster_are_not_offered_as_single_servers(read):
+    services = {name: {"image": "redis:7", "command": "--cluster-enabled yes"} for name in "abc"}
+    with pytest.raises(UnappliedFiles):
+        read(files={"compose.yaml": yaml.safe_dump({"services": services})})
+
+
 # --- RocketMQ
 
 
@@ -354,6 +361,7 @@ def test_rocketmqs_operator_makes_slaves_only_of_a_file_with_a_role(read):
     configuration = read(*operated("brokerName=x\nbrokerRole=SYNC_MASTER", storageMode="EmptyDir"))
     has(configuration, "cluster", {"groups": 2, "replicas": 2, "namesrvs": 2, "ephemeral": {"broker": 2}})
     has(configuration, "master", {"brokerRole": "SYNC_MASTER"})
+    assert len(configuration.inventory.nodes.name_server) == 2
     has(read(*operated("", clusterMode="CONTROLLER")), "cluster", {"mode": "controller", "replicas": 2})
     with pytest.raises(PlanError, match="brokerRole"):
         read(*operated("flushDiskType=SYNC_FLUSH"))

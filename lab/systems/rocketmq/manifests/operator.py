@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from lab.plans.topology import CONTROLLER_PORT, NAMESRV_PORT
 from lab.settings.deployment import Deployment, Fact, NodeSet, Storage
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.kubernetes_resources import CONFIG_MAP, Resource, Resources, count_at
@@ -24,6 +25,7 @@ GROUP: Final = "rocketmq.apache.org"
 OPERATOR: Final = "RocketMQ's operator"
 COMMON_FILE: Final = "broker-common.conf"
 BROKERS_MAX: Final = 1000
+PORTS: Final = {NAMESRV: NAMESRV_PORT, CONTROLLER: CONTROLLER_PORT}
 STORAGE: Final = {"EmptyDir": Storage.POD, "StorageClass": Storage.PERSISTENT}
 """Every other storageMode means a folder of the host."""
 
@@ -50,10 +52,11 @@ def _cluster(resources: Resources, broker: Resource) -> Unwrapped:
         common.append(addresses.placed.behind("namesrvAddr="))
     else:
         nodes += _others(resources, broker, "NameService", NAMESRV)
+        common += _addresses("namesrvAddr", nodes[-1], NAMESRV, spec)
     if is_controlled:
         common.append(Placed("enableControllerMode=true", spec.text("clusterMode").placed.place))
-        common += defaults(OPERATOR, spec.place, "controllerAddr=controller:9878")
         nodes += _others(resources, broker, "Controller", CONTROLLER)
+        common += _addresses("controllerAddr", nodes[-1], CONTROLLER, spec)
     servers = [
         native_file(
             f"{broker.name}/broker-{group}-{number}.conf", common[0].place, _file(broker, common, group, number)
@@ -64,7 +67,12 @@ def _cluster(resources: Resources, broker: Resource) -> Unwrapped:
     image = spec.text("brokerImage")
     version = image_version(image.placed, MAJORS)
     deployment = Deployment(version, nodes=tuple(nodes))
-    return Unwrapped(Form.MANIFEST, broker.name, [broker.body.file.name], servers, deployment=deployment)
+    needed = {"NameService": NAMESRV if not addresses else "", "Controller": CONTROLLER if is_controlled else ""}
+    missing = [kind for kind, role in needed.items() if role and not deployment.with_role(role)]
+    conditions = [f"The resource {kind} is not among the files, and is assumed to have one pod." for kind in missing]
+    return Unwrapped(
+        Form.MANIFEST, broker.name, [broker.body.file.name], servers, (), deployment, conditions=conditions
+    )
 
 
 def _common_lines(resources: Resources, broker: Resource) -> list[Placed]:
@@ -84,6 +92,13 @@ def _file(broker: Resource, common: Sequence[Placed], group: int, number: int) -
             yield line.with_text(re.sub("brokerRole=.*", "brokerRole=SLAVE", line.text)) if number else line
     identity = (f"brokerClusterName={broker.name}", f"brokerName={broker.name}-{group}", f"brokerId={number}")
     yield from defaults(OPERATOR, broker.spec.place, *identity)
+
+
+def _addresses(key: str, nodes: NodeSet, role: str, spec: Table) -> list[Placed]:
+    """Return the line with the pods of a role, which the operator gives each broker; one pod if they are unknown."""
+    count = nodes.count if nodes.count and role in nodes.roles else Fact(1, spec.place)
+    pods = (f"{role}-{number}:{PORTS[role]}" for number in range(min(count.value, BROKERS_MAX)))
+    return defaults(OPERATOR, count.place, f"{key}={';'.join(pods)}")
 
 
 def _others(resources: Resources, broker: Resource, kind: str, role: str) -> Iterator[NodeSet]:

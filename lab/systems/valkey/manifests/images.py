@@ -18,6 +18,7 @@ INCLUDE: Final = re.compile(r"""\s*include\s+["']?([^\s"']+)["']?\s*""", re.IGNO
 MONITOR: Final = re.compile(r"sentinel monitor (\S+) (\S+) \S+ ([^\s\\/]+)", re.IGNORECASE)
 MASTER: Final = re.compile(r"(?im)^[ \t]*(?:replicaof|slaveof|sentinel[ \t]+monitor[ \t]+\S+)[ \t]+(?!no one)(\S+)")
 FOLDER: Final = re.compile(r"""(?im)^[ \t]*dir[ \t]+["']?([^\s"']+)""")
+SHARDED: Final = re.compile(r"(?im)^[ \t]*cluster-enabled[ \t]+yes")
 BITNAMI: Final = "Bitnami's image"
 
 
@@ -142,7 +143,9 @@ def _of_bitnami_sentinel(server: Server) -> list[Placed]:
 
 def _cluster_of(server: Server, servers: Sequence[Server]) -> Hashable:
     """Return the workload of a server's master. If the master's address is no known name, such as that of a Service or
-    of the host, the most similar name decides."""
+    of the host, the most similar name decides. The nodes of Redis Cluster name no master, and all belong together."""
+    if any(SHARDED.search(file.text) for file in server.files):
+        return SHARDED
     own = server.start.workload
     of_pod = {role for other in servers if other.start.workload is own for role in other.roles}
     brokers = [other for other in servers if BROKER in other.roles]
