@@ -56,6 +56,15 @@ def operator_clusters(resources: Iterable[Resource], read: Callable[[Resource], 
             )
 
 
+def topics_alone(first: Resource, files: Sequence[TextFile], kind: str) -> Unwrapped:
+    """Return the topics of an operator whose cluster, a resource of this kind, is not among the files."""
+    sentence = (
+        f"{first.body.place} belongs to a {kind} that is not among the files. Unless other files describe the servers, "
+        f"they are assumed; `kubectl get {kind.lower()} -o yaml` prints it."
+    )
+    return with_sources(Unwrapped(Form.MANIFEST, first.name, (), topics=files, conditions=[sentence]))
+
+
 def with_strays(cluster: Unwrapped, strays: Sequence[Resource]) -> Unwrapped:
     """Return a cluster with a sentence about the resources that name no cluster of the files."""
     if not strays:

@@ -46,12 +46,12 @@ def nats(**options):
 def read(tmp_path):
     """Reads a folder with a manifest of these resources, and with further files."""
 
-    def read(*resources, files=None, **options):
+    def read(*resources, files=None, with_server=False, **options):
         manifest = {"all.yaml": yaml.safe_dump_all(json.loads(json.dumps(resources)))} if resources else {}
         for name, text in (manifest | (files or {})).items():
             (tmp_path / name).parent.mkdir(exist_ok=True)
             (tmp_path / name).write_text(textwrap.dedent(text), encoding="utf-8")
-        return configuration_of(tmp_path, with_server=False, **options)
+        return configuration_of(tmp_path, with_server=with_server, **options)
 
     return read
 
@@ -230,7 +230,7 @@ def test_strimzi_sums_its_pools_and_takes_its_own_topics(read):
 @pytest.mark.parametrize(("more", "name"), [({"zookeeper": {"replicas": 3}}, "ZooKeeper"), ({}, "KafkaNodePool")])
 def test_strimzi_without_pools_is_refused(read, more, name):
     with pytest.raises(PlanError, match=name):
-        read(strimzi("Kafka", kafka={"replicas": 3}, **more))
+        read(strimzi("Kafka", kafka={"replicas": 3}, **more), with_server=True)
 
 
 # --- NATS and RabbitMQ

@@ -15,7 +15,7 @@ from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.pod_facts import ZONE, with_pod_facts
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table
-from lab.systems.container_clusters import grouped, operator_clusters, with_sources, with_strays
+from lab.systems.container_clusters import grouped, operator_clusters, topics_alone, with_strays
 from lab.systems.container_servers import version_in
 from lab.systems.kafka.manifests.images import MAJORS
 from lab.systems.kafka.settings import BROKER, CONTROLLER
@@ -57,7 +57,7 @@ def strimzi_clusters(resources: Resources) -> Iterator[Unwrapped]:
         mistake = f"{pools[0].body.place}: the resource Kafka of this pool is missing; {ALL_RESOURCES}"
         yield Unwrapped(Form.MANIFEST, pools[0].name, [pools[0].body.file.name], mistakes=[mistake])
     elif topics and not kafkas:
-        yield with_sources(Unwrapped(Form.MANIFEST, topics[0].name, (), topics=_topic_files(topics)))
+        yield topics_alone(topics[0], _topic_files(topics), "Kafka")
 
 
 def _cluster(resource: Resource, pools: Sequence[Resource], topics: Sequence[Resource]) -> Unwrapped:

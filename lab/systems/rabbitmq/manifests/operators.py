@@ -11,7 +11,7 @@ from lab.settings.formats.placed_texts import Placed, defaults, json_file, nativ
 from lab.settings.formats.pod_facts import with_pod_facts
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table, json_of_value
-from lab.systems.container_clusters import operator_clusters, with_sources, with_strays
+from lab.systems.container_clusters import operator_clusters, topics_alone, with_strays
 from lab.systems.container_servers import image_version
 from lab.systems.rabbitmq.manifests.images import MAJORS, erlang_options
 from lab.systems.unwrapping import Form, Unwrapped
@@ -41,7 +41,7 @@ def operated_clusters(resources: Resources) -> Iterator[Unwrapped]:
 
     yield from operator_clusters(clusters, read)
     if objects and not clusters:
-        yield with_sources(Unwrapped(Form.MANIFEST, objects[0].name, (), topics=[*_definitions(objects)]))
+        yield topics_alone(objects[0], [*_definitions(objects)], "RabbitmqCluster")
 
 
 def _cluster(resource: Resource, objects: Sequence[Resource], resources: Resources) -> Unwrapped:
