@@ -4,6 +4,7 @@ import json
 import subprocess
 import time
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -15,8 +16,10 @@ from benches.figures import Figure
 from checkers.summary import outage_text
 from lab.assessment.assess import FILE
 from lab.batch.machine_load import machine_load
+from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.errors import ExitCode, LabError
 from lab.interpreter import python_command
+from lab.sources.reading import configuration_of
 
 GOALS_S: Final = {"nats": 180.0, "valkey": 240.0, "kafka": 420.0, "rocketmq": 480.0}
 SPEED_UP: Final = 5.0
@@ -81,10 +84,18 @@ def _assessment(session: Session, name: str, system: str, *options: str) -> Meas
     if stored.exists():
         session.notes.append(f"{name} is an earlier measurement, from {stored}")
     else:
-        stored.write_text(json.dumps(_timed(folder / name, "--system", system, *options), indent=1))
+        plan = _vendors_plan(system, folder / f"{system}.toml")
+        stored.write_text(json.dumps(_timed(folder / name, str(plan), *options), indent=1))
     measurement: Measurement = json.loads(stored.read_text())
     session.details[name] = measurement
     return measurement
+
+
+def _vendors_plan(system: str, path: Path) -> Path:
+    """Write the plan of the default version, without the lab's shorter timers."""
+    cluster = next(each for each in CLUSTERS.values() if each.system == system)
+    version = configuration_of(None, system=system).tables["cluster"]["version"]
+    return replace(cluster, version=version).write_plan(path)
 
 
 def _timed(out: Path, *options: str) -> Measurement:

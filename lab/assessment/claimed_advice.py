@@ -5,7 +5,7 @@ from typing import Final, Protocol
 
 from checkers.claims import Claims
 from checkers.remedy import Remedy, combined
-from lab.assessment.events import Event
+from lab.assessment.events import Event, Victim
 from lab.errors import PlanError
 
 REMEDY_ROUNDS: Final = 3
@@ -37,12 +37,14 @@ def claimed_advice(users: Claiming, events: Iterable[Event]) -> dict[str, str]:
 
 
 def advice_for(users: Claiming, event: Event) -> dict[str, str]:
-    """Return the fewest settings with which the claims promise an event; if there are none, all that make a loss
+    """Return the fewest settings with which the claims promise an event; if there are none, those that make its loss
     rarer. Empty if it is promised already."""
     if event.is_promised(users.claims):
         return {}
     remedies = all_remedies(users, event)
-    return fewest_promising(users, event, remedies) or remedies
+    is_helped_by_copies = event.victim is Victim.PART_OF_CLUSTER
+    helping = users.lacking(users.claims.to_copy.settings) if is_helped_by_copies else remedies
+    return fewest_promising(users, event, remedies) or helping
 
 
 def all_remedies(users: Claiming, event: Event) -> dict[str, str]:

@@ -92,7 +92,6 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         promise=promises.on_one_node(faults.ISOLATION),
         evidence=_OF_FAILOVER,
         operator=Operator.PROMOTES,
-        may_share_cluster=True,
     ),
     Event(
         name="power-leader",

@@ -44,7 +44,7 @@ class Event:
     victim: Victim = Victim.PART_OF_CLUSTER
     preparations: tuple[str, ...] = ()  # the ids of faults that only prepare the main one
     load: Mapping[str, Any] = field(default_factory=dict)  # keys that overrule the common load
-    may_share_cluster: bool = False  # it needs no load of its own, and a cluster that has survived it is as before
+    may_share_cluster: bool = False  # it needs no load of its own, and cluster and clients are soon as before
     needs_root: bool = False  # its faults need disks on loop devices
     repeats: int = 1  # how often a run without a result is repeated
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from lab.assessment.events import Event, Victim
-from lab.assessment.events.faults import ROLL
+from lab.assessment.events.faults import CONSUMER, ROLL
 from lab.assessment.variant import Variant
 from lab.batch.admission import USABLE_SHARE, Demand
 from lab.plans.fault_tables import FAILOVER, SERVICE, FaultStep
@@ -17,8 +17,8 @@ CPU_S_OF_MESSAGE: Final = 0.002
 AROUND_FAULTS_S: Final = 14.0
 """Warm-up, drain and judging."""
 RECOVERY_S: Final = 7.0
-COSTLY_START_S: Final = 8.0
-SHARES_OF_LIMIT: Final = {FAILOVER: 0.5, SERVICE: 0.15}
+COSTLY_START_S: Final = 16.0
+SHARES_OF_LIMIT: Final = {FAILOVER: 0.35, SERVICE: 0.15}
 """A fault that ends with a reaction of the cluster usually lasts for this share of its limit."""
 
 
@@ -56,8 +56,12 @@ def _fault_s(variant: Variant, step: FaultStep, start_s: float) -> float:
     if kind_of(step.kind) == ROLL:
         return len(variant.checked.topology.nodes) * (start_s + RECOVERY_S)
     lasting_s = 0.0 if step.lasting is None else step.lasting.s * SHARES_OF_LIMIT.get(step.until, 1.0)
+    if step.during and step.lasting and step.await_service:  # after another fault, no reaction may come
+        return step.await_service.s + step.lasting.s
     if step.during:
-        return lasting_s + (0.0 if step.await_service is None else step.await_service.s)
+        return lasting_s
+    if step.id == CONSUMER:
+        return lasting_s + (variant.claims.redelivery_s or 0.0)
     return lasting_s + RECOVERY_S + start_s / 2
 
 

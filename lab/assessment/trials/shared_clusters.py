@@ -23,7 +23,7 @@ from lab.assessment.variant import Variant
 from lab.batch.suite_cells import suggests_failure
 from lab.stored.outcome import RECOVERY, Outcome
 
-MOST_EVENTS: Final = 4
+MOST_EVENTS: Final = 5
 """A longer run would go on alone at the end of the assessment."""
 _PARTS: Final = "parts"
 

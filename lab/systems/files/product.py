@@ -178,7 +178,12 @@ class ShippedProduct(FileProduct):
         return import_module(module).DUMP_COMMANDS if find_spec(module) else ()
 
     def light_load_suffices(self, plan: Plan) -> bool:
-        return True
+        """A small backlog might stay below a limit that removes messages by their number or size."""
+        try:
+            limits = self.stated_claims(plan, self.resolved_settings(plan)).limits
+        except ValueError:  # a wrong setting, which the check of the plan reports
+            return False
+        return not any(limit.messages or limit.size for limit in limits)
 
     def known_losses(self) -> Sequence[KnownLoss]:
         module = f"lab.systems.{self._name}.known_losses"

@@ -12,9 +12,11 @@ from lab.assessment.assess import Request, carry_out_assessment, read_candidates
 from lab.assessment.progress import Stage
 from lab.assessment.trials.latency_cost import CALM_SENDS
 from lab.assessment.trials.shared_clusters import part_for, with_parts
+from lab.assessment.variant import common_load
 from lab.batch.machine_load import CpuBudget, MachineLoad
 from lab.batch.suite import Execution
 from lab.show import Silent
+from lab.sources.reading import configuration_of
 from lab.stored.outcome import RECOVERY, Check
 from lab.stored.spread import Difference, Spread
 from lab.systems.files.product import UsersFile
@@ -151,3 +153,16 @@ def test_each_event_of_a_shared_run_has_its_own_downtime_unless_something_is_ami
     assert downtimes_of_parts(recovered=False) == [8.0, None]
     for finding in ({"verdict": "unknown"}, {"never_handled": 1}, {"gap_s": 20.0}, {"consumer_standstill_s": (9, 9)}):
         assert downtimes_of_parts(**finding) == [None, None]
+
+
+def test_the_load_is_light_only_where_that_hides_nothing(runs):
+    def rate(*lines, **options):
+        Path("plan.toml").write_text("\n".join(['[cluster]\nsystem = "valkey"', *lines]))
+        return common_load([configuration_of(Path("plan.toml"), with_server=False)], **options)["rate"]
+
+    assert [rate(), rate(is_thorough=True), rate("[broker]", "maxlen = 200"), rate("[load]", "clients = 9")] == [
+        20,
+        50,
+        50,
+        50,
+    ]
