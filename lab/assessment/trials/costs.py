@@ -18,8 +18,10 @@ AROUND_FAULTS_S: Final = 14.0
 """Warm-up, drain and judging."""
 RECOVERY_S: Final = 7.0
 COSTLY_START_S: Final = 16.0
-SHARES_OF_LIMIT: Final = {FAILOVER: 0.35, SERVICE: 0.15}
-"""A fault that ends with a reaction of the cluster usually lasts for this share of its limit."""
+FAILOVER_SHARE: Final = 0.7
+"""Of the longest election that the claims allow."""
+RESUMING_S: Final = 10.0
+LONGEST_REDELIVERY_S: Final = 60.0  # a broker with a longer timer notices the closed connection
 
 
 def demand_of(variant: Variant) -> Demand:
@@ -55,13 +57,16 @@ def expected_s(variant: Variant, plan: Plan) -> float:
 def _fault_s(variant: Variant, step: FaultStep, start_s: float) -> float:
     if kind_of(step.kind) == ROLL:
         return len(variant.checked.topology.nodes) * (start_s + RECOVERY_S)
-    lasting_s = 0.0 if step.lasting is None else step.lasting.s * SHARES_OF_LIMIT.get(step.until, 1.0)
-    if step.during and step.lasting and step.await_service:  # after another fault, no reaction may come
-        return step.await_service.s + step.lasting.s
+    election_s = variant.target.claims.election_s
+    limit_s = 0.0 if step.lasting is None else step.lasting.s
+    reactions_s = {FAILOVER: max(RESUMING_S, FAILOVER_SHARE * election_s), SERVICE: RESUMING_S}
+    lasting_s = min(limit_s, reactions_s.get(step.until, limit_s))
+    if step.during and step.await_service:  # during another fault, a reaction may come late or never
+        return min(step.await_service.s + limit_s, variant.claims.lag_s + 2 * lasting_s)
     if step.during:
         return lasting_s
     if step.id == CONSUMER:
-        return lasting_s + (variant.claims.redelivery_s or 0.0)
+        return lasting_s + min(variant.claims.redelivery_s or 0.0, LONGEST_REDELIVERY_S)
     return lasting_s + RECOVERY_S + start_s / 2
 
 
