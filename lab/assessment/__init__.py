@@ -3,6 +3,7 @@
 * `assess`: the course of an assessment
 * `rendering`: the screen, Markdown and the page; it decides nothing
 * `conclusions`: what follows from the rows; `trials`: the runs, their rows and the search for advice
+* `auditing`: findings and forecasts; `audit_sources` reads for `lab audit`, and `audited_rows` puts them into rows
 * `exposures`: the known losses that a cluster may have
 * `variant`: a cluster with or without changed settings
 * `claimed_advice`: the advice that needs no run; `progress`: how far the runs have come

@@ -5,6 +5,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
@@ -17,6 +18,8 @@ from lab.sources.reading import configuration_of
 from lab.systems.rocketmq.deployment.cluster import Cluster, is_topology, read_cluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.unwrapping import Form
+
+_PLAN_MARK: Final = re.compile(rb"(?m)^\s*(\[(cluster|load|broker|master)\]|cluster\s*(=\s*\{|\.))")
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +63,9 @@ def audit_of_source(source: Path | None, choices: Choices) -> tuple[Audit, Clust
             raise
         reason = " ".join(str(error).split())
         return replace(audit_of_nodes(nodes, source), conditions=[f"There is no forecast: {reason}"]), nodes
+    if audit.version and configuration.form and not (choices.version or configuration.deployment.version):
+        assumed = f"Version {audit.version} is assumed; --version names another."
+        audit = replace(audit, conditions=[assumed, *audit.conditions])
     return (audit if own is None else replace(audit, overview=own.overview)), nodes
 
 
@@ -92,4 +98,4 @@ def _nodes_in(source: Path | None, choices: Choices) -> Cluster | None:
 
 def _is_plan(path: Path) -> bool:
     with path.open("rb") as file:
-        return re.search(rb"(?m)^\s*(\[\[(broker|name_server)\]\]|broker\s*=\s*\[)", file.read(BYTES_MAX)) is None
+        return _PLAN_MARK.search(file.read(BYTES_MAX)) is not None

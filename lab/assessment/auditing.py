@@ -243,6 +243,7 @@ def _known_defects(groups: Sequence[Group]) -> Iterator[Finding]:
         remedy = exposure.remedies[0].settings if exposure.remedies else {}
         found = finding(subject, KNOWN_DEFECT, severity, problem, remedy=remedy, amount=what)
         change = " or ".join(listed(one.phrases()) for one in exposure.remedies) or loss.procedure or found.change
-        found = replace(found, kind=kind, change=change, command=f"lab run {loss.run}", source=loss.source)
+        source = loss.source or f"reproduced by the lab in {listed(loss.seen_in)}"
+        found = replace(found, kind=kind, change=change, command=f"lab run {loss.run}", source=source)
         version = subject.configuration.deployment.version
         yield at_places(found, [version.place]) if version else replace(found, place="the version")

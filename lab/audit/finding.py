@@ -89,6 +89,11 @@ class Finding:
         """The problem and its consequence."""
         return f"{self.problem}: {self.cost}{f' ({self.condition})' if self.condition else ''}."
 
+    @property
+    def is_beyond_runs(self) -> bool:
+        """Whether it is an error that the runs of an assessment may not show."""
+        return self.is_error and bool(self.harmed_by)
+
     def harms(self, failures: frozenset[Failure]) -> bool:
         """Return whether it contradicts a promise for an event with these failures."""
         return any(needed <= failures for needed in self.harmed_by)

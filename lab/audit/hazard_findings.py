@@ -56,7 +56,7 @@ def hazard_findings(subject: Subject) -> Iterator[Finding]:
         yield replace(
             found,
             place=str(value.origin),
-            location=path and Location(path, value.origin.line or None, value.key),
+            location=None if path is None else Location(path, value.origin.line or None, value.key),
             harmed_by=(frozenset({Failure.CONSUMER_DOWN} if is_of_client else ()),),
         )
 

@@ -24,7 +24,7 @@ _MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#&~@"
 
 def audit_text(audit: Audit) -> str:
     """Return the whole audit for a terminal. It ends with the verdict."""
-    lines = [line for text in _head(audit) for line in _wrapped(text)]
+    lines = [*map(printable, audit.overview), *(line for text in _head(audit) for line in _wrapped(text))]
     shown, hidden = _limited(audit.findings)
     for severity in Severity:
         if own := [finding for finding in shown if finding.severity is severity]:
@@ -40,7 +40,7 @@ def audit_text(audit: Audit) -> str:
 def audit_markdown(audit: Audit) -> str:
     """Return the whole audit for a document or a pull request."""
     shown, hidden = _limited(audit.findings)
-    parts = ["\n".join(f"* {marked(line)}" for line in _head(audit)), _findings_table(shown)]
+    parts = ["\n".join(f"* {marked(line)}" for line in (*audit.overview, *_head(audit))), _findings_table(shown)]
     for group in audit.groups[:GROUPS_SHOWN]:
         rows = [
             (one.event, marked(one.loss_text), SERVICE_TEXT[one.service], marked(", ".join(one.conditions)))
@@ -99,7 +99,7 @@ def marked(text: str) -> str:
 
 
 def _head(audit: Audit) -> list[str]:
-    return [*audit.overview, *([f"read: {places_text(audit.files, 8)}"] if audit.files else []), *audit.conditions]
+    return [*([f"read: {places_text(audit.files, 8)}"] if audit.files else []), *audit.conditions]
 
 
 def _foot(audit: Audit, hidden: Sequence[str]) -> Iterator[str]:

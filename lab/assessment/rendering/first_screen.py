@@ -48,11 +48,20 @@ def cautions(assessment: Assessment) -> list[str]:
             surprises.append(f"Another run of {listed(repeated)} had a different verdict; see the row's details.")
         if resumed := sum(row.is_resumed for row in candidate.rows):
             surprises.append(f"{many(resumed, 'row is', 'rows are')} from an interrupted call; --fresh starts over.")
-        for text in filter(None, (*summary.conditions_of(candidate), *surprises)):
+        for text in filter(None, (*_beyond_runs(candidate), *summary.conditions_of(candidate), *surprises)):
             owners.setdefault(text, []).append(candidate.name)
     everyone = len(assessment.candidates)
     texts = [text if len(names) >= everyone else f"{listed(names)}: {text}" for text, names in owners.items()]
     return [*texts, *filter(None, [summary.incompleteness(assessment)])]
+
+
+def _beyond_runs(candidate: Candidate) -> list[str]:
+    """Return a sentence for each rule of the audit whose harm the lab's own cluster cannot show."""
+    contradicting = [finding for row in candidate.rows for finding in row.contradicted_by]
+    texts: dict[str, str] = {}
+    for finding in (*contradicting, *(one for one in candidate.findings if one.is_beyond_runs)):
+        texts.setdefault(finding.kind, f"{finding.where}: {finding.sentence}")
+    return [*texts.values()]
 
 
 def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:

@@ -242,6 +242,9 @@ def what_to_do(candidate: Candidate, *, is_interrupted: bool = False) -> str:
         return f"No known setting avoids {'this' if table.unrecovered else losses}."
     if state is AdviceState.NEEDS_EDIT:
         return f"The lab advises {listed(remedy_of_rows(candidate).phrases())}, but cannot edit your files to try it."
+    fixes = {finding.kind: finding.change for finding in candidate.findings if finding.is_beyond_runs}
+    if fixes and state is AdviceState.NOT_NEEDED:
+        return f"The runs lost nothing, but the audit calls for a change: {'; '.join(fixes.values())}."
     return _WITHOUT_ADVICE[state]
 
 

@@ -23,6 +23,7 @@ from lab.systems.kafka.settings import (
     number,
 )
 
+EARLY_STORE: Final = "enable.auto.offset.store"  # a file that has it is librdkafka's, whichever client the lab runs
 OFFSETS_RETENTION: Final = "offsets.retention.minutes"
 SOURCES: Final = {
     "replication": "Kafka, TopicConfig.java: min.insync.replicas, unclean.leader.election.enable",
@@ -32,19 +33,21 @@ SOURCES: Final = {
     "store": "Kafka, ServerLogConfigs.java: log.dirs",
     "limits": "Kafka, TopicConfig.java: retention.ms, retention.bytes, cleanup.policy",
     "producers": "Kafka, ProducerConfig.java: acks; TransactionLogConfig.java",
-    "consumers": "Kafka, ConsumerConfig.java and GroupCoordinatorConfig.java; librdkafka, CONFIGURATION.md",
+    "consumers": "Kafka, ConsumerConfig.java and GroupCoordinatorConfig.java",
 }
 
 
 def stated(values: Resolved) -> tuple[Promise, Outlook]:
     """Return the promise and the outlook of a topic. Raises ValueError for settings that cannot work."""
     promise = promise_of(_settings(values), values.context.roles[BROKER])
+    if values.is_given(EARLY_STORE) and values.has(EARLY_STORE, "true") and values.has("enable.auto.commit", "true"):
+        promise = replace(promise, to_acknowledge_late=values.lacking({EARLY_STORE: "false"}))
     return promise, Outlook(
         unsynced=None if promise.synced else Bound(WRITEBACK_S, FLUSH),
         quorums=tuple(_quorums(values, promise)),
         hazards=tuple(_hazards(values, promise)),
         rests_on=("acks", REPLICAS, MIN_IN_SYNC),
-        consumers_rest_on=("enable.auto.commit",) if is_java(values) else ("enable.auto.offset.store",),
+        consumers_rest_on=("enable.auto.commit",) if is_java(values) else (EARLY_STORE,),
         sources=SOURCES,
     )
 

@@ -23,7 +23,7 @@ AGE_UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "D": 86400, "M": 30 * 86400, "
 SOURCES: Final = {
     "replication": "RabbitMQ, Quorum Queues",
     "quorum": "RabbitMQ, Quorum Queues; Production Checklist of 4.2",
-    "placement": "RabbitMQ, Production Checklist",
+    "placement": "RabbitMQ, Clustering; Quorum Queues: Data Safety",
     "sync": "RabbitMQ, Quorum Queues and Streams: Data Safety",
     "store": "RabbitMQ, Production Checklist: Use Durable Storage, disk_free_limit; Queues: Durability",
     "names": "RabbitMQ, Clustering: Hostname Changes Between Restarts",

@@ -10,9 +10,8 @@ from lab.audit.failure_domains import failure_domains, one_of_each_kind, plan_ta
 from lab.audit.proof import Row, outage_of, prove, remedy_for
 from lab.batch.executors import LocalExecutor
 from lab.batch.suite import Execution
-from lab.commands.audit import audit
 from lab.commands.cli import main
-from lab.errors import InterruptedJudgingError, PlanError
+from lab.errors import InterruptedJudgingError
 from lab.show import Silent
 from lab.stored.outcome import NOT_RUN, Outcome
 from lab.systems.rocketmq.deployment.cluster import read_cluster
@@ -79,12 +78,6 @@ def test_a_proof_says_if_it_did_not_run_on_apaches_servers(tmp_path: Path, monke
         output = CliRunner().invoke(main, ["audit", str(AUDITED / "one-room.toml"), "--prove", *options]).output
         assert ROW.thing in output
         assert ("brokerlab's own nodes" in " ".join(output.split())) is is_marked
-
-
-def test_files_of_another_system_are_sent_to_the_assessment(tmp_path: Path) -> None:
-    (tmp_path / "server.properties").write_text("process.roles=broker\n")
-    with pytest.raises(PlanError, match=f"lab assess {tmp_path}$"):
-        audit.main([str(tmp_path)], standalone_mode=False)
 
 
 def test_an_interrupted_proof_goes_on_where_it_was(tmp_path: Path, monkeypatch) -> None:

@@ -31,6 +31,7 @@ RULES: Final = Rules(
         "isolation.level": "read_uncommitted",
     },
     prefix="client.",
+    audited=r"enable\.auto\.offset\.store",
 )
 ADVISED: Final = {
     "producer": ("acks", "enable.idempotence", "retries"),

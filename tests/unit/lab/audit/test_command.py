@@ -11,10 +11,12 @@ from click.testing import CliRunner
 from lab.assessment.audited_rows import AuditedRows
 from lab.assessment.auditing import opening_text
 from lab.assessment.events import EVENTS
-from lab.assessment.result import Row
+from lab.assessment.rendering.first_screen import cautions
+from lab.assessment.result import Assessment, Candidate, Row
 from lab.commands.cli import main
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.sources.reading import configuration_of
+from lab.systems.configuration import Configuration
 from tests.unit.lab.audit.clusters import EXAMPLES, SYSTEMS, audited, consumer, edited
 
 ALWAYS = ("*.conf", "store_dir", "sync_interval: always\nstore_dir")
@@ -124,6 +126,8 @@ def test_a_finding_takes_the_promise_from_its_rows_only(event, kind, edits, tmp_
     row = row_of(folder, event)
     assert (row.is_promised, [one.kind for one in row.contradicted_by]) == (False, [kind])
     assert row_of(folder, "late-requests").is_promised
+    candidate = Candidate(Configuration("conf", {}), "conf", "nats", "NATS", "", "", (row,))
+    assert row.contradicted_by[0].sentence in cautions(Assessment((candidate,)))[0]
     assert row_of(edited(tmp_path / "sound", "nats", ALWAYS), event).is_promised
 
 

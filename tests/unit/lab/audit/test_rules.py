@@ -49,6 +49,7 @@ WEAKER = [  # the system, the finding if there is one, its level, the line, the 
     ("kafka", "age-limit", E, "topics.txt:1", ("top*", "604800000", "60000")),
     ("kafka", "size-limit", N, "topics.txt:1", ("top*", "Configs: ", "Configs: retention.bytes=1000000,")),
     ("kafka", "compaction", N, "topics.txt:1", ("top*", "Configs: ", "Configs: cleanup.policy=compact,delete,")),
+    ("kafka", "early-acknowledgement", E, "consumer.properties:3", ("cons*", "commit=false", "offset.store=true")),
     ("kafka", "new-group-skips", W, "consumer.properties:4", ("cons*", "earliest", "latest")),
     ("kafka", "not-audited", W, "", ("top*", "", "Topic: wide\tPartitionCount: 1\tReplicationFactor: 9")),
     ("kafka", "", "", "broker-2.properties:3", ("*-2*", "broker.rack=zone-2\n", "")),
