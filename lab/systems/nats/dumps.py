@@ -26,6 +26,15 @@ CONFIG: Final = re.compile(r'"config"\s*:\s*(?=\{)')
 DURATIONS: Final = {"ping_interval": 120 * SECOND, "write_deadline": 10 * SECOND}  # these two with their defaults
 NUMBERS: Final = {"ping_max": 2, "max_payload": 2**20, "max_pending": 2**26, "max_connections": 2**16}
 PERIODS: Final = ("max_age", "duplicate_window", "ack_wait")  # of streams and consumers
+MINOR_DEFAULTS: Final = {
+    **dict.fromkeys(("max_consumers", "max_msgs", "max_bytes", "max_msgs_per_subject", "max_msg_size"), -1),
+    "discard": "old",
+    "compression": "none",
+    "duplicate_window": 120 * SECOND,
+    "replay_policy": "instant",
+    "max_waiting": 512,
+}
+"""What a server fills into the configuration of a stream or a consumer, and what decides nothing."""
 STORE_LIMITS: Final = {"max_memory": "max_memory_store", "max_storage": "max_file_store"}
 BUILT_IN_STREAMS: Final = ("KV_", "OBJ_", "$")
 
@@ -51,13 +60,13 @@ class Answer:
         return self.output.member_place(self.document, key)
 
     def members(self, config: dict[str, Any], name: str) -> Iterator[Line]:
-        """Yield the configuration of a stream or a consumer under a name, as JSON without unset members."""
+        """Yield the configuration of a stream or a consumer under a name, as JSON without `MINOR_DEFAULTS`."""
         same = self._configurations.get(repr(config))
         document = same.popleft() if same else self.document
         place = self.output.member_place(document, "name")
         yield f'"config": {{"name": {json.dumps(name)}', place
         for key, value in config.items():
-            if value and key not in ("name", "metadata") and (value != -1 or key in ("max_deliver", "max_ack_pending")):
+            if value and key not in ("name", "metadata") and value != MINOR_DEFAULTS.get(key):
                 shown = duration_text(value) if key in PERIODS and isinstance(value, int) else value
                 yield f", {json.dumps(key)}: {json.dumps(shown)}", self.output.member_place(document, key)
         yield "}", place
