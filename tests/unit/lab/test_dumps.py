@@ -54,12 +54,12 @@ def dump_of(system, old="", new="", without=""):
 
 @pytest.fixture
 def read(tmp_path_factory):
-    def configuration(files, topic=None):
+    def configuration(files, topic=None, builds=False):
         folder = tmp_path_factory.mktemp("dump")
         for name, text in files.items():
             (folder / name).parent.mkdir(exist_ok=True)
             (folder / name).write_text(text)
-        return users_cluster(folder, Choice(None), builds=False).configuration(RunOptions(), topic)
+        return users_cluster(folder, Choice(None), builds=builds).configuration(RunOptions(), topic)
 
     return configuration
 
@@ -143,7 +143,7 @@ def test_a_missing_output_is_named_with_its_command(system, without, commands, r
 )
 def test_a_dump_that_would_give_another_cluster_is_refused(system, files, command, read):
     with pytest.raises(PlanError) as refusal:
-        read(files)
+        read(files, builds=True)
     assert command in asked_for(system, str(refusal.value))
 
 
