@@ -113,8 +113,8 @@ class _Offer:
         lines = [f"{'standard input' if str(self._source) == '-' else self._source} {words}"]
         for found in sorted(clusters, key=lambda one: one.is_for_development)[:LISTED_MAX]:
             lines += [f"{_described(found)}:", f"  {self._command(found)}"]
-        native = [(one.system, one.environment) for one in clusters if one.unwrapped.form is Form.NATIVE]
-        if len(set(native)) < len(native):
+        alike = [(one.system, one.environment) for one in clusters if one.unwrapped.form in (Form.NATIVE, Form.DUMP)]
+        if len(set(alike)) < len(alike):
             lines.append(f"If the folders are the nodes of one cluster, --cluster {ALL} reads them together.")
         sections = dict.fromkeys(tuple(self._form_lines(form, forms)) for form in forms[:LISTED_MAX])
         lines += [line for section in sections for line in section]

@@ -58,6 +58,8 @@ def survey_of(listing: Listing, *, as_one: bool = False) -> Survey:
     unread = unread_files(listing.files)
     files = [file for file in listing.files if file.name not in unread.withheld]
     pieces = [*_unwrapped_pieces(files, environments)]
+    if not as_one:
+        pieces = [part for piece in pieces for part in _separate_dumps(piece, files)]
     taken = {name for piece in pieces for name in piece.names}
     free = [file for file in files if file.name not in taken]
     native = recognized_systems([file for file in free if listing.is_single or may_be_configuration(file)])
@@ -110,6 +112,17 @@ def _unwrapped_pieces(files: Sequence[TextFile], environments: Mapping[str, str]
     yield from (one for one in shared if not (one.unwrapped.mistakes and _key(one) in completed))
 
 
+def _separate_dumps(piece: Found, files: Sequence[TextFile]) -> list[Found]:
+    """Split a dump whose outputs repeat in folders that are not those of nodes. The servers of two clusters may well
+    have the same names."""
+    homes = {name: home_of(name, readers()[piece.system].signs.words) for name in piece.names}
+    outputs = {(home, posixpath.basename(name)) for name, home in homes.items()}
+    if piece.unwrapped.form is not Form.DUMP or len(outputs) == len({name for _, name in outputs}):
+        return [piece]
+    groups = ([file for file in files if homes.get(file.name) == home] for home in dict.fromkeys(homes.values()))
+    return [part for group in groups for part in _unwrapped(group, piece.environment) if part.system == piece.system]
+
+
 def _key(found: Found) -> tuple[str, str]:
     return found.system, found.unwrapped.name
 
@@ -131,11 +144,18 @@ def _with_mounted(own: Sequence[TextFile], files: Sequence[TextFile]) -> list[Te
 def _unwrapped(files: Sequence[TextFile], environment: str) -> list[Found]:
     shared = SourceFiles(files)
     return [
-        Found(system, environment, piece, sorted(piece.sources, key=lambda name: (not name.endswith(YAML), name)))
+        Found(system, environment, piece, _main_file_first(piece))
         for system in readers()
         for unwrap in product_named(system).unwrappers()
         for piece in unwrap(shared)
     ]
+
+
+def _main_file_first(piece: Unwrapped) -> list[str]:
+    of_nodes = {nodes.count.place.name for nodes in piece.deployment.nodes if nodes.count}
+    is_layered = piece.form is Form.COMPOSE  # its name is that of the file which completes the others
+    main = {piece.name} if is_layered else of_nodes
+    return sorted(piece.sources, key=lambda name: (name not in main, not name.endswith(YAML), name))
 
 
 class _SystemFiles:

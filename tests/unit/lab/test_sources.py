@@ -3,6 +3,7 @@
 import json
 import os
 import shlex
+import shutil
 from pathlib import Path
 
 import pytest
@@ -106,6 +107,12 @@ def test_the_resources_of_streams_join_the_servers_in_their_folder():
     stream = "apiVersion: jetstream.nats.io/v1beta2\nkind: Stream\nspec: {name: orders}\n"
     files = {"eu/nats.conf": NATS, "eu/s.yaml": stream, "us/nats.conf": NATS, "us/s.yaml": stream}
     assert read(files, cluster="us").files == ["us/nats.conf", "us/s.yaml"]
+
+
+def test_two_dumps_whose_servers_have_the_same_names_are_two_clusters():
+    for folder in ("logs", "orders"):
+        shutil.copytree(Path(__file__).parents[2] / "inputs/dumps/nats", Path("repo", folder))
+    assert [choice.cluster for choice in refused({}).choices] == ["logs", "orders"]
 
 
 def test_each_environment_gets_the_shared_servers_and_its_own_topics():
