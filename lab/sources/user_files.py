@@ -1,5 +1,6 @@
 """Finds the user's cluster in a folder, a file or standard input, and lets the reader of its system read it."""
 
+import fnmatch
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -30,6 +31,12 @@ from lab.systems.unwrapping import Form, Gap, Lack
 COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 NO_BREAK: Final = "\N{NO-BREAK SPACE}"
 UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
+_RENDERED: Final = {
+    "Chart.yaml": ("its Helm chart", "helm template CHART"),
+    "*values*.y*ml": ("a chart with its Helm values", "helm template RELEASE CHART -f VALUES"),
+    "kustomization.y*ml": ("its kustomization", "kustomize build FOLDER"),
+}
+"""By the name of a file that shows no broker, its form and the command that renders it."""
 UNSCALED_MAX: Final = 7
 SCALED_NODES: Final = 5
 """A majority of them outlasts two failures, and a topic with three replicas leaves some of them without one."""
@@ -230,6 +237,10 @@ def _nothing_recognized(source: Path, system: str | None, program: str) -> Itera
         f"{subject} {'has' if source.is_dir() else 'is'} no file that the lab recognizes: the files of a broker, "
         "manifests or a compose file that run one, a dump, or a plan (NAME.toml)"
     )
+    names = [path.name for path in source.glob("*")] or [source.name]
+    for pattern, (form, command) in _RENDERED.items():
+        if fnmatch.filter(names, pattern):
+            yield f"If {form} deploys the brokers: {command} | {program} -"
     yield f"On Kubernetes: kubectl get statefulsets,deployments,configmaps,secrets -o yaml | {program} -"
     if likely := [system] if system in readers() else named_systems(source, 1):
         yield "Elsewhere, dump the running cluster into an empty folder:"

@@ -9,7 +9,7 @@ SIGNS: Final = Signs(
     words=("nats", "jetstream"),
     servers=r"nats(?:-(?:server|cluster|jetstream))?",
     kinds=r"natscluster",
-    keys=r"jetstream\s*[:=]?\s*\{|store_dir\b|nats-route://|max_file_store",
+    keys=r"jetstream\s*[:=]?\s*\{|store_dir\b|nats-route://|max_file_store|\n  jetstream:\n",
     identity=r"\bcluster\s*[:=]?\s*\{[^{}]{0,500}?\bname\s*[:= ]\s*\"?([\w.-]+)",
     archive=r"nats(?:-server-v|:)(2\.\d+(?:\.\d+)?)",
     copies=r"topic\.num_replicas",
