@@ -7,10 +7,15 @@ from pathlib import Path
 
 import click
 
+from tests.model.commands import assessment_of, try_of
 from tests.model.trial import trial_of
 from tests.model.truth import KEPT
 
 SHOWN_MESSAGES = 40
+COMMANDS = {"assess": assessment_of, "try": try_of, "run": trial_of}
+EVERY = {"assess": 10, "try": 5, "run": 1}
+"""A seed has the commands by whose numbers it can be divided."""
+VERDICTS = ("valid", "invalid", "unknown")
 
 
 @click.command()
@@ -18,38 +23,57 @@ SHOWN_MESSAGES = 40
 @click.option("--first", default=0, type=click.IntRange(0), help="The first of them.")
 @click.option("--seed", type=click.IntRange(0), help="Show the truth of this seed beside the lab's answer.")
 @click.option("--out", default="runs", type=click.Path(path_type=Path), help="Where the run of --seed is kept.")
-def main(seeds, first, seed, out):
+@click.option("--command", type=click.Choice(list(COMMANDS)), help="Try only this command, and with every seed.")
+def main(seeds, first, seed, out, command):
     """Run the model broker, and print each statement of the lab that its record contradicts. Exits with 1 after one."""
     gc.set_threshold(100_000)  # as in the tests
     gc.freeze()
     if seed is not None:
         out.mkdir(parents=True, exist_ok=True)
-        trial = trial_of(seed, out.absolute())
-        click.echo(
-            "\n".join([*lines_of_trial(trial), "", f"`lab report {out / 'latest'}` writes the page of this run."])
-        )
-        raise SystemExit(bool(trial.wrong))
+        wrong = [show(name, seed, out) for name in commands_of(seed, command)]
+        raise SystemExit(any(wrong))
     totals, began_s = Counter(), time.process_time()
     for number in range(first, first + seeds):
-        trial = trial_of(number)
-        totals.update(trial.counts())
-        for kind, sentence in dict(reversed(trial.wrong)).items():
-            click.echo(f"seed {number}: {kind}: {sentence}")
+        for name in commands_of(number, command):
+            trial = COMMANDS[name](number)
+            totals.update(trial.counts())
+            for kind, sentence in dict(reversed(trial.wrong)).items():
+                click.echo(f"seed {number}, lab {name}: {kind}: {sentence}")
     click.echo("\n".join([*lines_of_totals(totals), f"{time.process_time() - began_s:.0f} s of processor time"]))
     raise SystemExit(bool(totals["with wrong statements"]))
+
+
+def commands_of(seed, chosen):
+    return [chosen] if chosen else [name for name, every in EVERY.items() if seed % every == 0]
+
+
+def show(command, seed, out):
+    """Print the truth of one seed beside the answer of a command; return the wrong statements."""
+    trial = COMMANDS[command](seed, out.absolute())
+    lines = [f"lab {command}", *(lines_of_trial(trial) if command == "run" else trial.lines)]
+    lines.append(f"Wrong statements: {len(trial.wrong)}")
+    lines += (f"  {kind}: {sentence}" for kind, sentence in trial.wrong[:SHOWN_MESSAGES])
+    lines += [f"`lab report {out / 'latest'}` writes the page of this run."] if command == "run" else []
+    click.echo("\n".join([*lines, ""]))
+    return trial.wrong
 
 
 def lines_of_totals(totals):
     def share(part, whole):
         return f"{part:,} of {whole:,} ({part / max(whole, 1):.1%})"
 
+    def verdicts(command):
+        return f"lab {command}: " + ", ".join(f"{totals[f'{command} {word}']:,} {word}" for word in VERDICTS)
+
     seeds, by_faults, by_defects = totals["seeds"], totals["lost by faults"], totals["lost by defects"]
     unexplained = totals["lost by faults without a cause"]
     all_unexplained = unexplained + totals["lost by defects without a cause"]
     return [
         f"{seeds:,} seeds: {totals['valid']:,} valid, {totals['invalid']:,} invalid, {totals['unknown']:,} unknown",
+        verdicts("assess"),
+        verdicts("try"),
         f"seeds whose advice was followed: {totals['advice followed']:,}",
-        f"seeds with wrong statements: {totals['with wrong statements']:,}",
+        f"answers with wrong statements: {totals['with wrong statements']:,}",
         f"unknown: {share(totals['unknown'], seeds)}, of which {totals['unknown with a defect']:,} had a defect",
         f"losses without a cause: {share(all_unexplained, by_faults + by_defects)}",
         f"  among those that a fault took: {share(unexplained, by_faults)}; the cause of a defect cannot be known",
@@ -79,8 +103,6 @@ def lines_of_trial(trial):
         yield f"  {row['id']} {row['title']}: {', '.join(figures)}, lost {(row['rpo'] or {}).get('lost SEND_OK')}"
     if answer.advised_settings:
         yield f"  advice: {answer.advised_settings}"
-    yield f"Wrong statements: {len(trial.wrong)}"
-    yield from (f"  {kind}: {sentence}" for kind, sentence in trial.wrong[:SHOWN_MESSAGES])
 
 
 def _times(period):

@@ -61,13 +61,14 @@ class Answer:
 
 
 def answer_about(run):
-    """Judge a run that has ended."""
+    """Judge a run that has ended, and store its verdict."""
     folder = run.folder
     merge_journals(folder, run.sizes)
     history = load_history(folder.history, folder=folder.path)
     facts = gather(history, folder.path)
     with mock.patch("checkers.judgement.gather", return_value=facts):  # they are needed below, too
         verdict = judge(history, folder.path)
+    folder.verdict.write_bytes(verdict.encode())
     delivery = verdict.record("delivery")
     return Answer(
         summary=verdict.summary,
@@ -83,7 +84,7 @@ def answer_about(run):
         faults=tuple(map(dict, verdict.faults)),
         crashes=texts_of(_crashes(verdict)),
         is_excused_by_search=verdict.record("progress-with-quorum").valid is Validity.INVALID
-        and _is_excused_by_search(run, verdict),
+        and _is_excused_by_search(run),
     )
 
 
@@ -93,10 +94,9 @@ def _crashes(verdict):
         yield from (reason for reason in record.typed_reasons if reason.kind is ReasonKind.CRASHED)
 
 
-def _is_excused_by_search(run, verdict):
+def _is_excused_by_search(run):
     """Tell whether a search exits with 0 if it has drawn this run, and the repetition of the run was valid."""
     folder = run.folder
-    folder.verdict.write_bytes(verdict.encode())
     outcome = examine(replace(read_outcome(folder.verdict), folder=str(folder.path)))
     common = {"search": "model", "seed": run.seed, "ended_s": 1.0, "took_s": 1.0}
     drawn = SearchRun(plan=plan_digest(run.plan), is_repetition=False, outcome=outcome, **common)

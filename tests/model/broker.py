@@ -6,28 +6,31 @@ from math import inf
 from lab.recording.randomness import random_stream
 from tests.model.group import Group
 from tests.model.partition import Partition
-from tests.model.record import KILL, POWER, Hit, Message, Period, Record
-from tests.model.scenario import COPY, DROP, HANG, LATE, SILENCE, STALL, TIMEOUT_S
+from tests.model.record import HOLD, KILL, POWER, Hit, Message, Period, Record
+from tests.model.scenario import COPY, DROP, HANG, LATE, LATE_COPY, LATE_SYNC, SILENCE, STALL, TIMEOUT_S, UNREADABLE
 
 STEP_S = 0.1
 LATE_S = 0.4
+MOMENT_S = 0.002
+"""So long after an acknowledgement comes a late sync or a late copy."""
 
 
 class Broker:
-    """`clock` returns the seconds since the run began. Call `step` every STEP_S, and `finish` after the run."""
+    """`machine` has the time, timers and disks. Call `step` every STEP_S, and `finish` after the run."""
 
-    def __init__(self, scenario, nodes, client_hosts, clock):
-        self.scenario, self.nodes, self._client_hosts, self._clock = scenario, nodes, client_hosts, clock
+    def __init__(self, scenario, nodes, client_hosts, machine):
+        self.scenario, self.nodes, self._client_hosts, self._machine = scenario, nodes, client_hosts, machine
         self.record = Record(brokers=frozenset(nodes))
         self.partitions = [Partition(self, number) for number in range(scenario.shape.partitions)]
         self.group = Group(self)
         self.running, self._paused, self._cut = set(), set(), frozenset()
         self._defects = {defect.kind: defect for defect in scenario.defects}
         self._occasions = Counter()
+        self.holds = {}  # by the fault that lasts: the late requests, each a function that carries it out
 
     @property
     def now(self):
-        return self._clock()
+        return self._machine.now()
 
     def random(self, *purpose):
         return random_stream(self.scenario.seed, "model", *purpose)
@@ -36,6 +39,9 @@ class Broker:
 
     def works(self, node):
         return node in self.running and node not in self._paused
+
+    def can_sync(self, node):
+        return self._machine.can_sync(node)
 
     def reaches(self, host, node):
         return self.works(node) and not self.is_cut(host, node)
@@ -78,6 +84,8 @@ class Broker:
         elif self.acts(LATE, number):
             entry.visible_s = self.now + LATE_S
         partition.apply_limit()
+        if self.scenario.has(LATE_SYNC) or self.scenario.has(LATE_COPY):
+            self._machine.call_later(MOMENT_S, partition.catch_up)
         return entry if partition.can_commit(node) and not self.acts(SILENCE, number) else None
 
     # --- defects
@@ -89,7 +97,7 @@ class Broker:
             return False
         if not 0 <= self.now - self.record.load.begin_s - defect.at_s < defect.lasting_s:
             return False
-        if kind == HANG and not self.hits_on(self.nodes, 0):
+        if kind in (HANG, UNREADABLE) and not self.hits_on(self.nodes, 0):
             return False
         self._occasions[kind] += 1
         if (self._occasions[kind] - 1) % defect.every:
@@ -121,6 +129,23 @@ class Broker:
             if kind == "power" or not self.scenario.behaviour.is_written:
                 partition.lose_unsynced(host, POWER if kind == "power" else KILL, hit)
         self.resume(host)
+
+    def destroy(self, node):
+        """Take the disk of a node that was killed."""
+        hit = next(hit for hit in reversed(self.record.hits) if hit.kind == "kill" and node in hit.hosts)
+        for partition in self.partitions:
+            partition.lose_disk(node, hit)
+
+    def hold(self):
+        """Hold the open connections of all clients; return the fault for `release`."""
+        hit = self._hit(HOLD, self._client_hosts)
+        self.holds[hit] = []
+        return hit
+
+    def release(self, hit):
+        self.restore(hit)
+        for carry_out in self.holds.pop(hit):
+            carry_out()
 
     def pause(self, host):
         self._hit("pause", [host])
@@ -184,4 +209,6 @@ class Broker:
         if silence := self.record.defects.get(SILENCE):
             for periods in self.record.impaired.values():
                 periods.append(Period(silence.begin_s, silence.end_s + TIMEOUT_S))
+        for periods in self.record.impaired.values():
+            periods += [Period(hit.at_s, hit.until_s) for hit in self.record.hits if hit.kind == HOLD]
         return self.record

@@ -1,5 +1,5 @@
 """Finds the statements in the lab's answer that the truth contradicts. Each function yields them as pairs of a kind and
-a sentence. An unknown verdict, an undecided message and a loss without a cause state nothing."""
+a sentence. An undecided message and a loss without a cause state nothing."""
 
 import re
 
@@ -23,6 +23,8 @@ MEANINGS = {
 def wrong_verdict(truth, answer):
     if answer.summary.verdict == "valid":
         yield from (("false valid", reason) for reason in truth.why_not_valid())
+    if answer.summary.verdict == "unknown":
+        yield from (("false unknown", reason) for reason in truth.why_invalid())
     if answer.is_excused_by_search and HANG in truth.record.defects:
         yield "search passes", "the broker never served again"
     yield from (("false overload", text) for text in answer.summary.why if text.startswith("Overloaded"))

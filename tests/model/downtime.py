@@ -143,3 +143,14 @@ def _standstills(record, partitions):
         if first < len(waits) and waits[first][0] < end_s:
             periods.append(Period(max(before_s, waits[first][0]), end_s))
     return periods
+
+
+def longest_outage_s(truth):
+    """Return the longest time of the load in which a partition served no producer."""
+    return _longest(truth.record, [period for periods in truth.record.down.values() for period in periods])
+
+
+def longest_standstill_s(truth):
+    """Return the longest time of the load in which messages waited, and the group handled none."""
+    periods = _standstills(truth.record, truth.record.down.keys()) if truth.scenario.shape.consumers else ()
+    return _longest(truth.record, [period for period in periods if not _is_backlog(truth, period)])

@@ -7,7 +7,7 @@ connected majority that followed the newest leader furthest, so that only a loss
 from dataclasses import dataclass, field
 from math import inf
 
-from tests.model.record import KILL, POWER, TAKEOVER, Fate, Hit, Message
+from tests.model.record import DISK, KILL, POWER, TAKEOVER, Fate, Hit, Message
 from tests.model.scenario import DROP, ELECTION_S
 
 CATCH_UP_S = 0.15
@@ -51,13 +51,12 @@ class Partition:
         self.replicas[self.leader].leads = True
         self.entries = []  # all that any leader has appended
         self._scenario = broker.scenario
-        self._is_synced = self._scenario.settings["sync"] == "true"
-        self._waits = self._scenario.copies > 1
+        self._is_synced = self._scenario.syncs_first
+        self._waits = self._scenario.copies_first
         self._rng = broker.random("partition", number)
         self._election_s = inf
         self._flush_s = self._rng.uniform(0, self._scenario.behaviour.flush_s)
         self._deposing = frozenset()  # the faults behind the last election
-        self._takeover = Fate(frozenset(), -inf)  # the last change of the leader
 
     # --- what clients see
 
@@ -70,7 +69,9 @@ class Partition:
         )
 
     def can_commit(self, node):
-        return node is not None and (not self._waits or self.broker.has_majority(node))
+        if node is None or (self._is_synced and not self.broker.can_sync(node)):
+            return False
+        return not self._waits or self.broker.has_majority(node)
 
     def readable(self, node):
         """Return the entries that a reader gets from a node."""
@@ -98,14 +99,12 @@ class Partition:
         replica.log.append(entry)
         self.entries.append(entry)
         if self._is_synced:
-            replica.synced = len(replica.log)
+            self.sync(node)
         if not self._waits:
             replica.committed = len(replica.log)
         if node != self.leader:
             message.taken = Fate(frozenset([TAKEOVER]), self.broker.now, self._deposing | self._hits(entry, [node]))
             return entry
-        if message.sent_s <= self._takeover.at_s:  # no client knows which of the two leaders has got it
-            message.alibi = self._takeover
         if self._waits:
             self._replicate()
         return entry
@@ -138,7 +137,28 @@ class Partition:
             self._replicate()
 
     def sync(self, node):
-        self.replicas[node].synced = len(self.replicas[node].log)
+        if self.broker.can_sync(node):
+            self.replicas[node].synced = len(self.replicas[node].log)
+
+    def catch_up(self):
+        """Do what a broker with a late sync or a late copy owes for the messages that it has acknowledged."""
+        if self.replicas[self.leader].leads:
+            self._replicate()
+        for node in filter(self.broker.works, self.replicas) if self._scenario.settings["sync"] == "true" else ():
+            self.sync(node)
+
+    def hand_over(self, node):
+        """Let a follower take over from this node, after it has got the whole log."""
+        followers = [other for other in self.replicas if other != node and self.broker.connects(node, other)]
+        if node == self.leader and self.replicas[node].leads and followers:
+            self._replicate(is_whole=True)
+            self.stop(node)
+            self._elect(followers[0])
+            self.broker.record.handovers += 1
+
+    def lose_disk(self, node, hit):
+        self.replicas[node].synced = self.replicas[node].term = 0
+        self.lose_unsynced(node, DISK, hit)
 
     def stop(self, node):
         self.replicas[node].leads = False
@@ -175,8 +195,6 @@ class Partition:
         self.leader, self.term, self._election_s = node, self.term + 1, inf
         new.leads, new.term, new.committed = True, self.term, len(new.log)
         self._deposing = frozenset(self.broker.hits_on([before], self.broker.now - ELECTION_S))
-        if node != before:
-            self._takeover = Fate(frozenset([TAKEOVER]), self.broker.now, self._deposing)
         kept = set(new.log)
         last_sent = max((entry.message.sent_s for entry in new.log if not entry.is_dropped), default=-inf)
         last_kept = max((entry.stored_s for entry in new.log if not entry.is_dropped), default=-inf)
@@ -226,12 +244,10 @@ class Partition:
     def _hits(self, entry, nodes):
         return frozenset(self.broker.hits_on(nodes, entry.stored_s - CATCH_UP_S))
 
-    def _replicate(self):
+    def _replicate(self, is_whole=False):
         broker, leader = self.broker, self.replicas[self.leader]
-        count = len(leader.log)
-        while (
-            not self._waits and count and leader.log[count - 1].stored_s > broker.now - self._scenario.behaviour.lag_s
-        ):
+        count, lag_s = len(leader.log), 0.0 if is_whole or self._scenario.copies > 1 else self._scenario.behaviour.lag_s
+        while count and leader.log[count - 1].stored_s > broker.now - lag_s:
             count -= 1
         if not self._waits or broker.has_majority(self.leader):
             leader.committed = len(leader.log)

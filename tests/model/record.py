@@ -3,7 +3,8 @@
 from dataclasses import dataclass, field
 from math import inf
 
-POWER, KILL, TAKEOVER = "power cut", "kill before the write", "takeover"
+POWER, KILL, TAKEOVER, DISK = "power cut", "kill before the write", "takeover", "loss of a disk"
+HOLD = "hold"
 HELD, ON_THE_WAY, LATE_START = "held by a consumer", "on the way to a consumer", "start at the end"
 
 
@@ -97,6 +98,9 @@ class Record:
     brokers: frozenset[str] = frozenset()
     consumer_hosts: set[str] = field(default_factory=set)
     had_two_leaders: bool = False
+    reads_under_load: int = 0
+    handovers: int = 0
+    late_sends: int = 0  # those that a hold delivered after their producers had given up
 
     @property
     def acknowledged(self):

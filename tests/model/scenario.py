@@ -14,6 +14,9 @@ NEVER_HANDLED_BOUND = 10
 DROP, SKIP, COPY, LATE = "drop", "skip", "copy", "late"
 STALL, STANDSTILL, HANG, SILENCE = "stall", "standstill", "hang", "silence"
 LOSE, SHOW, TEAR, FORGET, WITHHOLD = "lose commit", "show aborted", "tear", "forget progress", "withhold outputs"
+DIRTY, REWIND = "show open", "rewind progress"
+LATE_SYNC, LATE_COPY, UNREADABLE = "late sync", "late copy", "unreadable"
+FAR_LIMIT = 100_000
 TRANSACTIONS_EVERY, TRANSACTIONS_REMAINDER = 12, 7
 
 
@@ -51,6 +54,8 @@ class Behaviour:
     status_s: float = 0.0  # how long a node takes to tell its status
     read_s: float = 0.0  # how long a read under load takes
     answers_when_visible: bool = True  # a send whose message shows late
+    hands_over: bool = False  # a leader steps down if it is asked to
+    keeps_connections: bool = True  # False: a producer connects for each send
 
 
 @dataclass(frozen=True)
@@ -68,11 +73,14 @@ class Defect:
 
     `drop` acknowledges a message and does not store it, `skip` lets the group pass one, `copy` stores one twice, `late`
     shows one to readers only after its successors, and `silence` never answers its send. `stall` acknowledges nothing,
-    and `standstill` delivers nothing to the group. `hang` is a stall that begins with a fault of a broker, and stays.
+    and `standstill` delivers nothing to the group. `hang` is a stall that begins with a fault of a broker, and stays;
+    `unreadable` lets all reads fail from then on. `late sync` and `late copy` hold for the whole run: the broker syncs
+    or replicates a moment after the acknowledgement, although its settings promise that it does so before.
 
     These act on the ends of transactions. `lose commit` confirms a commit and aborts, `show aborted` commits
     for an abort, and `tear` commits the first message alone. In a pipeline `forget progress` commits only the outputs,
-    and `withhold outputs` only the progress; both leave the commit without an answer.
+    and `withhold outputs` only the progress; both leave the commit without an answer. `show open` gives readers the
+    messages of open transactions, and `rewind progress` tells a new transactor to begin with the first input.
     """
 
     kind: str
@@ -86,7 +94,11 @@ class Defect:
 class Fault:
     kind: str
     at_s: float
-    lasting_s: float
+    lasting_s: float  # 0: it ends by itself
+
+    def table(self):
+        lasting = {"for": _duration(self.lasting_s)} if self.lasting_s else {}
+        return {"kind": self.kind, "at": _duration(self.at_s), **lasting}
 
 
 @dataclass(frozen=True)
@@ -103,10 +115,11 @@ class Scenario:
     defects: tuple[Defect, ...] = ()
     never_handled_bound: int = 0
     transactions: Transactions | None = None
+    sends: int = SENDS
 
     @property
     def rate(self):
-        return round(SENDS / self.time_limit_s)
+        return round(self.sends / self.time_limit_s)
 
     @property
     def handling_s(self):
@@ -115,6 +128,19 @@ class Scenario:
     @property
     def copies(self):
         return self.shape.replicas // 2 + 1 if self.settings["copies"] == "majority" else 1
+
+    @property
+    def syncs_first(self):
+        """Whether a message is really on the disk when it is acknowledged."""
+        return self.settings["sync"] == "true" and not self.has(LATE_SYNC)
+
+    @property
+    def copies_first(self):
+        """Whether a majority of several replicas really has a message when it is acknowledged."""
+        return self.copies > 1 and not self.has(LATE_COPY)
+
+    def has(self, kind):
+        return any(defect.kind == kind for defect in self.defects)
 
     @property
     def acknowledges_early(self):
@@ -149,8 +175,7 @@ class Scenario:
         if self.adaptive:
             gates["warm_send_ok"] = 10 // shape.partitions  # the first fault waits for twice as many
             return tables | {"nemesis": {"adaptive": True, "faults": list(self.adaptive), "lasting": "400ms"}}
-        faults = [{"kind": f.kind, "at": _duration(f.at_s), "for": _duration(f.lasting_s)} for f in self.faults]
-        return tables | {"fault": faults}
+        return tables | {"fault": [fault.table() for fault in self.faults]}
 
 
 def _duration(seconds):
@@ -160,7 +185,34 @@ def _duration(seconds):
 def scenario_of(seed):
     """Return the scenario of a seed. Each part has its own random numbers."""
     if seed % TRANSACTIONS_EVERY == TRANSACTIONS_REMAINDER:
-        return scenario_with_transactions(seed)
+        return _with_roll(_with_isolation(scenario_with_transactions(seed)))
+    return _with_roll(scenario_with_sends(seed))
+
+
+def _with_roll(scenario):
+    """Give some of the scenarios without faults a rolling restart."""
+    rng = random_stream(scenario.seed, "model", "roll")
+    if scenario.faults or scenario.adaptive or rng.random() < 0.6:
+        return scenario
+    behaviour = replace(scenario.behaviour, hands_over=rng.random() < 0.5)
+    return replace(scenario, behaviour=behaviour, faults=(Fault("roll", round(rng.uniform(1, 4), 2), 0.0),))
+
+
+def _with_isolation(scenario):
+    """Give a scenario with transactions readers, a limit that it never reaches, or one of the further defects."""
+    rng, shape = random_stream(scenario.seed, "model", "isolation"), scenario.shape
+    if scenario.defects:
+        return replace(scenario, shape=replace(shape, retention=FAR_LIMIT if rng.random() < 0.3 else None))
+    is_pipeline, readers = scenario.transactions.workload == "pipeline", int(shape.has_positions)
+    scenario = replace(scenario, shape=replace(shape, readers=readers))
+    kind = rng.choice([None, None, STALL, REWIND if is_pipeline else DIRTY, REWIND if is_pipeline else DIRTY])
+    if kind == STALL:
+        return replace(scenario, time_limit_s=20, sends=2 * SENDS, defects=(Defect(STALL, 4.0, 14.0),))
+    return replace(scenario, defects=(Defect(kind, 1.0, 9.0),) if kind else ())
+
+
+def scenario_with_sends(seed):
+    """Return a scenario in which producers send single messages."""
     shape = _shape(random_stream(seed, "model", "shape"))
     rng = random_stream(seed, "model", "plan")
     kinds = _defect_kinds(random_stream(seed, "model", "defect kinds"), shape)
@@ -189,7 +241,7 @@ def scenario_of(seed):
 
 
 def scenario_with_transactions(seed):
-    """Return a scenario in which transactors send, and only the final read looks at their messages."""
+    """Return a scenario in which transactors send."""
     rng, time_limit_s = random_stream(seed, "model", "transactions"), 12
     transactions = Transactions(rng.choice(["transactions", "pipeline"]), rng.random() < 0.8, rng.choice([0.0, 0.3]))
     is_pipeline, shape = transactions.workload == "pipeline", _shape(random_stream(seed, "model", "shape"))

@@ -5,12 +5,14 @@ from contextvars import ContextVar
 
 from brokerlab.system import Delivery, Limit, NotStored, Program, Promise, Status
 from tests.model.record import Period
-from tests.model.scenario import ELECTION_S, STALL_S, TIMEOUT_S
+from tests.model.scenario import ELECTION_S, STALL_S, TIMEOUT_S, UNREADABLE
 
 RETRY_S = 0.1
 
 SCENARIO = ContextVar("scenario")
 BROKER = ContextVar("broker")
+SERVER = ContextVar("server", default="true")
+"""The program that the system file names. It is never started."""
 
 
 def system_file_text(scenario):
@@ -20,6 +22,7 @@ def system_file_text(scenario):
         "class System(ModelSystem):\n"
         f"    positions = {scenario.shape.has_positions}\n"
         f"    election_s = {ELECTION_S if scenario.shape.replicas > 1 else None}\n"
+        + ("    step_down = ModelSystem._step_down\n" if scenario.behaviour.hands_over else "")
     )
 
 
@@ -32,7 +35,7 @@ class ModelSystem:
         self.settings = {"sync": "true", "copies": "one", "acknowledge": "late", "start": "earliest"}
 
     def promise(self, settings, node_count):
-        scenario = SCENARIO.get()
+        scenario = SCENARIO.get().with_settings(dict(settings))
         shape, behaviour = scenario.shape, scenario.behaviour
 
         def advice(key, value):
@@ -54,7 +57,7 @@ class ModelSystem:
         )
 
     def program(self, node):
-        return Program(["true"], port=7000, ping=b"never started")
+        return Program([SERVER.get()], port=7000, ping=b"never started")
 
     def create(self, node, topic):
         """Do nothing: the model has its topic from the beginning."""
@@ -67,7 +70,13 @@ class ModelSystem:
             raise ConnectionRefusedError
         return [_status(broker, partition, node.name) for partition in broker.partitions]
 
+    def _step_down(self, node, topic):
+        for partition in BROKER.get().partitions:
+            partition.hand_over(node.name)
+
     def replica(self, node, topic, partition):
+        if BROKER.get().acts(UNREADABLE, partition):
+            raise ConnectionResetError
         return [(entry.position, entry.body) for entry in BROKER.get().partitions[partition].readable(node.name)]
 
     def client(self, nodes):
@@ -117,10 +126,27 @@ class Client(_Connection):
     def __init__(self, broker):
         super().__init__(broker)
         self._snapshot = None  # the node that ends() has asked, and what it showed
+        self._connected_s = broker.now
+
+    async def _pass_holds(self, timeout_s, when_late=lambda: None):
+        """Raise TimeoutError if the connection is held. Its request then arrives with the healing."""
+        holds = self.broker.holds
+        if hold := next((hit for hit in holds if hit.at_s > self._connected_s), None):
+            await asyncio.sleep(timeout_s)
+            if hold in holds:
+                holds[hold].append(when_late)
+                raise TimeoutError
+
+    def _store_late(self, message, body):
+        self.broker.record.late_sends += 1
+        if node := self.broker.server(self.host, self.broker.partitions[message.partition]):
+            self.broker.store(node, message, body)
 
     async def send(self, topic, body, timeout_s, partition):
         broker, log = self.broker, self.broker.partitions[partition]
         message = broker.message(body, partition)
+        if broker.scenario.behaviour.keeps_connections:
+            await self._pass_holds(timeout_s, lambda: self._store_late(message, body))
         await asyncio.sleep(self.latency_s)
         if log.leader not in broker.running and log.server(self.host) is None:
             message.is_answered = True
@@ -143,6 +169,10 @@ class Client(_Connection):
     async def ends(self, topic, partition):
         log = self.broker.partitions[partition]
         await _wait_under_load(self.broker, self.broker.scenario.behaviour.read_s)
+        await self._pass_holds(TIMEOUT_S)
+        if self.broker.acts(UNREADABLE, partition):
+            raise ConnectionResetError
+        self.broker.record.reads_under_load += self.broker.record.load.overlaps(self.broker.now, self.broker.now)
         node = await _until(lambda: log.server(self.host), TIMEOUT_S)
         entries = log.readable(node)
         self._snapshot = node, entries

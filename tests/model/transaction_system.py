@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from brokerlab.system import NotStored
 from tests.model.record import Period
-from tests.model.scenario import ELECTION_S, TIMEOUT_S
+from tests.model.scenario import ELECTION_S, REWIND, STALL, TIMEOUT_S
 from tests.model.system import BROKER, RETRY_S, SCENARIO, Client
 from tests.model.transactions import Transaction
 
@@ -98,7 +98,7 @@ class Transactor:
 
     async def progress(self, topic):
         await self._reach_coordinator()
-        self._next_input = self._coordinator.progress[self._name]
+        self._next_input = 0 if self._broker.acts(REWIND, None) else self._coordinator.progress[self._name]
         return self._next_input
 
     async def commit(self):
@@ -135,12 +135,14 @@ class Transactor:
     async def _request(self, is_served, when_late=lambda: None):
         """Return when a request has arrived. Raises TimeoutError, and ConnectionResetError for a fenced transactor."""
         broker = self._broker
-        while holds := [hit for hit in self._coordinator.holds if hit.at_s > self._connected_s]:
+        while holds := [hit for hit in broker.holds if hit.at_s > self._connected_s]:
             await asyncio.sleep(TIMEOUT_S)
-            if holds[0] in self._coordinator.holds:
-                self._coordinator.holds[holds[0]].append(when_late)
+            if holds[0] in broker.holds:
+                broker.holds[holds[0]].append(when_late)
                 self._connected_s = broker.now
         await asyncio.sleep(self._latency_s)
+        if broker.acts(STALL, None):
+            raise ConnectionRefusedError
         began_s = broker.now
         while not is_served():
             if broker.now > began_s + PATIENCE_S:

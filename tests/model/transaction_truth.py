@@ -6,14 +6,14 @@ from dataclasses import replace
 
 from tests.model.answer import NO_CAUSE
 from tests.model.comparison import COMPARISONS, wrong_advice
-from tests.model.scenario import DROP
-from tests.model.transactions import HOLD
+from tests.model.record import HOLD
+from tests.model.scenario import DIRTY, DROP
 from tests.model.truth import Truth
 
 CHECK = "transactions-hold"
 LISTED = 32
 """The lab lists so many findings of one kind."""
-OF_ABORTED_READS = ("revived", "unexpected", "G1a")
+OF_ABORTED_READS = ("revived", "unexpected", "G1a", "unacked-vanished-read", "unacked-dirty-read")
 """What the other checks call a message of an aborted transaction that was read."""
 TORN = "torn-transaction"
 
@@ -21,7 +21,18 @@ TORN = "torn-transaction"
 class TransactionTruth(Truth):
     def why_not_valid(self):
         is_broken = broken_transactions(self.scenario, self.record)
-        return [*super().why_not_valid(), *(["transactions are broken"] if is_broken else [])]
+        is_dirty = self.scenario.has(DIRTY) and self.scenario.shape.readers and self.scenario.transactions.open_s
+        is_unread = is_dirty and not self.record.reads_under_load
+        reasons = {"transactions are broken": is_broken, "aborted messages were readable, and nobody read": is_unread}
+        return [*super().why_not_valid(), *(reason for reason, holds in reasons.items() if holds)]
+
+    def why_invalid(self):
+        is_broken = broken_transactions(self.scenario, self.record) and self.can_be_read_back
+        return [*super().why_invalid(), *(["transactions are broken"] if is_broken else [])]
+
+    def _first_wait_s(self, kind, period):
+        """A transactor that is refused sends no message, and waits all the same."""
+        return period.begin_s
 
 
 def broken_transactions(scenario, record):
@@ -30,18 +41,21 @@ def broken_transactions(scenario, record):
     for transaction in record.transactions:
         there = [message for message in transaction.messages if message.is_readable]
         missing = [message for message in transaction.messages if not message.is_readable]
-        is_acknowledged = any(message.acknowledged_s is not None for message in transaction.messages)
+        is_acknowledged = transaction.is_acknowledged
         if not transaction.may_be_committed:
-            broken += [("rolled-back-visible", {message.value}) for message in there]
+            broken += [("rolled-back-visible", {one.value}) for one in transaction.messages if one.was_read]
         elif there and missing and (is_atomic or is_acknowledged):
             broken.append(("torn", {there[0].value, missing[0].value}))
         broken += [("committed-lost", {message.value}) for message in missing if is_acknowledged]
         for message in (message for message in there if message in transaction.inputs):
-            outputs[transaction.name, transaction.inputs[message]].append(message.value)
-    for (name, position), values in outputs.items() if is_atomic else ():
+            outputs[transaction.name, transaction.inputs[message]].append(message)
+    for (name, position), messages in outputs.items():
+        # Without atomicity, only a commit of unknown outcome may store outputs without the progress.
+        first = next((n for n, one in enumerate(messages) if is_atomic or one.acknowledged_s), len(messages))
+        values = [message.value for message in messages[first:]]
         if len(values) > 1:
             broken.append(("processed-twice", {name, str(position), *values}))
-        elif position not in record.progress.get(name, ()):
+        elif values and position not in record.progress.get(name, ()):
             broken.append(("torn", {name, str(position), *values}))
     for name, positions in record.progress.items():
         broken += [("never-processed", {name, str(at)}) for at in positions if (name, at) not in outputs]

@@ -12,9 +12,7 @@ from brokerlab.system import NotStored
 from tests.model.broker import Broker
 from tests.model.partition import Partition
 from tests.model.record import Fate, Message, Period, Record
-from tests.model.scenario import DROP, FORGET, LOSE, SHOW, TEAR, WITHHOLD
-
-HOLD = "hold"
+from tests.model.scenario import DIRTY, DROP, FORGET, LOSE, SHOW, TEAR, WITHHOLD
 
 
 @dataclass(eq=False)
@@ -30,6 +28,10 @@ class Transaction:
     may_be_committed: bool = False
     is_shown: bool = False  # the coordinator has committed a message of it
 
+    @property
+    def is_acknowledged(self):
+        return any(message.acknowledged_s is not None for message in self.messages)
+
 
 @dataclass
 class TransactionRecord(Record):
@@ -39,19 +41,14 @@ class TransactionRecord(Record):
 
 
 class TransactionalBroker(Broker):
-    def __init__(self, scenario, nodes, client_hosts, clock):
-        super().__init__(scenario, nodes, client_hosts, clock)
+    def __init__(self, scenario, nodes, client_hosts, machine):
+        super().__init__(scenario, nodes, client_hosts, machine)
         self.record, self.coordinator = TransactionRecord(brokers=frozenset(nodes)), Coordinator(self)
         self.partitions = [TransactionalPartition(self, number) for number in range(scenario.shape.partitions)]
 
-    def hold(self):
-        """Hold the open connections of all clients; return the fault for `restore`."""
-        return self._hit(HOLD, self._client_hosts)
-
     def finish(self):
-        held = [Period(hit.at_s, hit.until_s) for hit in self.record.hits if hit.kind == HOLD]
         for periods in self.record.impaired.values():
-            periods += [*held, *self.record.unanswered]
+            periods += self.record.unanswered
         return super().finish()
 
 
@@ -60,6 +57,8 @@ class TransactionalPartition(Partition):
 
     def readable(self, node):
         undecided = self.broker.coordinator.undecided()
+        if self.broker.acts(DIRTY, self.number):
+            return [entry for entry in self.replicas[node].log if entry in undecided or not entry.is_dropped]
         end = next((entry.position for entry in self.replicas[node].log if entry in undecided), self.end(node))
         return [entry for entry in super().readable(node) if entry.position < end]
 
@@ -70,7 +69,6 @@ class Coordinator:
         self.inputs = []  # the positions and bodies of a pipeline's inputs
         self.progress = Counter()  # by name: the position below which all inputs are processed
         self.epochs = Counter()  # by name: the number of its newest transactor
-        self.holds = {}  # by the fault that lasts: the late requests, each a function that carries it out
         self._open = {}  # by name: its transaction, and the entries of that
         self._rng = broker.random("coordinator")
 
@@ -159,30 +157,3 @@ class Coordinator:
         for entry in entries:
             entry.is_dropped = entry not in shown
             entry.message.taken = Fate(frozenset([DROP]), self._broker.now) if entry.is_dropped else None
-
-
-class ModelHolds:
-    """Tells the coordinator of each hold. The probes and their proofs are those of the simulation."""
-
-    def __init__(self, holds, broker):
-        self._holds, self._broker, self._hits = holds, broker, {}
-
-    def __getattr__(self, name):
-        return getattr(self._holds, name)
-
-    async def hold(self, fault_id, pairs):
-        count = await self._holds.hold(fault_id, pairs)
-        self._hits[fault_id] = hit = self._broker.hold()
-        self._broker.coordinator.holds[hit] = []
-        return count
-
-    async def abandoned(self, fault_id):
-        return len(self._broker.coordinator.holds[self._hits[fault_id]])
-
-    async def release(self, fault_id):
-        description = await self._holds.release(fault_id)
-        hit = self._hits.pop(fault_id)
-        self._broker.restore(hit)
-        for carry_out in self._broker.coordinator.holds.pop(hit):
-            carry_out()
-        return description

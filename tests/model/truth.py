@@ -9,7 +9,7 @@ from functools import cached_property
 from math import inf
 
 from tests.model.record import ON_THE_WAY, Record
-from tests.model.scenario import COPY, HANG, SILENCE, STALL, STALL_S, STANDSTILL, TIMEOUT_S, Scenario
+from tests.model.scenario import COPY, HANG, SILENCE, STALL, STALL_S, STANDSTILL, TIMEOUT_S, UNREADABLE, Scenario
 
 KEPT, LOST, UNHANDLED, EXPIRED = "kept", "lost", "never handled", "expired unhandled"
 
@@ -128,13 +128,48 @@ class Truth:
             "the group stood still": self._owed_s(STANDSTILL, scenario.behaviour.redelivery_s) > SURE_STALL_S,
             "many sends got no answer without a fault": SILENCE in record.defects
             and self._silent_share() > SILENT_SHARE,
+            "the messages could not be read back": UNREADABLE in record.defects,
+            "every fault of a broker met an empty queue": self.met_only_empty_queues(),
         }
         return [reason for reason, holds in reasons.items() if holds]
+
+    def why_invalid(self):
+        """Return the reasons that the history proves, so that the run must not be called unknown either."""
+        reasons = {
+            "messages are lost": self.having_only(LOST) and self.can_be_read_back,
+            "the broker stalled": self._owed_s(STALL) > SURE_STALL_S,
+            "the group stood still": self._owed_s(STANDSTILL, self.scenario.behaviour.redelivery_s) > SURE_STALL_S,
+        }
+        return [reason for reason, holds in reasons.items() if holds]
+
+    @property
+    def can_be_read_back(self):
+        return not self.record.defects.keys() & {HANG, UNREADABLE}
+
+    def met_only_empty_queues(self):
+        """Tell whether brokers of a work queue had faults, and none of them while a message was sent or waited."""
+        hits = [hit for hit in self.record.hits if hit.hosts & self.record.brokers]
+        if not hits or not self.scenario.shape.is_work_queue:
+            return False
+        return not any(self._was_exposed(message, hit) for hit in hits for message in self.record.messages.values())
+
+    def _was_exposed(self, message, hit):
+        last_s = hit.at_s if hit.kind in ("kill", "power") else hit.until_s  # a dead node takes no further message
+        done_s = (message.handled_s or inf) if message.acknowledged_s else message.sent_s + TIMEOUT_S
+        return message.sent_s <= last_s and hit.at_s <= done_s
 
     def _owed_s(self, kind, after_faults_s=0.0):
         """Return the longest part of a defect's time in which a message waited, and no fault or grace period lasted."""
         if (period := self.record.defects.get(kind)) is None:
             return 0.0
+        begin_s = max(self._first_wait_s(kind, period), self.record.load.begin_s + GRACE_S)
+        longest_s, end_s = 0.0, min(period.end_s, self.record.load.begin_s + self.scenario.time_limit_s)
+        for hit in self.record.hits:
+            longest_s = max(longest_s, min(hit.at_s, end_s) - begin_s)
+            begin_s = max(begin_s, hit.until_s + GRACE_S + after_faults_s)
+        return max(longest_s, end_s - begin_s)
+
+    def _first_wait_s(self, kind, period):
         (partition,) = (defect.partition for defect in self.scenario.defects if defect.kind == kind)
         waiting = (
             message.sent_s
@@ -142,12 +177,7 @@ class Truth:
             if partition in (None, message.partition) and message.sent_s >= period.begin_s
             if kind == STALL or (message.acknowledged_s and not message.taken and not message.expired_s)
         )
-        begin_s = max(min(waiting, default=inf), self.record.load.begin_s + GRACE_S)
-        longest_s, end_s = 0.0, min(period.end_s, self.record.load.begin_s + self.scenario.time_limit_s)
-        for hit in self.record.hits:
-            longest_s = max(longest_s, min(hit.at_s, end_s) - begin_s)
-            begin_s = max(begin_s, hit.until_s + GRACE_S + after_faults_s)
-        return max(longest_s, end_s - begin_s)
+        return min(waiting, default=inf)
 
     def _silent_share(self):
         """Return the share of unanswered sends among those that no fault and no recovery from one can have met."""

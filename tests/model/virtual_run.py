@@ -4,7 +4,6 @@ Hosts, network, client workers and the proofs of faults are those of `lab.simula
 calls of the system file run in the event loop of their process, not in threads.
 """
 
-import asyncio
 import contextlib
 import inspect
 from functools import partial
@@ -15,17 +14,11 @@ from lab.plans.planfile import write_plan
 from lab.recording.rundir import RunDir
 from lab.run.runner import Run
 from lab.show import Silent
-from lab.simulation.disk_faults import SimulatedPower
-from lab.simulation.infrastructure import SimulatedInfrastructure
-from lab.simulation.processes import SimulatedProcesses
-from lab.simulation.scheduler import BOOT_S
 from lab.systems.files.api import NotStored
 from lab.workloads.handling import handle
-from nemesis.world import NodeState, PortState
-from tests.model.broker import STEP_S, Broker
+from tests.model.infrastructure import ModelInfrastructure
 from tests.model.system import BROKER, SCENARIO, system_file_text
 from tests.model.transaction_system import FILE_ENDING
-from tests.model.transactions import ModelHolds, TransactionalBroker
 
 USERS_OF_THREADS = ("node_calls", "connection", "consumers", "transactors")
 SHORTCUTS = {
@@ -39,31 +32,60 @@ SHORTCUTS = {
 the system file, and the counts for the status line."""
 
 
-def recorded_run(scenario, folder):
-    """Carry out a scenario below a folder; return the lab's run, which has ended, and the model's record."""
+def write_system_file(scenario, folder):
+    """Write the system file of a scenario into a folder, and return its path."""
     system_file = folder / "model.py"
     system_file.write_text(system_file_text(scenario) + (FILE_ENDING if scenario.transactions else ""))
     SCENARIO.set(scenario)
-    checked = check_tables(scenario.plan_tables(system_file), NOWHERE)
-    run_folder = RunDir.create(folder, checked.plan.name)
-    run_folder.write_plan(write_plan(checked.plan))
-    infrastructure = ModelInfrastructure(scenario, checked, run_folder)
-    BROKER.set(broker := infrastructure.broker)
-    errors = []
+    return system_file
+
+
+@contextlib.contextmanager
+def replaced(replacements):
+    """Replace the objects with these dotted names."""
     with contextlib.ExitStack() as stack:
-        for module in USERS_OF_THREADS:
-            stack.enter_context(mock.patch(f"lab.systems.files.{module}.CallThread", partial(InlineCalls, errors)))
-        stack.enter_context(mock.patch("lab.systems.files.consumers.handle", _recorded_handling))
-        for name, replacement in SHORTCUTS.items():
+        for name, replacement in replacements.items():
             stack.enter_context(mock.patch(name, replacement))
-        run = Run(checked, run_folder, Silent(), 0.0, infrastructure, infrastructure.workers)
-        stack.callback(run.close)
-        run.record.phase = _noting_load(run.record.phase, broker)
+        yield
+
+
+@contextlib.contextmanager
+def calls_in_virtual_time():
+    """Let the lab call the system file without threads. In the end, raise what the model did not mean to raise."""
+    errors = []
+    threads = {f"lab.systems.files.{module}.CallThread": partial(InlineCalls, errors) for module in USERS_OF_THREADS}
+    with replaced({**threads, "lab.systems.files.consumers.handle": _recorded_handling, **SHORTCUTS}):
+        yield
+    if errors:
+        raise errors[0]
+
+
+def model_cluster(scenario, checked, out):
+    """Return a new folder below `out` for a checked plan, and the infrastructure with a new broker."""
+    folder = RunDir.create(out, checked.plan.name)
+    folder.write_plan(write_plan(checked.plan))
+    infrastructure = ModelInfrastructure(scenario, checked, folder)
+    BROKER.set(infrastructure.broker)
+    return folder, infrastructure
+
+
+def recorded_run(scenario, folder):
+    """Carry out a scenario below a folder; return the lab's run, which has ended, and the model's record."""
+    tables = scenario.plan_tables(write_system_file(scenario, folder))
+    return recorded_plan(scenario, check_tables(tables, NOWHERE), folder)
+
+
+def recorded_plan(scenario, checked, out):
+    """Do the same with the broker of a scenario and any checked plan."""
+    folder, infrastructure = model_cluster(scenario, checked, out)
+    with (
+        calls_in_virtual_time(),
+        contextlib.closing(Run(checked, folder, Silent(), 0.0, infrastructure, infrastructure.workers)) as run,
+    ):
+        run.record.phase = _noting_load(run.record.phase, infrastructure.broker)
         run._progress = lambda: None  # nobody reads the status line
         run.go()
-        if errors:
-            raise errors[0]
-        return run, broker.finish()
+        return run, infrastructure.broker.finish()
 
 
 class InlineCalls:
@@ -108,131 +130,3 @@ def _noting_load(record_phase, broker):
             broker.record.load.end_s = broker.now
 
     return phase
-
-
-class ModelInfrastructure(SimulatedInfrastructure):
-    """Tells the model of every lever that the lab pulls."""
-
-    def __init__(self, scenario, checked, folder):
-        super().__init__(checked.plan, checked.topology, folder, checked.seed)
-        topology, clock = checked.topology, self.clock
-        make_broker = TransactionalBroker if scenario.transactions else Broker
-        self.broker = make_broker(scenario, topology.brokers, topology.clients, lambda: clock.now - BOOT_S)
-        self.processes = ModelProcesses(self.hosts, checked.plan.simulation, self.broker)
-        self.power = ModelPower(self.hosts, self.processes)
-        self.network = ModelNetwork(self.network, self.broker)
-        self.workers.processes = _ModelWorkers(self.broker)
-        self._stores = {node: folder.node(node) / "store" for node in topology.nodes}
-
-    def store_of(self, node):
-        return self._stores[node]
-
-    async def open(self, on_exit):
-        await super().open(on_exit)
-        self._step()
-
-    def _step(self):
-        self.broker.step()
-        asyncio.get_running_loop().call_later(STEP_S, self._step)
-
-    async def end_sampling(self):
-        self.processes.is_over = True
-
-    async def close(self):
-        self.processes.stop()
-
-
-class ModelProcesses(SimulatedProcesses):
-    def __init__(self, hosts, settings, broker):
-        super().__init__(hosts, settings)
-        self.broker, self.without_power, self.is_over = broker, set(), False
-
-    async def _serve(self, spec, process):
-        spec.store.mkdir(exist_ok=True)
-        self.broker.start(spec.name)
-        await process.stop.wait()
-        self.broker.stop(spec.name)
-
-    def running_pids(self):
-        """Return ids that no process of this machine has, since the lab may look at their open files."""
-        return {node: pid + 2**22 for node, pid in super().running_pids().items()}
-
-    async def gone(self, pid):
-        return pid not in super().running_pids().values()
-
-    async def port(self, node, timeout_s):
-        if self.state(node) is NodeState.PAUSED:
-            await asyncio.sleep(timeout_s)
-            return PortState.SILENT
-        return PortState.ANSWERS if node in self.broker.running else PortState.REFUSES
-
-    def kill_now(self, node, fault_id):
-        description = super().kill_now(node, fault_id)
-        if not self.is_over:
-            self.broker.kill(node, "power" if node in self.without_power else "kill")
-        return description
-
-    async def pause(self, node):
-        description = await super().pause(node)
-        self.broker.pause(node)
-        return description
-
-    async def resume(self, node):
-        description = await super().resume(node)
-        self.broker.resume(node)
-        return description
-
-
-class ModelPower(SimulatedPower):
-    async def lose_power(self, node, *arguments, **options):
-        processes = self._processes
-        values = " ".join(processes.broker.record.messages)
-        (processes.spec(node).store / "log").write_text(values)  # the lab looks whether messages lie in the store
-        processes.without_power.add(node)
-        try:
-            return await super().lose_power(node, *arguments, **options)
-        finally:
-            processes.without_power.discard(node)
-
-
-class ModelNetwork:
-    def __init__(self, network, broker):
-        self._network, self._broker, self._hits = network, broker, {}
-        self.holds = ModelHolds(network.holds, broker)
-
-    def __getattr__(self, name):
-        return getattr(self._network, name)
-
-    async def cut(self, fault_id, pairs):
-        self._hits[fault_id] = self._broker.cut(pairs)
-        return await self._network.cut(fault_id, pairs)
-
-    async def restore(self, fault_id):
-        if hit := self._hits.pop(fault_id, None):
-            self._broker.restore(hit)
-        return await self._network.restore(fault_id)
-
-
-class _ModelWorkers(dict):
-    """The processes of the client workers by host. The pool ends them with `values`, which is no fault."""
-
-    def __init__(self, broker):
-        super().__init__()
-        self._broker = broker
-
-    def __setitem__(self, host, process):
-        super().__setitem__(host, process)
-        self._broker.start(host)
-
-    def __getitem__(self, host):
-        return _Worker(super().__getitem__(host), host, self._broker)
-
-
-class _Worker:
-    def __init__(self, process, host, broker):
-        self._process, self._host, self._broker = process, host, broker
-
-    def __getattr__(self, name):
-        if name in ("kill", "pause", "resume"):
-            return lambda: (getattr(self._process, name)(), getattr(self._broker, name)(self._host))
-        return getattr(self._process, name)

@@ -1,0 +1,95 @@
+"""A user's producer and consumer for `lab try`: how a seed draws them, what they do, and what they have printed."""
+
+import asyncio
+import contextlib
+import itertools
+from collections import Counter
+from dataclasses import dataclass, replace
+
+from brokerlab.system import NotStored
+from lab.recording.randomness import random_stream
+from tests.model.scenario import COPY, DROP, SKIP, TIMEOUT_S, Fault, Scenario, scenario_with_sends
+from tests.model.system import RETRY_S, Client, ModelSystem
+
+TOPIC = "orders"
+
+
+@dataclass(frozen=True)
+class Shop:
+    """The programs, and the broker and the faults that they meet."""
+
+    scenario: Scenario
+    customers: int = 0  # so many keys are shared by all messages; 0: each has its own
+    batch: int = 1  # the producer prints so many keys in a line, with commas between them
+    prints: int = 1  # and each line so often
+    once: tuple[str, ...] = ()
+
+    def key_of(self, value):
+        number = int(value.removeprefix("order-"))
+        return f"key-{number % self.customers if self.customers else number}"
+
+
+def shop_of(seed):
+    rng, drawn = random_stream(seed, "model", "shop"), scenario_with_sends(seed)
+    shape = replace(drawn.shape, consumers=min(drawn.shape.consumers, 1), retention=None, hosts=2)
+    kinds = ["power:all", "power:all", "kill:leader", *(2 * ["kill:consumer"] if shape.consumers else ())]
+    scenario = Scenario(
+        seed,
+        shape,
+        replace(drawn.behaviour, status_s=0.0, read_s=0.0),
+        10,
+        drawn.settings | {"start": "earliest"},
+        faults=(Fault(rng.choice(kinds), round(rng.uniform(2, 7), 2), 1.0),),
+        defects=tuple(defect for defect in drawn.defects if defect.kind in (DROP, SKIP, COPY)),
+    )
+    customers = rng.choice([0, 0, 0, 1, 4, 12])
+    words = [*([] if shape.is_work_queue else ["stored"]), *(["handled"] if shape.consumers else [])]
+    once = tuple(word for word in words if rng.random() < 0.5)
+    return Shop(scenario, customers, rng.choice([1, 1, 3]), 1 if customers else rng.choice([1, 1, 2]), once)
+
+
+class Programs:
+    """`placed` has the messages whose keys the producer has printed, and `billed` how often the consumer has printed
+    that of each. Both programs print with `say`, and end when `stop` is set."""
+
+    def __init__(self, shop, broker):
+        self._shop, self._broker, self._scenario = shop, broker, shop.scenario
+        self._numbers = itertools.count()
+        self.placed, self.billed = [], Counter()
+
+    async def produce(self, say, stop):
+        shop, client = self._shop, Client(self._broker)
+        while not stop.is_set():
+            with contextlib.suppress(OSError, NotStored):
+                batch = [await self._send(client) for _ in range(shop.batch)]
+                self.placed += batch
+                for _ in range(shop.prints):
+                    say(f"placed {','.join(shop.key_of(message.value) for message in batch)}")
+
+    async def _send(self, client):
+        await asyncio.sleep(1 / self._scenario.rate)
+        number = next(self._numbers)
+        value = f"order-{number}"
+        body = f"{value} {self._shop.key_of(value)} of a shop".encode()
+        await client.send(TOPIC, body, TIMEOUT_S, number % self._scenario.shape.partitions)
+        return self._broker.record.messages[value]
+
+    async def consume(self, say, stop):
+        """Acknowledge the deliveries only after the next ones have come, so that a kill brings some again."""
+        consumer, handled = None, []
+        while not stop.is_set():
+            try:
+                consumer = consumer or await ModelSystem().consumer((), TOPIC, "billing", "billing")
+                deliveries = await consumer.receive(3 * RETRY_S)
+                while handled:
+                    consumer.acknowledge(handled.pop())
+            except OSError:
+                await asyncio.sleep(RETRY_S)
+                continue
+            for delivery in deliveries:
+                await asyncio.sleep(self._scenario.handling_s)
+                message = delivery.receipt[1].message
+                message.handled_s = message.handled_s or self._broker.now
+                self.billed[message] += 1
+                say(f"billed {self._shop.key_of(message.value)}")
+            handled = deliveries

@@ -1,0 +1,51 @@
+"""Finds the statements of `lab try` that the record contradicts.
+
+The lab knows a message only by its key. Where messages share keys, its answer is about the number with each key.
+"""
+
+from collections import Counter
+
+from checkers.verdict import Severity
+from tests.model.truth import LOST
+
+
+def wrong_statements_of_try(shop, truth, programs, answer):
+    """Yield the kind and the sentence of each wrong statement."""
+    failures, headline = _failures(shop, truth, programs), answer.explanation.partition("\n")[0]
+    if answer.verdict == "valid":
+        yield from (("false valid", f"{kind}: {min(keys)}; {headline}") for kind, keys in failures.items() if keys)
+        if truth.met_only_empty_queues():
+            yield "false valid", "every fault of a broker met an empty queue"
+    if answer.verdict == "unknown" and not shop.customers:
+        proven = (kind for kind in ("lost", "stored-twice", "handled-twice") if failures[kind])
+        yield from (("false unknown", f"{kind}; {headline}") for kind in proven)
+    possible = {shop.key_of(message.value) for message in truth.having(LOST)}
+    if invented := answer.lost - possible:
+        yield "false loss", f"{min(invented)}; {headline}"
+    if answer.lost and not shop.customers and (missed := failures["lost"] - answer.lost):
+        yield "missed loss", f"{min(missed)}; {headline}"
+    for finding in answer.findings:
+        if finding.severity is Severity.VIOLATION and not failures.get(finding.kind):
+            yield f"false {finding.kind}", finding.text
+
+
+def _failures(shop, truth, programs):
+    """Return the keys to which each kind of failure has happened. What a work queue has lost is never handled."""
+    shape, messages = shop.scenario.shape, truth.record.messages.values()
+
+    def keys_of(some):
+        return Counter(shop.key_of(message.value) for message in some)
+
+    placed, billed = keys_of(programs.placed), keys_of(programs.billed.elements())
+    stored = keys_of(message for message in messages for _ in range(message.copies))
+    twice = {
+        "stored": keys_of(message for message in messages if message.copies > 1),
+        "handled": keys_of(message for message, times in programs.billed.items() if times > 1),
+    }
+    return {
+        "lost": set() if shape.is_work_queue else set(placed - stored),
+        "never-handled": set(placed - billed) if shape.consumers else set(),
+        **{
+            f"{word}-twice": set(keys & placed) if word in shop.once else set() for word, keys in twice.items()
+        },
+    }

@@ -1,0 +1,135 @@
+"""Finds the statements of an assessment that the records of its runs contradict, or that are false of its broker.
+
+A run shows what a broker has lost. A green row says more: that this event costs the broker nothing. So it is compared
+with what the broker could lose, which follows from how the model is built.
+"""
+
+from lab.assessment.conclusions.verdict import Ground, headline_of
+from nemesis.restarting import Handover
+from tests.model.comparison import wrong_losses, wrong_unhandled, wrong_verdict
+from tests.model.downtime import TOLERANCE_S, longest_outage_s, longest_standstill_s
+from tests.model.scenario import DROP, SKIP
+from tests.model.truth import EXPIRED, LOST, UNHANDLED
+
+OF_HOSTS = ("power-leader", "power-all", "destroy-leader", "lag-then-lose-leader")
+"""In these events the lab can force every loss that is possible. Elsewhere it may only withhold its promise."""
+EXIT_CODES = {"valid": 0, "invalid": 1, "unknown": 3}
+
+
+def could_lose(scenario, event):
+    """Tell whether an event at the worst moment costs this broker an acknowledged message."""
+    is_alone, is_unsynced = scenario.shape.replicas == 1, not scenario.syncs_first
+    lags = not is_alone and not scenario.copies_first
+    by_event = {
+        "kill-leader": lags or (is_alone and is_unsynced and not scenario.behaviour.is_written),
+        "pause-leader": lags,
+        "isolate-leader": lags,
+        "power-leader": lags or (is_alone and is_unsynced),
+        "power-all": is_unsynced,
+        "destroy-leader": lags or is_alone,
+        "lag-then-lose-leader": lags,
+        "kill-consumer": scenario.acknowledges_early,
+    }
+    return by_event.get(event, False) or scenario.has(DROP) or scenario.has(SKIP)
+
+
+def wrong_statements_of_assessment(order, assessment, runs):
+    """Yield the kind and the sentence of each wrong statement."""
+    (candidate,), users = assessment.candidates, order.final_scenario
+    for run in runs:
+        for compare in (wrong_verdict, wrong_losses, wrong_unhandled):
+            yield from ((kind, f"a run of {run.event}: {text}") for kind, text in compare(run.truth, run.answer))
+    for scenario, rows in ((users, candidate.rows), (_changed(users, candidate.changes), candidate.advised_rows)):
+        for row in (row for row in rows if row.is_applicable):
+            truths = _truths(runs, row.event, scenario)
+            wrong = [*wrong_row(row, scenario, truths), *wrong_advice_of_row(row, scenario, runs)]
+            wrong += wrong_downtime_of_row(row, truths, order.downtime_s)
+            yield from ((kind, f"{row.event} with {scenario.settings}: {text}") for kind, text in wrong)
+    yield from wrong_summary(assessment)
+
+
+def _changed(scenario, changes):
+    return scenario.with_settings({change.setting: change.value for change in changes})
+
+
+def _truths(runs, event, scenario):
+    return [run.truth for run in runs if run.event == event and run.truth.scenario.settings == scenario.settings]
+
+
+def wrong_row(row, scenario, truths):
+    """A row stands for all runs of its event with these settings."""
+    if not truths:
+        if row.verdict != "not tried":
+            yield "row without a run", f"{row.verdict}, and this server never had the event"
+        return
+    possible = max(len(truth.having(LOST, UNHANDLED, EXPIRED)) for truth in truths)
+    certain = max(len(truth.having_only(LOST)) * truth.can_be_read_back for truth in truths)
+    if not certain <= (row.lost or 0) <= possible:
+        yield "wrong loss in a row", f"{row.lost}, in truth {certain} to {possible}"
+    if row.verdict == "valid":
+        yield from _wrong_green(row, scenario, truths)
+    elif row.verdict == "invalid":
+        if not possible and not could_lose(scenario, row.event) and not any(map(_is_odd, truths)):
+            yield "false red row", row.reason
+    elif reasons := [reason for truth in truths for reason in truth.why_invalid()]:
+        yield "false unknown row", reasons[0]
+    if row.event == "restart" and (row.handover is Handover.DONE) not in {t.record.handovers > 0 for t in truths}:
+        yield "wrong handover", f"{row.handover}, in truth {truths[-1].record.handovers} handovers"
+
+
+def _is_odd(truth):
+    """Tell whether a defect has acted, or the log lacks a message that may have been handled."""
+    return truth.record.defects or any(not message.copies for message in truth.record.acknowledged)
+
+
+def _wrong_green(row, scenario, truths):
+    if could_lose(scenario, row.event) and (row.is_promised or row.event in OF_HOSTS):
+        yield "green for an unsafe broker", f"promised: {row.is_promised}"
+    for truth in (truth for truth in truths if not truth.met_only_empty_queues()):
+        yield from (("green beside a worse run", reason) for reason in truth.why_not_valid())
+    if all(truth.met_only_empty_queues() for truth in truths):
+        yield "green without a risk", "the queue was empty"
+    if row.event == "late-requests" and not any(truth.record.late_sends for truth in truths):
+        yield "green without a risk", "no send arrived late"
+
+
+def wrong_downtime_of_row(row, truths, allowed_s):
+    """A row must not pass --downtime if producers or consumers stood still for longer in any of its runs."""
+    if allowed_s is None or not truths:
+        return
+    longest_s = max(max(longest_outage_s(truth), longest_standstill_s(truth)) for truth in truths)
+    if row.gate == "valid" and longest_s > allowed_s + TOLERANCE_S:
+        yield "downtime passes", f"{longest_s:.1f} s, and {allowed_s:g} s are allowed"
+    if row.exceeds_downtime and not row.stalls and all(truth.record.load.length_s < allowed_s for truth in truths):
+        yield "false downtime", f"no run lasted {allowed_s:g} s"
+
+
+def wrong_advice_of_row(row, scenario, runs):
+    """Confirmed advice must have lost nothing, and a loss is unavoidable only if no setting avoids it."""
+    if (advice := row.advice) is None:
+        return
+    if advice.is_confirmed:
+        advised = _changed(scenario, advice.changes)
+        truths = _truths(runs, row.event, advised)
+        if not truths or any(truth.having_only(LOST, UNHANDLED, EXPIRED) for truth in truths):
+            yield "advice not confirmed", f"{advised.settings} has lost messages, or had no run"
+        elif row.event in OF_HOSTS and could_lose(advised, row.event):
+            yield "advice does not help", f"{advised.settings} can lose messages"
+    safest = scenario.with_settings({"sync": "true", "copies": "majority", "acknowledge": "late"})
+    if advice.is_unavoidable and not could_lose(safest, row.event):
+        yield "avoidable loss", advice.text
+
+
+def wrong_summary(assessment):
+    """The verdict, the exit code, the headline and the JSON must be those of the worst row."""
+    rows = [row for row in assessment.rows if row.is_applicable]
+    has_loss = any(row.lost for row in rows)
+    if has_loss or any(row.verdict == "invalid" or row.exceeds_downtime for row in rows):
+        right = "invalid"
+    else:
+        right = "valid" if rows and all(row.verdict == "valid" for row in rows) else "unknown"
+    stated = (assessment.verdict, assessment.to_json()["verdict"], assessment.exit_code)
+    if stated != (right, right, EXIT_CODES[right]):
+        yield "wrong summary", f"{stated}, and the rows make it {right}"
+    if ((ground := headline_of(assessment).ground) is Ground.LOSS) != has_loss:
+        yield "wrong headline", f"{ground.name} above rows that lose {[row.lost for row in rows]}"

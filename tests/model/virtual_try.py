@@ -1,0 +1,144 @@
+"""Carries out `lab try` with the model in virtual time.
+
+The command, its cluster and the server of the background process are the lab's own. They call each other without a
+socket, and virtual time passes whenever the command waits. No report is written.
+"""
+
+import asyncio
+import contextlib
+import json
+import sys
+import time
+from dataclasses import dataclass
+from functools import partial
+from types import SimpleNamespace
+from unittest import mock
+
+from lab.background.application_history import Finding
+from lab.background.cluster import Cluster
+from lab.background.program import Program
+from lab.background.server import Server
+from lab.background.trial import Application, checked_trial, try_program
+from lab.errors import PlanError
+from lab.plan_checks.checked_plan import NOWHERE
+from lab.recording.journal import Journal
+from lab.run.testcluster import TestCluster
+from lab.show import Silent
+from tests.model.application import TOPIC, Programs
+from tests.model.virtual_run import calls_in_virtual_time, model_cluster, replaced, write_system_file
+
+SHORTEST_SLEEP_S = 0.1
+"""The command polls less often than in real time, which saves CPU time."""
+
+
+@dataclass(frozen=True)
+class TryAnswer:
+    verdict: str
+    explanation: str
+    lost: frozenset[str]
+    findings: tuple[Finding, ...]
+
+
+def tried(shop, folder):
+    """Try the programs of a shop below a folder; return the lab's answer, the programs and the model's record."""
+    scenario, has_consumer = shop.scenario, shop.scenario.shape.consumers > 0
+    application = Application(
+        command=("true", "produce"),
+        acknowledged=r"placed (\S+)",
+        topic=TOPIC,
+        key=r"key-\d+",
+        consumers=[("true", "consume")] if has_consumer else [],
+        handled=r"billed (\S+)" if has_consumer else None,
+        once=shop.once,
+        resume_s=8.0,
+    )
+    checked, written = checked_trial(scenario.plan_tables(write_system_file(scenario, folder)), NOWHERE, application)
+    background = _Background(shop, *model_cluster(scenario, checked, folder))
+    with calls_in_virtual_time(), replaced(background.replacements()), contextlib.closing(background):
+        trial = try_program(checked, application, folder, Silent(), written)
+        record = background.broker.finish()
+    cluster = background.cluster
+    lost = frozenset(key for keys in cluster.losses for key in keys)
+    answer = TryAnswer(trial.verdict, trial.explanation, lost, tuple(cluster._recording.findings))
+    return answer, background.programs, record
+
+
+class _Background:
+    """Takes the place of the background process, and of the clock of the command."""
+
+    def __init__(self, shop, folder, infrastructure):
+        self._folder, self._infrastructure, self.broker = folder, infrastructure, infrastructure.broker
+        self.programs, self._outputs = Programs(shop, self.broker), {}
+        self.cluster = self._server = None
+        infrastructure.processes.run_program = self._run_program
+        infrastructure.hosts.fd = lambda host: 0  # nobody enters a namespace
+
+    def replacements(self):
+        clock = self._infrastructure.clock
+        virtual = SimpleNamespace(monotonic=clock.monotonic, monotonic_ns=clock.monotonic_ns, sleep=self._sleep)
+        modules = [name for name in sys.modules if name.startswith("lab.background.")]
+        return {
+            **{f"{name}.time": virtual for name in modules if vars(sys.modules[name]).get("time") is time},
+            "lab.background.server.Journal": partial(Journal, clock=clock),
+            "lab.background.trial.Cluster": self._cluster,
+            "lab.background.cluster.start_cluster": self._start,
+            "lab.background.cluster.ask": self._ask,
+            "lab.background.program.ask": self._ask,
+            "lab.background.cluster.Program": self._program,
+            "lab.background.cluster.ClientThread": mock.Mock(),
+            "lab.background.cluster.wait_for_end": lambda pid: None,
+            "lab.background.application_report.write_report": lambda *_: "the model writes none",
+        }
+
+    def close(self):
+        self._infrastructure.processes.is_over = True
+        self._infrastructure.abandon()
+        if self._server is not None:
+            self._server._journal.close()
+
+    def _sleep(self, seconds):
+        self._infrastructure.run(asyncio.sleep(max(seconds, SHORTEST_SLEEP_S)))
+
+    def _cluster(self, *arguments):
+        self.cluster = Cluster(*arguments)
+        return self.cluster
+
+    @contextlib.contextmanager
+    def _start(self, checked, out, owner):
+        self._server = Server(TestCluster(checked, self._folder, infrastructure=self._infrastructure), self._folder)
+        self._infrastructure.run(self._server._open())
+        self.broker.record.load.begin_s = self.broker.now
+        yield self._folder
+
+    def _ask(self, folder, command):
+        for node in self.broker.nodes if command["do"] == "stores" else ():
+            self._infrastructure.processes.write_store(node)
+        answer = self._infrastructure.result_of(self._server._answer(command))
+        if "error" in answer:
+            raise PlanError(answer["error"])
+        return json.loads(json.dumps(answer))
+
+    def _program(self, folder, name, *arguments):
+        self._outputs[name] = _Program(self._infrastructure.processes, folder, name, *arguments)
+        return self._outputs[name]
+
+    async def _run_program(self, spec, stop):
+        await getattr(self.programs, spec.argv[1])(self._outputs[spec.name].say, stop)
+
+
+class _Program(Program):
+    """It is given each line of its output, and reads no file."""
+
+    def __init__(self, processes, *arguments):
+        self._processes = processes
+        super().__init__(*arguments)
+
+    def say(self, line):
+        self._add_lines([line])
+
+    @property
+    def ended(self):
+        return not self._processes.runs(self.name)
+
+    def _read(self):
+        """Do nothing."""
