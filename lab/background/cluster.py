@@ -12,7 +12,7 @@ import itertools
 import os
 import shutil
 import time
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
@@ -27,9 +27,16 @@ from lab.background.client_thread import ClientThread
 from lab.background.cluster_arguments import tables_of_arguments
 from lab.background.control_socket import ask, wait_for_end
 from lab.background.differences import LoggedDifferences, warn_of
-from lab.background.handling import await_handling, handled_counts, unhandled_advice, unhandled_finding
+from lab.background.handling import (
+    await_handling,
+    await_shared_keys,
+    handled_counts,
+    shared_keys_text,
+    unhandled_advice,
+    unhandled_finding,
+)
 from lab.background.loss_explanation import FaultTimes, render_loss, render_timeline, render_unhandled
-from lab.background.message_keys import count_keys
+from lab.background.message_keys import REPEATS_MAX, count_keys
 from lab.background.messages import Lost, Messages
 from lab.background.program import Program, command_of, name_of
 from lab.background.program_targets import PARTITION, checked_action, isolation_of, split_client_fault
@@ -275,10 +282,13 @@ class Cluster:
         missing while a fault still holds one of the programs.
         """
         timeout_s = timeout_s if timeout is None else timeout
-        expected = list(count_keys(keys))
+        expected = list(counts := count_keys(keys))
         if not expected or not programs:
             raise UnprovenError("unhandled() needs keys that were acknowledged, and programs that handle them")
         if not (missing := await_handling(expected, programs, timeout_s)):
+            shared = {key: count for key, count in counts.items() if count > REPEATS_MAX}
+            if behind := await_shared_keys(shared, programs, timeout_s):
+                raise UnprovenError(f"{shared_keys_text(behind)}; or use unhandled(set(keys))")
             return Lost()
         if still_open := [fault.spec for fault in self._faults_of(programs) if fault.healed_ns is None]:
             raise UnprovenError(f"{len(missing)} keys are not handled yet: heal {still_open[0]} first")
@@ -495,7 +505,7 @@ class Cluster:
     def _faults_of(self, programs: Sequence[Program]) -> list[FaultTimes]:
         return [fault for fault in self._faults if any(program.name in fault.programs for program in programs)]
 
-    def _handled_keys(self) -> Container[str]:
+    def _handled_keys(self) -> Collection[str]:
         return handled_counts([program for program in self._programs if program.is_consumer])
 
     def _standstill(self, name: str) -> str:

@@ -2,13 +2,13 @@
 
 import time
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Container, Mapping, Sequence
 from typing import Final
 
 from checkers.verdict import Severity
 from lab.background.application_history import Finding
 from lab.background.loss_explanation import FaultTimes, keys_text
-from lab.background.message_keys import is_among
+from lab.background.message_keys import found_too_seldom, is_among, single_keys
 from lab.background.program import Program
 from lab.background.standstill import last_fault_before_silence, standstill_text
 from lab.systems.programs import ProgramGuide
@@ -16,9 +16,9 @@ from lab.systems.programs import ProgramGuide
 POLL_S: Final = 0.05
 
 
-def handled_counts(programs: Sequence[Program]) -> Counter[str]:
-    """Return how often the programs together have handled each key."""
-    return sum((Counter(program.handled.counts) for program in programs), Counter())
+def handled_counts(programs: Sequence[Program], known: Container[str] = ()) -> Counter[str]:
+    """Return how often the programs together have handled each key. Batches of `known` keys count as their keys."""
+    return single_keys(sum((Counter(program.handled.counts) for program in programs), Counter[str]()), known)
 
 
 def await_handling(
@@ -26,15 +26,37 @@ def await_handling(
 ) -> list[str]:
     """Return the keys that are not handled after the timeout, or when all programs have ended. With ``renews`` the
     timeout begins again whenever one of the keys is handled."""
-    missing, deadline = list(keys), time.monotonic() + timeout_s
+    missing, known, deadline = list(keys), set(keys), time.monotonic() + timeout_s
     while True:
-        ended, handled = all(program.ended for program in programs), handled_counts(programs)
+        ended, handled = all(program.ended for program in programs), handled_counts(programs, known)
         count, missing = len(missing), [key for key in missing if not is_among(key, handled)]
         if renews and len(missing) < count:
             deadline = time.monotonic() + timeout_s
         if not missing or ended or time.monotonic() >= deadline:
             return missing
         time.sleep(POLL_S)
+
+
+def await_shared_keys(acknowledged: Mapping[str, int], programs: Sequence[Program], timeout_s: float) -> list[str]:
+    """Return the keys that several messages share, and that were handled less often than acknowledged when the programs
+    had ended or had handled none of them for the timeout."""
+    last_count, deadline = -1, 0.0
+    while True:
+        ended, handled = all(program.ended for program in programs), handled_counts(programs, acknowledged)
+        behind = found_too_seldom(single_keys(acknowledged, handled), handled)
+        if (count := sum(handled[key] for key in behind)) != last_count:
+            last_count, deadline = count, time.monotonic() + timeout_s
+        if not behind or ended or time.monotonic() >= deadline:
+            return behind
+        time.sleep(POLL_S)
+
+
+def shared_keys_text(behind: Sequence[str]) -> str:
+    """Say why the result of `await_shared_keys` leaves open whether all messages were handled."""
+    return (
+        f"keys were acknowledged more often than handled ({keys_text(behind)}), and several messages share a key: have "
+        "the programs print something unique, such as the message's id"
+    )
 
 
 def unhandled_finding(

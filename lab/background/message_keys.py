@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from lab.background.program_output import Acknowledged, words_in
@@ -13,6 +13,8 @@ SHOWN: Final = 60
 SHARE_MIN: Final = 0.25
 """From this share of the keys on, a pattern (several messages with the same key, keys in another place) is taken for
 intended, and below it for chance."""
+REPEATS_MAX: Final = 5
+"""A program may print the key of one message so often: to several logs, or again after restarts."""
 DELIMITERS: Final = " \t.,;:[](){}<>'\""
 """Characters that surround keys in a line of output and do not belong to them."""
 ONLY_KEY: Final = -1
@@ -34,7 +36,46 @@ def count_keys(keys: Iterable[object]) -> Counter[str]:
 
 def is_among(text: str, keys: Container[str]) -> bool:
     """Return whether an acknowledged text is one of these keys, or a batch of them with commas between them."""
-    return text in keys or ("," in text and all(part.strip(DELIMITERS) in keys for part in text.split(",")))
+    return text in keys or ("," in text and all(part in keys for part in _parts(text)))
+
+
+def _parts(text: str) -> list[str]:
+    return [part.strip(DELIMITERS) for part in text.split(",")]
+
+
+def separate(texts: Iterable[str], known: Container[str]) -> dict[str, list[str]]:
+    """Return for each printed text the keys that it names, given the keys that are `known` from elsewhere.
+
+    A program may print the keys of a batch as one text, with commas between them. If few of the texts with a known part
+    consist of known parts only, the commas are taken for something else, and the whole texts count as keys.
+    """
+    texts = list(texts)
+    batches = {text: _parts(text) for text in texts if text not in known and "," in text.strip(DELIMITERS)}
+    partly_known = [parts for parts in batches.values() if any(part in known for part in parts)]
+    complete = sum(all(part in known for part in parts) for parts in partly_known)
+    are_batches = complete > 0 and complete >= len(partly_known) * SHARE_MIN
+    return {text: batches.get(text, [text]) if are_batches else [text] for text in texts}
+
+
+def single_keys(printed: Mapping[str, int], known: Container[str]) -> Counter[str]:
+    """Return how often each key was printed, alone or in a batch; see `separate`."""
+    counts = Counter[str]()
+    for text, keys in separate(printed, known).items():
+        for key in keys:
+            counts[key] += printed[text]
+    return counts
+
+
+def found_too_seldom(acknowledged: Mapping[str, int], found: Mapping[str, int]) -> list[str]:
+    """Return the keys that were found, but less often than they were acknowledged, if messages share keys.
+
+    That is assumed if many of the keys that were acknowledged several times were also found several times. It is not so
+    for a program that merely prints each line twice: then only messages that were sent again are found several times.
+    """
+    repeated = [key for key, count in acknowledged.items() if count > 1 and found.get(key)]
+    are_shared = sum(found[key] > 1 for key in repeated) >= len(repeated) * SHARE_MIN
+    too_seldom = (key for key in repeated if found[key] < acknowledged[key])
+    return [key for key in too_seldom if are_shared or acknowledged[key] > REPEATS_MAX]
 
 
 class MessagesByKey:
@@ -54,9 +95,13 @@ class MessagesByKey:
             for place, key in set(placed_keys):
                 self._places.setdefault(key, Counter())[place] += 1
 
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._by_key)
+
     def missing(self, acknowledged: Iterable[str]) -> list[str]:
         """Return the acknowledged keys that no message has; of a batch (see `separate`) only its missing keys."""
-        return [part for parts in self.separate(acknowledged).values() for part in parts if part not in self._by_key]
+        keys = dict.fromkeys(key for parts in self.separate(acknowledged).values() for key in parts)
+        return [key for key in keys if key not in self._by_key]
 
     def copies(self, acknowledged: Iterable[str]) -> dict[str, int]:
         """Return how many messages have each of the acknowledged keys that any has. They are counted in the position in
@@ -91,20 +136,8 @@ class MessagesByKey:
         }
 
     def separate(self, acknowledged: Iterable[str]) -> dict[str, list[str]]:
-        """Return for each acknowledged text the keys that it names.
-
-        A program may print the keys of a batch as one text, with commas between them. If few texts with commas turn out
-        to be complete batches, the commas are taken for something else, and the whole texts count as keys.
-        """
-        texts = list(acknowledged)
-        absent = [key for key in texts if key not in self._by_key]
-        batches = {
-            key: [part.strip(DELIMITERS) for part in key.split(",")] for key in absent if "," in key.strip(DELIMITERS)
-        }
-        real_batches = [key for key, parts in batches.items() if all(part in self._by_key for part in parts)]
-        if len(real_batches) < len(batches) * SHARE_MIN:
-            batches = {}
-        return {key: batches.get(key, [key]) for key in texts}
+        """Return for each acknowledged text the keys that it names; see the function `separate`."""
+        return separate(acknowledged, self._by_key)
 
     def overlooked_keys(self, keys: Iterable[object]) -> list[str]:
         """Return keys of stored messages that the program printed beside acknowledged keys, and that the pattern did
@@ -125,25 +158,21 @@ class MessagesByKey:
         )
         return overlooked if len(overlooked) >= len(keys) * SHARE_MIN else []
 
-    def acknowledged_more_often(self, acknowledged: Counter[str]) -> list[str]:
-        """Return the keys that were acknowledged more often than there are messages with them, if several messages are
-        meant to share a key.
+    def acknowledged_more_often(self, acknowledged: Counter[str], removed: Counter[str] | None = None) -> list[str]:
+        """Return the shared keys that were acknowledged more often than there are messages with them. `removed` counts
+        the messages that consumers have taken out of the topic."""
+        found = Counter(removed)
+        for key, messages in self._by_key.items():
+            found[key] += len({message.message_id for message in messages})
+        return found_too_seldom(single_keys(acknowledged, found), found)
 
-        That is assumed if, for many of the keys that were acknowledged several times, there are as many messages. It is
-        not so for a program that merely prints each line twice: then only messages that were sent again are stored
-        several times.
-        """
-        stored_messages = {
-            key: len({message.message_id for message in self._by_key[key]})
-            for key in acknowledged
-            if acknowledged[key] > 1 and key in self._by_key
-        }
-        acknowledged_more_often = [key for key, stored in stored_messages.items() if stored < acknowledged[key]]
-        return (
-            acknowledged_more_often
-            if len(stored_messages) - len(acknowledged_more_often) >= len(stored_messages) * SHARE_MIN
-            else []
+    def are_shared(self, acknowledged: Mapping[str, int]) -> bool:
+        """Return whether different messages have the same keys, so that a second one with a key is no second copy."""
+        shared = sum(
+            count > REPEATS_MAX or (count > 1 and len({message.body for message in self._by_key.get(key, ())}) > 1)
+            for key, count in acknowledged.items()
         )
+        return shared > 0 and shared >= len(acknowledged) * SHARE_MIN
 
     def matched_elsewhere(self, acknowledged: Iterable[str]) -> list[str]:
         """Return the keys that are found only in a position in which most other keys are not found. If user 5 is stored

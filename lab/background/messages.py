@@ -6,11 +6,11 @@ An incomplete read proves nothing, neither a loss nor its absence: it raises Unp
 import base64
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from lab.background.application_history import Reading
-from lab.background.message_keys import MessagesByKey, count_keys, is_among
+from lab.background.message_keys import MessagesByKey, count_keys, is_among, single_keys
 from lab.background.program_output import Acknowledged, compiled
 from lab.errors import UnprovenError
 from nodes.client.messages import Message
@@ -79,7 +79,7 @@ class Messages:
         ask: Ask,
         explain: Explain,
         record: Callable[[Reading], None] = lambda reading: None,
-        handled: Callable[[], Container[str]] = frozenset,
+        handled: Callable[[], Collection[str]] = frozenset,
         standstill: Callable[[str], str] = lambda program: "",
         habits: Callable[[str], Mapping[str, Sequence[str]]] = lambda topic: {},
     ) -> None:
@@ -135,10 +135,13 @@ class Messages:
             habits = self._habits(self.topic)
             bypass = "" if stored.messages else next(iter(habits.get("bypasses", ())), "")
             final = bypass or next(iter(habits.get("removes", ())), "")
-        self._last, self.is_never_complete, count = stored, bool(final), len(acknowledged)
-        removed = self._removed(stored, acknowledged) if final else set()
+        self._last, self.is_never_complete = stored, bool(final)
+        taken = single_keys(Counter(self._handled()), acknowledged) if final else Counter[str]()
+        count = len(single_keys(acknowledged, {*stored, *taken}))
+        incomplete = stored.acknowledged_more_often(acknowledged, taken)
+        removed = _removed(stored, acknowledged, taken) if taken else set()
         acknowledged = Counter({key: times for key, times in acknowledged.items() if key not in removed})
-        missing, incomplete = stored.missing(acknowledged), stored.acknowledged_more_often(acknowledged)
+        missing = stored.missing(acknowledged)
         if missing:
             if bypass and (place_text := self._elsewhere(missing, acknowledged)):
                 raise UnprovenError(place_text)
@@ -172,7 +175,7 @@ class Messages:
         printed = None if missing or not isinstance(keys, Acknowledged) else keys
         if printed is not None and (problem := printed.failure_text or self._standstill(printed.program)):
             raise UnprovenError(f"all acknowledged keys are in {self.topic}, but {problem}")
-        return self._explain(self.topic, missing, list(acknowledged)) if missing else Lost()
+        return self._explain(self.topic, missing, list(single_keys(acknowledged, {*stored}))) if missing else Lost()
 
     def duplicates(self, keys: Iterable[str]) -> list[str]:
         """Return those of the keys that more than one message has. Raises UnprovenError unless the read is proven
@@ -189,17 +192,19 @@ class Messages:
         body."""
         return {*self._last.copies(keys), *self._last.mentioned(keys)}
 
-    def _removed(self, stored: MessagesByKey, acknowledged: Counter[str]) -> set[str]:
-        """Return the keys that are not found, and that a consumer has handled."""
-        handled = self._handled()
-        texts = stored.separate(acknowledged)
-        return {text for text, keys in texts.items() if is_among(text, handled) and stored.missing(keys)}
+    def last_keys(self) -> set[str]:
+        """Return the keys of all messages that the last call of `lost` has seen."""
+        return set(self._last)
+
+    def are_shared(self, acknowledged: Mapping[str, int]) -> bool:
+        """Return whether the last call of `lost` has shown that different messages have the same of these keys."""
+        return self._last.are_shared(acknowledged)
 
     def _look_up(self, acknowledged: Counter[str]) -> tuple[MessagesByKey, str]:
         """Read until all keys are found, or until complete reads have lacked the same keys for long enough. Returns the
         last read, and the reason if no read can become complete."""
         stored, answer = self._read_once(self.topic, whole=False)  # a proof of completeness may be slow
-        handled = self._handled() if answer.get("removes_unseen") else ()
+        handled = single_keys(Counter(self._handled()), acknowledged) if answer.get("removes_unseen") else ()
         if any(is_among(key, handled) for key in acknowledged):
             return stored, "consumers have removed messages from it"
         if not stored.unconfirmed(acknowledged) or answer.get("final"):
@@ -280,6 +285,12 @@ class Messages:
         """Return the topics of applications, without this one and without those of the system."""
         names: list[str] = self._ask({"do": "other-topics", "topic": self.topic})["names"]
         return names
+
+
+def _removed(stored: MessagesByKey, acknowledged: Iterable[str], taken: Collection[str]) -> set[str]:
+    """Return the texts that have keys which are not found, all of which consumers have `taken`."""
+    known, texts = {*stored, *taken}, stored.separate(acknowledged)
+    return {text for text, keys in texts.items() if is_among(text, known) and stored.missing(keys)}
 
 
 def _use_text(topic: str) -> str:

@@ -4,6 +4,7 @@ which the producer regards as stored is there or was handled."""
 import contextlib
 import os
 import time
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,11 +17,18 @@ from checkers.verdict import Severity
 from lab.background.application_history import Finding
 from lab.background.cluster import Cluster
 from lab.background.consumer_start import await_connections
-from lab.background.handling import await_handling, handled_counts, unhandled_finding
+from lab.background.handling import (
+    await_handling,
+    await_shared_keys,
+    handled_counts,
+    shared_keys_text,
+    unhandled_finding,
+)
 from lab.background.loss_explanation import keys_text
+from lab.background.message_keys import single_keys
 from lab.background.messages import Messages
 from lab.background.program import Program, command_of
-from lab.background.program_output import compiled
+from lab.background.program_output import Acknowledged, compiled
 from lab.background.program_targets import aimed_at_hosts
 from lab.background.startup import with_spare_hosts
 from lab.background.trial_faults import TOLD_AFTER_S, FaultedPrograms, doubt
@@ -162,25 +170,21 @@ def _judge(programs: FaultedPrograms, application: Application, findings: list[F
     cluster, producer, consumers = programs.cluster, programs.producer, programs.consumers
     if producer not in consumers:
         findings += _stop(producer)
-    keys = producer.acknowledged
-    unhandled = await_handling(keys, consumers, min(TOLD_AFTER_S, programs.handle_s)) if consumers else []
-    messages, lost = cluster.messages(application.topic, key=application.key), set[str]()
-    if unhandled:
-        with contextlib.suppress(UnprovenError):  # the read after the wait tells it
-            lost = set(messages.lost(keys))
-    awaited = [key for key in unhandled if key not in lost]
-    if not programs.hang_of_consumers and (awaited := await_handling(awaited, consumers, 0)):
-        waiting = f"waiting for {many(len(awaited), 'key')} to be handled"
-        programs.show.line(f"{waiting}, until none is for {programs.handle_s:g} s (--resume-within)")
-        await_handling(awaited, consumers, programs.handle_s, renews=True)
+    printed, messages = producer.acknowledged, cluster.messages(application.topic, key=application.key)
+    lost = _await_consumers(programs, messages, printed) if consumers else set()
     for consumer in consumers:
         findings += _stop(consumer)
-    unhandled = await_handling(unhandled, consumers, 0)  # a consumer may finish its work when it is stopped
+    unproven = ""
     try:
-        lost = lost or set(messages.lost(keys))
+        lost = lost or set(messages.lost(printed))
     except UnprovenError as error:
-        if not (unhandled and messages.is_never_complete):  # else the finding about those keys says what is known
-            findings.append(doubt(str(error)))
+        unproven = str(error)
+    keys = _single_keys(printed, messages, consumers)
+    unhandled = await_handling(keys, consumers, 0) if consumers else []  # they may finish their work when stopped
+    if unproven and not (unhandled and messages.is_never_complete):  # else the finding about those keys tells it
+        findings.append(doubt(unproven))
+    if not (unproven or lost) and (behind := await_shared_keys(_repeated(keys, messages), consumers, 0)):
+        findings.append(doubt(shared_keys_text(behind)))
     if unhandled := [key for key in unhandled if key not in lost]:
         findings[:] = [finding for finding in findings if finding is not programs.hang_of_consumers]
         findings.append(_unhandled(programs, messages, unhandled, [key for key in keys if key not in lost]))
@@ -191,9 +195,41 @@ def _judge(programs: FaultedPrograms, application: Application, findings: list[F
         findings += map(doubt, cluster.store_doubts())
         findings += _faults_without_risk(programs, messages)
     state = "were handled" if consumers else f"are in {application.topic}"
-    if later := len(producer.acknowledged) - len(keys):  # it is a consumer too, and so was stopped only afterwards
+    if later := len(_single_keys(producer.acknowledged, messages, consumers)) - len(keys):  # it is a consumer, too
         state += f"; {later:,} more came after the end, and were not checked"
     return bool(lost), f"all {len(keys):,} acknowledged keys {state}"
+
+
+def _await_consumers(programs: FaultedPrograms, messages: Messages, printed: Acknowledged) -> set[str]:
+    """Wait until the consumers have handled all keys, or stand still. Returns the keys that have turned out to be lost,
+    for which nobody waits."""
+    consumers, lost, first_wait_s = programs.consumers, set[str](), min(TOLD_AFTER_S, programs.handle_s)
+    if await_handling(printed, consumers, first_wait_s) or await_shared_keys(printed.counts, consumers, first_wait_s):
+        with contextlib.suppress(UnprovenError):  # the read after the wait tells it
+            lost = set(messages.lost(printed))
+    if programs.hang_of_consumers:
+        return lost
+    keys = _single_keys(printed, messages, consumers)
+    awaited, repeated = [key for key in keys if key not in lost], {} if lost else _repeated(keys, messages)
+    if behind := {*await_handling(awaited, consumers, 0), *await_shared_keys(repeated, consumers, 0)}:
+        waiting = f"waiting for {many(len(behind), 'key')} to be handled"
+        programs.show.line(f"{waiting}, until none is for {programs.handle_s:g} s (--resume-within)")
+        if not await_handling(awaited, consumers, programs.handle_s, renews=True):
+            await_shared_keys(repeated, consumers, programs.handle_s)
+    return lost
+
+
+def _single_keys(printed: Acknowledged, messages: Messages, consumers: Sequence[Program]) -> Counter[str]:
+    """Return how often each key was acknowledged, alone or in a batch."""
+    stored = messages.last_keys()
+    return single_keys(printed.counts, {*stored, *handled_counts(consumers, stored)})
+
+
+def _repeated(keys: Mapping[str, int], messages: Messages) -> dict[str, int]:
+    """Return the keys that may stand for several messages, each with the number that consumers can have got."""
+    copies = {} if messages.is_never_complete else messages.last_copies(keys)
+    counts = {key: min(count, copies.get(key, count)) for key, count in keys.items()}
+    return {key: count for key, count in counts.items() if count > 1}
 
 
 def _faults_without_risk(programs: FaultedPrograms, messages: Messages) -> list[Finding]:
@@ -234,10 +270,14 @@ def _unhandled(programs: FaultedPrograms, messages: Messages, missing: Sequence[
 
 
 def _second_copies(
-    messages: Messages, keys: Sequence[str], consumers: Sequence[Program], once: Collection[str]
+    messages: Messages, keys: Mapping[str, int], consumers: Sequence[Program], once: Collection[str]
 ) -> list[Finding]:
     """Return a finding each for keys that are stored, and that were handled, more than once."""
-    findings, handled = [], handled_counts(consumers)
+    if messages.are_shared(keys):
+        shared = "several messages share a key, so the lab has only compared their numbers, and counts no second copies"
+        text = f"{shared}: have the programs print something unique, such as the message's id"
+        return [Finding("unproven", Severity.UNDECIDED if once else Severity.NOTE, text)]
+    findings, handled = [], handled_counts(consumers, keys)
     repeated = {"stored": [key for key, count in messages.last_copies(keys).items() if count > 1]}
     if "stored" in once:
         try:

@@ -154,6 +154,18 @@ def test_a_message_may_be_of_several_orders(bodies):
     assert topic(stored[1:], key=r"\d").lost(ORDERS) == list(bodies.split()[0])
 
 
+@pytest.mark.parametrize(
+    ("printed", "left"), [({"ann": 4, "bob": 4}, 2), ({"ann": 30, "bob": 30}, 1), ({"ann,bob": 2, "bob,ann": 2}, 2)]
+)
+def test_shared_keys_hide_no_loss_that_hits_all_of_them(printed, left):
+    with pytest.raises(UnprovenError, match="acknowledged more often"):
+        topic([("ann", b""), ("bob", b"")] * left).lost(Acknowledged(Counter(printed)))
+
+
+def test_the_few_batches_that_are_left_are_not_lost():
+    assert topic([("a", b""), ("b", b"")]).lost(["a,b", "c,d", "e,f", "g,h", "i,j"]) == list("cdefghij")
+
+
 def test_a_program_that_says_everything_twice_has_lost_nothing():
     """It logs to the console and to a file. One order was also sent a second time and is stored twice."""
     acknowledged = Acknowledged(Counter(dict.fromkeys("12345", 2)))

@@ -62,6 +62,16 @@ def test_a_consumer_that_skips_the_first_keys_is_told_to_begin_earlier(cluster, 
     assert ("sent before it joined" in explained, "commit later" in explained) == (True, blames_kill)
 
 
+def test_a_consumer_may_print_batches(cluster):
+    assert cluster.unhandled(["1", "2", "3"], program("one", ["1,2"], ended=True)) == ["3"]
+
+
+def test_a_shared_key_must_be_handled_as_often_as_it_was_acknowledged(cluster):
+    assert cluster.unhandled(["1"] * 9, program("one", "1" * 9, ended=True)) == []
+    with pytest.raises(UnprovenError, match="more often than handled"):
+        cluster.unhandled(["1"] * 9, program("one", "1" * 8, ended=True))
+
+
 def test_a_batch_is_handled_if_all_of_its_keys_are(cluster):
     assert cluster.unhandled(["1,2", "3, 4"], program("one", "123", ended=True)) == ["3, 4"]
 

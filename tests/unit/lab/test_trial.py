@@ -132,7 +132,7 @@ class Cluster:
     def nodes(self, own_words):
         return {}
 
-    heal = end_programs = note = store_doubts = handling_advice = lambda self, *arguments: []
+    last_keys = are_shared = heal = end_programs = note = store_doubts = handling_advice = lambda self, *arguments: []
 
 
 @pytest.fixture
