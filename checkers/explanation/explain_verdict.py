@@ -191,7 +191,8 @@ def _nobody_read_text(facts: Facts, valid: Validity) -> str:
     """Return the limit of a valid verdict over a load of the lab that had only senders."""
     meta = facts.history.meta
     had_readers = meta.invisible_ns or (facts.history.reads.kind != DRAIN).any()
-    if valid is not Validity.VALID or meta.workload != "queue" or not meta.time_limit_ns or had_readers:
+    may_have_readers = meta.workload == "queue" or bool(facts.history.lab("transaction"))
+    if valid is not Validity.VALID or not may_have_readers or not meta.time_limit_ns or had_readers:
         return ""
     return "Nobody read under load, so only what was there in the end is judged."
 

@@ -13,6 +13,7 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.leaderships import Leadership, leaderships
 from checkers.facts.message_order import IN_FLIGHT_NS
+from checkers.facts.transactions import transactions_of
 from checkers.history.columns import Int, Mask
 
 Leaders = Sequence[tuple[Leadership, Leadership | None]]
@@ -106,7 +107,8 @@ def _holders(facts: Facts, group: str, rows: Int, is_displaced: Mask) -> list[tu
     send, with its successor.
 
     Of two leaders it is the deposed one, unless the message fits into the log of the other: its client had already
-    been served there, or no surviving message has taken its position.
+    been served there, or no surviving message has taken its position. A leader gives no position twice, so of two lost
+    messages with one position the later is from the other leader.
     """
     meta, sends, time = facts.history.meta, facts.history.sends, facts.history.events.time
     if meta.abilities.acknowledgements_name_node:
@@ -116,10 +118,30 @@ def _holders(facts: Facts, group: str, rows: Int, is_displaced: Mask) -> list[tu
     leaders = _with_next_leaders(leaderships(facts, group))
     sent, answered = time[sends.invoked[rows]], time[sends.returned[rows]]
     fits = (sends.offset[rows] >= 0) & ~is_displaced
-    served = np.where(fits, sent, _previous_survivors(facts, rows))
+    earliest = np.where(_repeats_position(facts, rows), answered, _last_requests(facts)[rows])
+    served = np.where(fits, earliest, _previous_survivors(facts, rows))
     prolonged = [(_with_last_answers(one, later), later) for one, later in leaders]
     columns = zip(is_displaced.tolist(), sent.tolist(), answered.tolist(), served.tolist(), strict=True)
     return [_leaders_at(prolonged if displaced else leaders, *times) for displaced, *times in columns]
+
+
+def _repeats_position(facts: Facts, rows: Int) -> Mask:
+    """Mark those of the sends that were answered with a position which another of them had got before."""
+    sends = facts.history.sends
+    queue, offset = facts.send_queue[rows], sends.offset[rows]
+    order = np.lexsort((sends.returned[rows], offset, queue))
+    repeats = np.zeros(len(rows), dtype=bool)
+    repeats[order[1:]] = (np.diff(queue[order]) == 0) & (np.diff(offset[order]) == 0)
+    return repeats
+
+
+def _last_requests(facts: Facts) -> Int:
+    """Return for each send when it began, or in a transaction when the last send of that began."""
+    begun: Int = facts.history.events.time[facts.history.sends.invoked]
+    for transaction in transactions_of(facts):
+        rows = [part.row for part in transaction.parts]
+        begun[rows] = begun[rows].max()
+    return begun
 
 
 def _with_last_answers(leader: Leadership, later: Leadership | None) -> Leadership:

@@ -92,6 +92,8 @@ class _Queue:
         is_stored = offset[sends.value] >= 0 if self.has_positions else (sends.type == OK) | logs.seen[sends.value]
         self.rows = rows = np.flatnonzero(mine & is_stored)
         self.unknown_sends = int(np.count_nonzero(mine & ~is_stored)) + self._further_copies()
+        # Aborted messages, and the markers that end transactions, may count towards a limit as well.
+        self.unknown_sends += sum(len(event.value["values"]) + 1 for event in history.lab("transaction"))
         self.values = sends.value[rows].astype(np.int64)
         self.sent = time[sends.invoked[rows]]
         self.answered = np.where(sends.type[rows] == OK, time[sends.returned[rows]], NEVER)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+import numpy as np
+
 from checkers.facts.facts import Facts
-from checkers.history.columns import FAIL, OK
+from checkers.history.columns import FAIL, NEVER, OK, Mask
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,7 +18,7 @@ class Part:
     row: int
     input: int | None  # in a pipeline, the position of the message from which it was made
     is_there: bool
-    is_missing: bool  # certainly: the final read of its queue is complete
+    is_missing: bool  # certainly: the final read of its queue is complete, and no limit explains its absence
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,16 +39,32 @@ class Transaction:
 def transactions_of(facts: Facts) -> list[Transaction]:
     """Return the transactions in the order of their beginnings, without those that were aborted on purpose."""
     history, logs = facts.history, facts.logs
-    transactions = []
+    if not history.lab("transaction"):
+        return []
+    transactions, missing = [], _missing(facts)
     for event in history.lab("transaction"):
         values, parts = event.value["values"], []
         for value, position in zip(values, event.value.get("inputs") or [None] * len(values), strict=True):
             number = history.value_numbers.get(value)
             if number is not None and (row := int(logs.sender[number])) >= 0:
-                is_decided = bool(facts.drain.decided[facts.send_queue[row]]) and not history.meta.claims.limits
-                is_there = bool(logs.seen[number])
-                parts.append(Part(value, row, position, is_there, is_decided and not is_there))
+                is_missing = bool(missing[row])
+                parts.append(Part(value, row, position, bool(logs.seen[number]) and not is_missing, is_missing))
         if parts:
             outcome = {OK: "committed", FAIL: "failed"}.get(int(history.sends.type[parts[-1].row]), "unknown")
             transactions.append(Transaction(event.value["name"], event.time, outcome, tuple(parts)))
     return transactions
+
+
+def _missing(facts: Facts) -> Mask:
+    """Mark the sends whose messages the topic certainly lacks, and not because of its limits.
+
+    A message of unknown outcome has no known position. Where a limit has acted, it counts only if an older one stayed.
+    """
+    sends, queue = facts.history.sends, facts.send_queue
+    values = sends.value.astype(np.int64)
+    has_stayed, is_beyond_limits = facts.logs.drained[values], facts.retention.beyond_limits(values)
+    missing: Mask = np.append(facts.drain.decided, False)[queue] & ~has_stayed & is_beyond_limits
+    for number in np.unique(queue[~is_beyond_limits]).tolist():
+        answers = sends.returned[(queue == number) & has_stayed & (sends.type == OK)].astype(np.int64)
+        missing[(queue == number) & (sends.type != OK) & (sends.invoked < answers.min(initial=NEVER))] = False
+    return missing

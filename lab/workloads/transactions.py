@@ -2,7 +2,8 @@
 
 Both messages of a transaction are open until it ends, so each is the operation of a process of its own. They are ok if
 the commit succeeded, and have failed only if no commit was asked for or the system says so. A transaction that is
-aborted on purpose has the operation `rollback`. The event `transaction` says which messages belong together.
+aborted on purpose has the operation `rollback`. The event `transaction` says which messages belong together. If no
+transaction can begin, the messages that were due are failed sends, so that the refusal counts as an outage.
 """
 
 import asyncio
@@ -114,6 +115,7 @@ class TransactionLoop:
         self._count = 0
         self._unprocessed: list[int] | None = None  # the next inputs; None until the committed progress is known
         self._next_input = 0
+        self._preparing: asyncio.Future[list[int] | None] | None = None
 
     async def run(self, clock: LoadClock, schedule: Iterator[Op], zero_ns: int) -> None:
         """Begin a transaction at each time of the schedule, until it ends or the load is stopped. The last one then
@@ -126,6 +128,9 @@ class TransactionLoop:
         finally:
             stopped.cancel()
             working.cancel()
+            if self._preparing is not None:
+                self._preparing.cancel()
+                await asyncio.gather(self._preparing, return_exceptions=True)
             with contextlib.suppress(asyncio.CancelledError):
                 await working
             self._transactor.drop()
@@ -138,17 +143,50 @@ class TransactionLoop:
             if not await clock.until(op.at_ns):
                 return
             try:
-                await self._transactor.open()
-                inputs = await self._inputs() if self._load.workload == PIPELINE else None
+                inputs = await self._prepared()
+            except TimeoutError:
+                self._refuse(op, zero_ns, fault_text("NOT_SENT", "before-append", "the transactor is not ready"))
+                continue
             except TransactionError as error:
                 note = fault_text("NOT_SENT", "before-append", str(error))
                 self._context.journal.write(LAB, "info", "begin-failed", {"name": self._transactor.name, **note})
+                self._refuse(op, zero_ns, note)
                 self._start_anew()
                 await clock.rest(RETRY_PAUSE_S)
                 continue
             if inputs == []:
                 return
             await self._transact(op, inputs, clock, zero_ns + op.at_ns)
+
+    async def _prepared(self) -> list[int] | None:
+        """Make the transactor, and return the next inputs of a pipeline. Raises TransactionError, and TimeoutError
+        after the time of one operation; the work then goes on, and later calls do not wait for it."""
+        if self._preparing is None:
+            self._preparing = asyncio.ensure_future(self._prepare())
+            await asyncio.wait((self._preparing,), timeout=self._load.operation_timeout.s)
+        elif not self._load.rate:  # no schedule spaces the attempts
+            await asyncio.wait((self._preparing,), timeout=RETRY_PAUSE_S)
+        if not self._preparing.done():
+            raise TimeoutError
+        preparation, self._preparing = self._preparing, None
+        return preparation.result()
+
+    async def _prepare(self) -> list[int] | None:
+        await self._transactor.open()
+        return await self._inputs() if self._load.workload == PIPELINE else None
+
+    def _refuse(self, op: Op, zero_ns: int, error: Mapping[str, str]) -> None:
+        """Record the messages of a transaction that could not begin as failed sends."""
+        for message in self._messages(op):
+            message.process.invoke("send", message.value, queue=str(message.queue), intended=zero_ns + op.at_ns)
+            self._complete(message, "send", "fail", error)
+
+    def _messages(self, op: Op) -> list[_Message]:
+        queues, first = self._queues, self._queues.index(op.queue)
+        return [
+            _Message(one, queues[(first + n) % len(queues)], value_of(self._context.run, one.thread, op.counter))
+            for n, one in enumerate(self._processes)
+        ]
 
     async def _inputs(self) -> list[int]:
         """Return the positions of the inputs for the next transaction; none if all are processed."""
@@ -164,11 +202,8 @@ class TransactionLoop:
 
     async def _transact(self, op: Op, inputs: list[int] | None, clock: LoadClock, intended_ns: int) -> None:
         """Carry out one transaction, and record how it ended."""
-        context, transactor, first = self._context, self._transactor, self._queues.index(op.queue)
-        messages = [
-            _Message(one, self._queues[(first + n) % len(self._queues)], value_of(context.run, one.thread, op.counter))
-            for n, one in enumerate(self._processes if inputs is None else self._processes[: len(inputs)])
-        ]
+        context, transactor = self._context, self._transactor
+        messages = self._messages(op) if inputs is None else self._messages(op)[: len(inputs)]
         f = "rollback" if inputs is None and self._rng.random() < ABORT_SHARE else "send"
         together = {"name": transactor.name, "values": [message.value for message in messages]}
         context.journal.write(LAB, "info", "transaction", together if inputs is None else together | {"inputs": inputs})

@@ -20,7 +20,7 @@ from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text
 from checkers.facts.transactions import Part, Transaction, transactions_of
-from checkers.history.columns import FAIL, Int
+from checkers.history.columns import FAIL, OK, Int
 from checkers.history.rare_operations import operations_of
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -54,7 +54,9 @@ def check_transactions(facts: Facts) -> Record:
     rolled_back |= {operation.argument: operation.ops for operation in operations_of(history, "rollback")}
     for value, ops in rolled_back.items():
         if value in history.value_numbers and facts.logs.seen[history.value_numbers[value]]:
-            report("rolled-back-visible", value, "was rolled back, and is in its topic", ops)
+            has_stayed = is_checked_back or facts.logs.drained[history.value_numbers[value]]
+            seen = "is in its topic" if has_stayed else "a reader got it"
+            report("rolled-back-visible", value, f"was rolled back, and {seen}", ops)
     failed_ends = history.lab("end-failed")
     for text, count in Counter(f"{event.value['code']} {event.value['text']}" for event in failed_ends).most_common(3):
         findings.found(Anomaly("end-failed", Severity.NOTE, f"commit() or rollback() failed {count} times: {text}"))
@@ -98,10 +100,10 @@ def _judge_whole_transactions(facts: Facts, findings: Findings) -> None:
     if not whole:
         findings.doubt("no transaction of several messages was committed, so the run shows nothing of atomicity")
     if history.meta.workload == "pipeline":
-        _judge_pipeline(facts, findings, transactions, Severity.VIOLATION if is_atomic else Severity.NOTE)
+        _judge_pipeline(facts, findings, transactions)
 
 
-def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Transaction], of_copies: Severity) -> None:
+def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Transaction]) -> None:
     """Report the inputs of each stage that have several outputs, and those below its progress that have none."""
     outputs: dict[str, dict[int, list[Part]]] = defaultdict(lambda: defaultdict(list))
     for transaction in transactions:
@@ -116,15 +118,25 @@ def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Tra
             parts = by_input.get(position, [])
             there = [part for part in parts if part.is_there]
             findings.counts["inputs processed"] += bool(there)
+            of_copies = _without_progress(facts, there[:-1])
             if len(there) > 1:
                 text = f"{name} wrote {len(there)} outputs for input {position}: {', '.join(p.value for p in there)}"
                 findings.found(_anomaly(facts, "processed-twice", of_copies, text, there))
-            elif there and name in progress and position not in progress[name]:
-                text = f"{there[0].value} is in the topic, and {name} has not committed its input {position}"
-                findings.found(_anomaly(facts, "torn", of_copies, text, there))
+            if of_copies is Severity.VIOLATION:
+                continue
+            if there and name in progress and position not in progress[name]:
+                text = f"{there[-1].value} is in the topic, and {name} has not committed its input {position}"
+                findings.found(_anomaly(facts, "torn", _without_progress(facts, there), text, there))
             elif position in progress.get(name, ()) and all(part.is_missing for part in parts):
                 text = f"{name} has committed its progress past input {position}, which has no output"
                 findings.found(_anomaly(facts, "never-processed", Severity.VIOLATION, text, parts))
+
+
+def _without_progress(facts: Facts, outputs: Sequence[Part]) -> Severity:
+    """Return what it means that these outputs were stored without their progress. A system that is not atomic may do
+    that in a transaction of unknown outcome, and in no other."""
+    is_atomic, sends = facts.history.meta.claims.transactions == "atomic", facts.history.sends
+    return Severity.VIOLATION if any(is_atomic or sends.type[part.row] == OK for part in outputs) else Severity.NOTE
 
 
 def _anomaly(facts: Facts, kind: str, severity: Severity, text: str, parts: Sequence[Part]) -> Anomaly:

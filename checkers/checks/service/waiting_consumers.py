@@ -102,7 +102,8 @@ def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
         mine = reads_of(history, consumer_group)
         result.append(_readers(facts, of_group, mine, consumer_group))
         others &= ~mine
-    if (others & _ordinary(facts) & of_group[reads.queue]).any():
+    may_be_held_up = bool(history.lab("transaction"))  # by any open transaction, for as long as its producer likes
+    if not may_be_held_up and (others & _ordinary(facts) & of_group[reads.queue]).any():
         result.append(_readers(facts, of_group, others, ""))
     return result
 

@@ -88,13 +88,13 @@ def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
 
 
 def with_possible_readers(plan: Plan) -> Plan:
-    """Return the plan without readers if reading would change its queues, if consumers remove messages from them, if
-    all its clients read, or if open transactions would hold them up."""
+    """Return the plan without readers if reading would change its queues, if consumers remove messages from them, or
+    if all its clients read."""
     from lab.systems.files.system_file import system_file_of
 
     file = system_file_of(plan)
     is_emptied = plan.load.consumes and file.promise(plan).consuming_removes
-    if file.has_positions and plan.load.workload == "queue" and not is_emptied:
+    if file.has_positions and plan.load.workload != "log" and not is_emptied:
         return plan
     return replace(plan, load=replace(plan.load, readers=0))
 

@@ -13,6 +13,7 @@ from lab.systems.files.system_file import SystemFile
 from lab.systems.files.transactors import FileTransactor
 from lab.workloads.client_process import Entries, Sentinel
 from lab.workloads.clients import Clocks, Host, Work
+from lab.workloads.reading import read_loop
 from lab.workloads.sending import send_late
 from lab.workloads.transactions import MESSAGES, TransactionError, TransactionLoop
 
@@ -48,6 +49,8 @@ class TransactionalClients(FileClients):
         """See `Clients`."""
         context, late = self.context, [thread for thread in self.threads if thread.kind is Kind.LATE]
         work: list[Work] = [send_late(self.process(thread), clocks.load, thread.queues[0]) for thread in late]
+        readers = [thread for thread in self.threads if thread.kind is Kind.READ]
+        work += [read_loop(self.process(thread), clocks.load, thread.queues[0]) for thread in readers]
         for transactor, threads in self._transactors:
             processes, first = list(map(self.process, threads)), threads[0]
             loop = TransactionLoop(transactor, processes, first.queues, lambda: acknowledgement(context))

@@ -12,8 +12,9 @@ VALID, INVALID, UNKNOWN = Validity.VALID, Validity.INVALID, Validity.UNKNOWN
 class Transactions(Story):
     """A story that begins with the committed transaction of a and b, whose inputs are 0 and 1."""
 
-    def __init__(self, workload="transactions", meaning="atomic"):
-        super().__init__(workload=workload, claims={"transactions": meaning})
+    def __init__(self, workload="transactions", meaning="atomic", limit=None):
+        limits = [{"setting": "max_msgs", "messages": limit}] if limit else []
+        super().__init__(workload=workload, claims={"transactions": meaning, "limits": limits})
         self.processes = iter(range(100))
         self.of("ab", inputs=[0, 1])
 
@@ -31,8 +32,8 @@ class Transactions(Story):
         return self.drain(f"[{','.join(stored)}]", **drain)
 
 
-def pipeline():
-    return Transactions("pipeline")
+def pipeline(meaning="atomic"):
+    return Transactions("pipeline", meaning)
 
 
 INCOMPLETE = {"rules": {"D4": False, "D7": False}}
@@ -47,6 +48,15 @@ STORIES = {
     "unknown and absent": (Transactions().of("cd", "info").ends_with("ab"), VALID, set()),
     "unknown and torn": (Transactions().of("cd", "info").ends_with("abc"), INVALID, {"torn"}),
     "torn without a promise": (Transactions(meaning="not-atomic").of("cd", "info").ends_with("abc"), VALID, set()),
+    "torn far below a limit": (Transactions(limit=1000).of("cd", "info").ends_with("abc"), INVALID, {"torn"}),
+    "not atomic, and repeated after an unknown outcome": (
+        pipeline("not-atomic").of("cd", "info", inputs=[2, 3]).of("ef", inputs=[2, 3]).ends_with("abcdef", 4),
+        VALID, set(),
+    ),
+    "not atomic, and repeated after a commit": (
+        pipeline("not-atomic").of("cd", "info", inputs=[0, 1]).ends_with("abcd", 2), INVALID, {"processed-twice"},
+    ),
+    "not atomic, and a commit without its progress": (pipeline("not-atomic").ends_with("ab", 0), INVALID, {"torn"}),
     "perhaps torn": (Transactions().of("cd", "info").ends_with("abc", **INCOMPLETE), UNKNOWN, set()),
     "each input once": (pipeline().of("cd", inputs=[2, 3]).ends_with("abcd", 4), VALID, set()),
     "a repeated attempt": (
