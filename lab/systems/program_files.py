@@ -18,7 +18,7 @@ CODE_SUFFIXES: Final = (".py", ".sh", ".js", ".mjs", ".rb", ".jar", ".class", ".
 MOST_FOLDERS: Final = 2_000
 """So many folders are searched below one that a command names."""
 SCRIPT_BYTES: Final = 65_536
-_NO_PROGRAMS: Final = re.compile(r"/*|/(tmp|var/tmp)/*|/(proc|sys|dev|run)(/.*)?")
+_NO_PROGRAMS: Final = re.compile(r"/*|/(tmp|var/tmp)/*|(?!/dev/shm/[^/])/(proc|sys|dev|run)(/.*)?")
 _SHELL: Final = re.compile(rb"#!.*\b(ba|da|z)?sh\b")
 _WORD: Final = re.compile(r"[\w./+@-]+")
 

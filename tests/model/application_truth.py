@@ -6,7 +6,7 @@ The lab knows a message only by its key. Where messages share keys, its answer i
 from collections import Counter
 
 from checkers.verdict import Severity
-from tests.model.truth import LOST
+from tests.model.truth import LOST, NO_RISK
 
 
 def wrong_statements_of_try(shop, truth, programs, answer):
@@ -15,7 +15,7 @@ def wrong_statements_of_try(shop, truth, programs, answer):
     if answer.verdict == "valid":
         yield from (("false valid", f"{kind}: {min(keys)}; {headline}") for kind, keys in failures.items() if keys)
         if truth.met_only_empty_queues():
-            yield "false valid", "every fault of a broker met an empty queue"
+            yield "false valid", NO_RISK
     if answer.verdict == "unknown" and not shop.customers:
         proven = (kind for kind in ("lost", "stored-twice", "handled-twice") if failures[kind])
         yield from (("false unknown", f"{kind}; {headline}") for kind in proven)
@@ -45,7 +45,5 @@ def _failures(shop, truth, programs):
     return {
         "lost": set() if shape.is_work_queue else set(placed - stored),
         "never-handled": set(placed - billed) if shape.consumers else set(),
-        **{
-            f"{word}-twice": set(keys & placed) if word in shop.once else set() for word, keys in twice.items()
-        },
+        **{f"{word}-twice": set(keys & placed) if word in shop.once else set() for word, keys in twice.items()},
     }

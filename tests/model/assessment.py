@@ -29,7 +29,15 @@ from tests.model.truth import Truth
 from tests.model.virtual_run import recorded_plan, replaced, write_system_file
 
 RATE = 20
-OF_ANY_CLUSTER = ("kill-leader", "pause-leader", "power-leader", "power-all", "destroy-leader", "restart", "kill-consumer")
+OF_ANY_CLUSTER = (
+    "kill-leader",
+    "pause-leader",
+    "power-leader",
+    "power-all",
+    "destroy-leader",
+    "restart",
+    "kill-consumer",
+)
 OF_REPLICAS = ("isolate-leader", "lag-then-lose-leader")
 LASTING = {kind: Defect(kind, 0.0, inf) for kind in (LATE_SYNC, LATE_COPY, UNREADABLE)}
 
@@ -42,7 +50,8 @@ class Order:
     scenario: Scenario
     events: tuple[str, ...]
     downtime_s: float | None = None
-    with_advice: bool = True
+    is_thorough: bool = False
+    has_costly_start: bool = False  # so that events may share a cluster
     first_defects: tuple[Defect, ...] = ()
     rebuilt_defects: tuple[Defect, ...] = ()
 
@@ -53,7 +62,7 @@ class Order:
 
 @dataclass(frozen=True)
 class EventRun:
-    event: str
+    events: tuple[str, ...]
     truth: Truth
     answer: Answer
 
@@ -66,7 +75,10 @@ def order_of(seed):
     scenario = Scenario(seed, shape, behaviour, 10, drawn.settings | {"start": "earliest"}, sends=10 * RATE)
     events = [*OF_ANY_CLUSTER, *(OF_REPLICAS if shape.replicas > 1 else ())]
     order = Order(scenario, tuple(rng.sample(events, rng.choice([1, 1, 2]))), rng.choice([None, None, 3.0, 20.0]))
-    return rng.choice(PECULIARITIES)(order, rng)
+    order = replace(rng.choice(PECULIARITIES)(order, rng), is_thorough=rng.random() < 0.25)
+    if order.is_thorough or rng.random() < 0.8:
+        return order
+    return replace(order, has_costly_start=True, events=(*order.events, "kill-leader", "pause-leader"))
 
 
 def _sound(order, *defects, **shape):
@@ -143,10 +155,11 @@ def _assessed(order, folder):
         replacements = {
             "lab.batch.suite.LocalExecutor": executor.opened,
             "lab.assessment.trials.candidate_runs.refuse_lacking": lambda plan: None,  # the model needs no root
+            "lab.assessment.variant.Variant.has_costly_start": order.has_costly_start,
         }
         with replaced(replacements):
-            options = {"only": order.events, "downtime": order.downtime_s, "advice": order.with_advice}
-            return assess(plan, latency=False, out=folder, **options), executor.runs
+            options = {"only": order.events, "downtime": order.downtime_s, "thorough": order.is_thorough}
+            return assess(plan, latency=False, jobs=1, out=folder, **options), executor.runs
 
     if order.rebuilt_defects:
         with contextlib.suppress(KeyboardInterrupt):
@@ -160,6 +173,10 @@ def _users_tables(scenario, system_file):
     load = tables["load"] | CONSUMERS | {"clients": 8}
     drain = {key: value for key, value in tables["drain"].items() if key != "consume_within"}
     return {key: tables[key] for key in ("cluster", "broker", "judge")} | {"load": load, "drain": drain}
+
+
+def _events_in(plan):
+    return tuple(plan.name.split("_"))
 
 
 class _Executor:
@@ -181,7 +198,7 @@ class _Executor:
             raise KeyboardInterrupt
         scenario = self._scenario_of(plan)
         run, record = recorded_plan(scenario, check_plan(plan), self._out)
-        self.runs.append(EventRun(plan.name, Truth(scenario, record), answer_about(run)))
+        self.runs.append(EventRun(_events_in(plan), Truth(scenario, record), answer_about(run)))
         future = Future()
         future.set_result(self._examine(outcome_of(run.folder)))
         return future
@@ -189,8 +206,8 @@ class _Executor:
     def _scenario_of(self, plan):
         """Return the scenario with the settings and the consumers that the assessment has chosen."""
         scenario, load = self._scenario, plan.load
-        is_first = all(run.event != plan.name for run in self.runs)
-        busy_share = load.handling.s * RATE / load.consumers if load.consumers else 0.0
+        is_first = all(set(run.events).isdisjoint(_events_in(plan)) for run in self.runs)
+        busy_share = load.handling.s * scenario.rate / load.consumers if load.consumers else 0.0
         return replace(
             scenario.with_settings({key: str(value).lower() for key, value in plan.broker.items()}),
             shape=replace(scenario.shape, consumers=load.consumers),

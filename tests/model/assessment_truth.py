@@ -9,7 +9,7 @@ from nemesis.restarting import Handover
 from tests.model.comparison import wrong_losses, wrong_unhandled, wrong_verdict
 from tests.model.downtime import TOLERANCE_S, longest_outage_s, longest_standstill_s
 from tests.model.scenario import DROP, SKIP
-from tests.model.truth import EXPIRED, LOST, UNHANDLED
+from tests.model.truth import EXPIRED, LOST, NO_RISK, UNHANDLED
 
 OF_HOSTS = ("power-leader", "power-all", "destroy-leader", "lag-then-lose-leader")
 """In these events the lab can force every loss that is possible. Elsewhere it may only withhold its promise."""
@@ -38,13 +38,16 @@ def wrong_statements_of_assessment(order, assessment, runs):
     (candidate,), users = assessment.candidates, order.final_scenario
     for run in runs:
         for compare in (wrong_verdict, wrong_losses, wrong_unhandled):
-            yield from ((kind, f"a run of {run.event}: {text}") for kind, text in compare(run.truth, run.answer))
+            yield from ((kind, f"a run of {run.events}: {text}") for kind, text in compare(run.truth, run.answer))
     for scenario, rows in ((users, candidate.rows), (_changed(users, candidate.changes), candidate.advised_rows)):
-        for row in (row for row in rows if row.is_applicable):
-            truths = _truths(runs, row.event, scenario)
+        for row in (row for row in rows if row.is_applicable and not row.is_skipped):
+            truths = _truths(runs, row, scenario)
             wrong = [*wrong_row(row, scenario, truths), *wrong_advice_of_row(row, scenario, runs)]
             wrong += wrong_downtime_of_row(row, truths, order.downtime_s)
             yield from ((kind, f"{row.event} with {scenario.settings}: {text}") for kind, text in wrong)
+    failed = (run for run in runs if run.truth.scenario.settings == users.settings and _why_worse(run.truth))
+    if assessment.verdict == "valid" and (run := next(failed, None)):
+        yield "green beside a worse run", f"{run.events}: {_why_worse(run.truth)[0]}"
     yield from wrong_summary(assessment)
 
 
@@ -52,8 +55,14 @@ def _changed(scenario, changes):
     return scenario.with_settings({change.setting: change.value for change in changes})
 
 
-def _truths(runs, event, scenario):
-    return [run.truth for run in runs if run.event == event and run.truth.scenario.settings == scenario.settings]
+def _has(scenario, changes):
+    return _changed(scenario, changes) == scenario
+
+
+def _truths(runs, row, scenario):
+    """Return the truths of the runs of a row. One with several events counts if the row says that it rests on it."""
+    mine = (run for run in runs if row.event in run.events and (len(run.events) == 1 or row.shared_with))
+    return [run.truth for run in mine if run.truth.scenario.settings == scenario.settings]
 
 
 def wrong_row(row, scenario, truths):
@@ -66,12 +75,12 @@ def wrong_row(row, scenario, truths):
     certain = max(len(truth.having_only(LOST)) * truth.can_be_read_back for truth in truths)
     if not certain <= (row.lost or 0) <= possible:
         yield "wrong loss in a row", f"{row.lost}, in truth {certain} to {possible}"
-    if row.verdict == "valid":
+    if row.gate == "valid":
         yield from _wrong_green(row, scenario, truths)
     elif row.verdict == "invalid":
         if not possible and not could_lose(scenario, row.event) and not any(map(_is_odd, truths)):
             yield "false red row", row.reason
-    elif reasons := [reason for truth in truths for reason in truth.why_invalid()]:
+    elif row.gate == "unknown" and (reasons := [reason for truth in truths for reason in truth.why_invalid()]):
         yield "false unknown row", reasons[0]
     if row.event == "restart" and (row.handover is Handover.DONE) not in {t.record.handovers > 0 for t in truths}:
         yield "wrong handover", f"{row.handover}, in truth {truths[-1].record.handovers} handovers"
@@ -82,11 +91,15 @@ def _is_odd(truth):
     return truth.record.defects or any(not message.copies for message in truth.record.acknowledged)
 
 
+def _why_worse(truth):
+    """Return why no repetition may replace a run. It may replace one that has only put nothing at risk."""
+    return [reason for reason in truth.why_not_valid() if reason != NO_RISK]
+
+
 def _wrong_green(row, scenario, truths):
     if could_lose(scenario, row.event) and (row.is_promised or row.event in OF_HOSTS):
         yield "green for an unsafe broker", f"promised: {row.is_promised}"
-    for truth in (truth for truth in truths if not truth.met_only_empty_queues()):
-        yield from (("green beside a worse run", reason) for reason in truth.why_not_valid())
+    yield from (("green beside a worse run", reason) for truth in truths for reason in _why_worse(truth))
     if all(truth.met_only_empty_queues() for truth in truths):
         yield "green without a risk", "the queue was empty"
     if row.event == "late-requests" and not any(truth.record.late_sends for truth in truths):
@@ -110,8 +123,8 @@ def wrong_advice_of_row(row, scenario, runs):
         return
     if advice.is_confirmed:
         advised = _changed(scenario, advice.changes)
-        truths = _truths(runs, row.event, advised)
-        if not truths or any(truth.having_only(LOST, UNHANDLED, EXPIRED) for truth in truths):
+        truths = [run.truth for run in runs if row.event in run.events and _has(run.truth.scenario, advice.changes)]
+        if all(truth.having_only(LOST, UNHANDLED, EXPIRED) for truth in truths):
             yield "advice not confirmed", f"{advised.settings} has lost messages, or had no run"
         elif row.event in OF_HOSTS and could_lose(advised, row.event):
             yield "advice does not help", f"{advised.settings} can lose messages"

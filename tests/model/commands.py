@@ -40,7 +40,9 @@ def assessment_of(seed, kept_in=None):
         assessment, runs = assessed(order, folder)
     lines = [str(order)]
     for run in runs:
-        lines.append(f"A run of {run.event} with {run.truth.scenario.settings}: {run.answer.summary.verdict}")
+        lines.append(
+            f"A run of {', '.join(run.events)} with {run.truth.scenario.settings}: {run.answer.summary.verdict}"
+        )
         lines += (f"  {part}" for part in (*run.truth.record.hits, *run.answer.summary.why))
     lines += map(str, (*assessment.rows, *assessment.candidates[0].advised_rows))
     wrong = tuple(wrong_statements_of_assessment(order, assessment, runs))

@@ -6,7 +6,7 @@ from functools import cache
 import pytest
 
 from tests.model.answer import Finding
-from tests.model.scenario import FORGET, LOSE, SHOW, TEAR, WITHHOLD, Defect, Fault, Transactions
+from tests.model.scenario import DIRTY, FORGET, LOSE, SHOW, TEAR, WITHHOLD, Defect, Fault, Transactions
 from tests.model.test_comparison import POWER_CUT
 from tests.model.transaction_truth import CHECK, wrong_transactions
 from tests.model.trial import trial_with
@@ -43,6 +43,13 @@ def kinds_in(trial):
 def test_a_defect_is_found(workload, defect, kind):
     trial = trial_of(workload, defect)
     assert (kind in kinds_in(trial), trial.wrong) == (True, ())
+
+
+@pytest.mark.parametrize(("defects", "verdict"), [((), "valid"), ((Defect(DIRTY, 2.0, 5.0),), "invalid")])
+def test_readers_must_get_nothing_of_a_transaction_that_is_aborted_later(defects, verdict):
+    scenario = replace(CORRECT, shape=replace(CORRECT.shape, readers=1), defects=defects)
+    trial = trial_with(replace(scenario, transactions=Transactions("transactions", True, 0.3)))
+    assert (trial.answer.summary.verdict, trial.wrong) == (verdict, ())
 
 
 def test_late_requests_break_transactions_unless_the_advice_is_followed():

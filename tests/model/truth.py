@@ -12,6 +12,7 @@ from tests.model.record import ON_THE_WAY, Record
 from tests.model.scenario import COPY, HANG, SILENCE, STALL, STALL_S, STANDSTILL, TIMEOUT_S, UNREADABLE, Scenario
 
 KEPT, LOST, UNHANDLED, EXPIRED = "kept", "lost", "never handled", "expired unhandled"
+NO_RISK = "every fault of a broker met an empty queue"
 
 GRACE_S = STALL_S + 3 + TIMEOUT_S
 """After its start and each fault a system gets its claimed timers, 3 s for clients to reconnect, and a timeout."""
@@ -129,7 +130,7 @@ class Truth:
             "many sends got no answer without a fault": SILENCE in record.defects
             and self._silent_share() > SILENT_SHARE,
             "the messages could not be read back": UNREADABLE in record.defects,
-            "every fault of a broker met an empty queue": self.met_only_empty_queues(),
+            NO_RISK: self.met_only_empty_queues(),
         }
         return [reason for reason, holds in reasons.items() if holds]
 

@@ -86,6 +86,7 @@ class _Background:
             "lab.background.program.ask": self._ask,
             "lab.background.cluster.Program": self._program,
             "lab.background.cluster.ClientThread": mock.Mock(),
+            "lab.background.consumer_start._connections": lambda pid: None,  # its pid is none of this machine
             "lab.background.cluster.wait_for_end": lambda pid: None,
             "lab.background.application_report.write_report": lambda *_: "the model writes none",
         }

@@ -1,0 +1,70 @@
+"""`lab assess`, `lab try` and runs with transactions give the right verdict in cases that can pass falsely, and the
+comparison notices wrong statements that are planted in an assessment."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.model.assessment import Order, assessed
+from tests.model.assessment_truth import wrong_statements_of_assessment
+from tests.model.commands import assessment_of, try_of
+from tests.model.test_comparison import POWER_CUT
+from tests.model.trial import trial_of
+
+ASSESSMENTS = {
+    "a late sync": (4, "invalid"),
+    "a late copy": (0, "invalid"),
+    "a first run that cannot be read back": (10, "unknown"),
+    "a hold that catches no send": (28, "unknown"),
+    "a server that is rebuilt": (20, "invalid"),
+    "a loss within the plan's bound": (2, "invalid"),
+    "a limit that removes unhandled messages": (35, "invalid"),
+}
+TRIES = {
+    "a loss of messages with shared keys": (8, "unknown"),
+    "unhandled messages with shared keys": (69, "unknown"),
+    "batches that are handled twice": (33, "invalid"),
+    "an empty queue": (191, "unknown"),
+}
+INVALID_RUNS = {"refused transactions": 7, "lost progress without atomicity": 331, "torn below a limit": 475}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "verdict"), ASSESSMENTS.values(), ids=ASSESSMENTS)
+def test_an_assessment_is_right(seed, verdict):
+    trial = assessment_of(seed)
+    assert (trial.verdict, trial.wrong) == (verdict, ())
+
+
+@pytest.mark.parametrize(("seed", "verdict"), TRIES.values(), ids=TRIES)
+def test_lab_try_is_right(seed, verdict):
+    trial = try_of(seed)
+    assert (trial.verdict, trial.wrong) == (verdict, ())
+
+
+@pytest.mark.slow
+def test_the_record_contradicts_no_statement_of_lab_try():
+    assert {seed: trial.wrong[0] for seed in range(40) if (trial := try_of(seed)).wrong} == {}
+
+
+@pytest.mark.parametrize("seed", INVALID_RUNS.values(), ids=INVALID_RUNS)
+def test_a_run_with_broken_transactions_is_invalid(seed):
+    trial = trial_of(seed)
+    assert (trial.answer.summary.verdict, trial.wrong) == ("invalid", ())
+
+
+def test_wrong_statements_that_are_planted_in_a_right_assessment_are_noticed(tmp_path):
+    order = Order(replace(POWER_CUT, faults=()), ("power-all",))
+    assessment, runs = assessed(order, tmp_path)
+    (candidate,), (row,) = assessment.candidates, assessment.rows
+
+    def noticed(**changes):
+        planted = replace(assessment, candidates=(replace(candidate, rows=(replace(row, **changes),)),))
+        return {kind for kind, _ in wrong_statements_of_assessment(order, planted, runs)}
+
+    assert (noticed(), row.advice.remedy.settings, candidate.advised_rows[0].gate) == (set(), {"sync": "true"}, "valid")
+    assert noticed(lost=1) == {"wrong loss in a row"}
+    assert noticed(verdict="valid", lost=0) >= {"green for an unsafe broker", "green beside a worse run"}
+    assert noticed(verdict="unknown", lost=0) >= {"false unknown row"}
+    assert noticed(advice=replace(row.advice, changes=())) == {"advice does not help"}
+    assert noticed(advice=replace(row.advice, is_unavoidable=True)) == {"avoidable loss"}
