@@ -15,6 +15,7 @@ ASSESSMENTS = {
     "a late sync": (4, "invalid"),
     "a late copy": (0, "invalid"),
     "a first run that cannot be read back": (10, "unknown"),
+    "a standstill that begins before the fault": (60, "invalid"),
     "a hold that catches no send": (28, "unknown"),
     "a server that is rebuilt": (20, "invalid"),
     "a loss within the plan's bound": (2, "invalid"),

@@ -10,8 +10,8 @@ from tests.unit.lab.file_clusters import checked
 TRANSACTOR = {"    def leads(": "    def transactor(self, nodes, name, timeout_s):\n        pass\n    def leads("}
 
 
-def test_a_file_with_a_transactor_has_transactions_and_no_readers(tmp_path):
-    assert checked(tmp_path, TRANSACTOR, workload="transactions").plan.load.readers == 0
+def test_a_file_with_a_transactor_has_transactions_and_readers(tmp_path):
+    assert checked(tmp_path, TRANSACTOR, workload="transactions").plan.load.readers == 1
 
 
 @pytest.mark.parametrize(
