@@ -193,6 +193,11 @@ class Replacement(Restart):
         deleted = await _restarts(world).delete_store(self.node)
         return replace(ended, what=f"{ended.what}; {deleted}")
 
+    async def _hand_over(self, world: World) -> tuple[Handover, str]:
+        if self._successors is not None and _restarts(world).leads_when_empty(self.node):
+            return Handover.IMPOSSIBLE, ""
+        return await super()._hand_over(world)
+
     async def prove_injected(self, world: World) -> Proof:
         """The node has ended, and its store is gone."""
         if not await world.processes.store_gone(self.node):

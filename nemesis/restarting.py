@@ -38,6 +38,7 @@ class Handover(StrEnum):
     NONE = "none"  # the node only got its stop signal
     DONE = "done"
     DRAINED = "drained"  # the node got its vendor's signal for planned restarts, at which it hands over by itself
+    IMPOSSIBLE = "impossible"  # the node lost its store and still leads, so it came before its followers
     FAILED = "failed"  # it was requested, and no other node was seen to take over
 
 
@@ -111,6 +112,14 @@ class Restarts(Protocol):
 
     async def delete_store(self, node: str) -> str:
         """Delete the store of a node that is not running, and return what was done."""
+        ...
+
+    def leads_when_empty(self, node: str) -> bool:
+        """Return whether a node with an ephemeral store is a leader by its configuration, whatever it holds."""
+        ...
+
+    async def restore_topic(self, node: str) -> None:
+        """Create the topic again on such a leader after its start, as an operator or an application would."""
         ...
 
     def is_supervised(self, node: str) -> bool:

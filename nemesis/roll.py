@@ -119,7 +119,7 @@ class Roll:
         while remaining:
             if self._is_patient and self._steps:
                 roles = await world.roles.roles()
-            node = min(reversed(remaining), key=lambda node: _place(roles.get(node), self._is_patient))
+            node = min(reversed(remaining), key=lambda node: _place(roles.get(node), self._is_patient, restarts))
             await self._await_process(world, restarts, node)
             self._refuse_failed_steps()
             remaining.remove(node)
@@ -131,14 +131,22 @@ class Roll:
             self._steps.append((restart, step))
             await self.surroundings.half(step, Action.INJECT)
             await asyncio.sleep(restarts.down_s if self._down_s is None else self._down_s)
-            healings.append(healing := asyncio.ensure_future(self.surroundings.half(step, Action.HEAL)))
+            healings.append(healing := asyncio.ensure_future(self._heal_step(step, restarts, node)))
             if self._is_patient:
                 await healing
                 self._refuse_failed_steps()
-                await self._await_health(restarts, f"after the restart of {node} the cluster was not healthy", node)
+                has_empty_leader = any(restarts.leads_when_empty(done.node) for done, _ in self._steps)
+                if not (has_empty_leader and any(map(restarts.is_ephemeral, remaining))):  # else none can catch up
+                    await self._await_health(restarts, f"after the restart of {node} the cluster was not healthy", node)
             else:
                 healing.add_done_callback(lambda _, event=restart.has_open_port: event.set())  # type: ignore[misc]
                 await restart.has_open_port.wait()
+
+    async def _heal_step(self, step: FaultRun, restarts: Restarts, node: str) -> Record:
+        record = await self.surroundings.half(step, Action.HEAL)
+        if record.verified is Verified.TRUE and restarts.leads_when_empty(node):
+            await restarts.restore_topic(node)
+        return record
 
     def _refuse_failed_steps(self) -> None:
         for restart, step in self._steps:
@@ -219,11 +227,16 @@ def _processes_among(world: World, roles: Mapping[str, RoleReport], names: Seque
     return nodes
 
 
-def _place(report: RoleReport | None, is_patient: bool) -> tuple[int, int]:
+def _place(report: RoleReport | None, is_patient: bool, restarts: Restarts) -> tuple[int, int]:
     """Return the key by which nodes are ordered: first the roles that brokers depend on, such as controllers and name
-    servers, then the brokers, then the proxies. Within each, a patient roll takes those first that lead least."""
+    servers, then the brokers, then the proxies. Within each, a patient roll takes those first that lead least.
+
+    A leader that returns empty comes before its followers, which could not follow it with their longer logs.
+    """
     if report is None:
         return 0, 0
     stage = 1 if report.role in BROKER_ROLES else 2 if report.role is Role.PROXY else 0
     led = sum(part.role is Role.MASTER for part in report.parts) or report.role is Role.MASTER
-    return stage, led if is_patient else 0
+    if not is_patient:
+        return stage, 0
+    return stage, -1 if restarts.leads_when_empty(report.node) else led

@@ -222,6 +222,21 @@ class NodeRestarts:
         """See `Restarts`."""
         return await self._cluster.supervisor.delete_store(node)
 
+    def leads_when_empty(self, node: str) -> bool:
+        """See `Restarts`."""
+        promotion = self._cluster.system.abilities.promotion
+        is_broker = node in self._cluster.topology.brokers
+        return promotion is not None and is_broker and self.is_ephemeral(node) and promotion.is_appointed(node)
+
+    async def restore_topic(self, node: str) -> None:
+        """See `Restarts`. If that fails, the run's sends show it."""
+        cluster, load = self._cluster, self._cluster.plan.load
+        deadline = cluster.clock.monotonic() + self.recover_s
+        while await cluster.system.create_topic(node, load.topic, load.queues):
+            if cluster.clock.monotonic() >= deadline:
+                return
+            await asyncio.sleep(cluster.system.declaration.poll_s)
+
     def is_supervised(self, node: str) -> bool:
         """See `Restarts`."""
         return self._is_supervised(node)

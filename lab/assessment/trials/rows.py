@@ -65,6 +65,10 @@ _HANDOVERS: Final = {
         "not hold for a stop signal alone."
     ),
     Handover.DRAINED: "Leaders came last. The result does not hold for a plain SIGTERM.",
+    Handover.IMPOSSIBLE: (
+        "Masters came first, since they lead also when they return empty, and the lab created the topic again. In the "
+        "other order the old messages stay on the slaves, from where only an operator can get them back."
+    ),
     Handover.FAILED: "Leaders came last, after a request to hand over the leadership, which failed at least once.",
 }
 
@@ -235,9 +239,8 @@ def _waited_for_healing(faults: Sequence[ObservedFault]) -> tuple[str, ...]:
 def _handover(faults: Faults) -> Handover | None:
     """Return what became of the handovers of all rolls; None without a roll."""
     of_steps = {fault.handover for fault in faults.values() if fault.roll}
-    return next(
-        (each for each in (Handover.FAILED, Handover.DONE, Handover.DRAINED, Handover.NONE) if each in of_steps), None
-    )
+    order = (Handover.IMPOSSIBLE, Handover.FAILED, Handover.DONE, Handover.DRAINED, Handover.NONE)
+    return next((each for each in order if each in of_steps), None)
 
 
 def _promoted(faults: Faults) -> tuple[str, ...]:

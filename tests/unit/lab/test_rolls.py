@@ -326,12 +326,12 @@ def test_an_upgrade_finds_messages_in_a_queue_from_which_consumers_remove_them(r
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("ephemeral", "word"), [(1, "valid"), pytest.param(2, "invalid", marks=pytest.mark.thorough)])
+@pytest.mark.parametrize(("ephemeral", "word"), [(1, "valid"), (2, "invalid")])
 def test_a_roll_empties_ephemeral_stores_which_only_a_slave_gets_back(tmp_path, ephemeral, word):
     cluster = {"mode": "master-slave", "replicas": 2, "ephemeral": {"broker": ephemeral}}
     verdict, history = rolled(tmp_path, {"kind": "roll:brokers", "at": "2s"}, cluster=cluster)
     emptied = [window.targets for window in gather(history).windows if window.has(Effect.LOSES_STORE)]
-    assert emptied == [("broker-a-1",), ("broker-a-0",)][:ephemeral]
+    assert emptied == [("broker-a-0",), ("broker-a-1",)][-ephemeral:]
     assert verdict.valid.word == word, verdict.why
 
 

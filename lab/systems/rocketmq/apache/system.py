@@ -246,7 +246,8 @@ class RocketMQSystem(PythonSystem):
         """Create the topic on a master, only once. For the load's topic, also wait until slaves have copied the table
         of topics, which 5.x does once a minute. If the plan's faults await the cluster, no time in it depends on that
         timer, and the slaves are given the topic at once."""
-        if (node, topic) not in self._created:
+        may_have_lost_it = self._plan.cluster.has_ephemeral_stores
+        if (node, topic) not in self._created or (may_have_lost_it and not await self._knows(node, topic)):
             refusal = await super().create_topic(node, topic, queues)
             if refusal:
                 return refusal
