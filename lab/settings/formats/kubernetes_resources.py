@@ -19,6 +19,8 @@ from lab.settings.formats.yaml_tables import LimitError, Table, Text, values_in,
 
 CONFIG_MAP: Final = "ConfigMap"
 SECRET: Final = "Secret"
+RESOURCES_MAX: Final = 20_000
+"""Of one kind, and only those that have to be parsed."""
 ENDINGS: Final = (".yaml", ".yml", ".json", ".txt", ".out", "")
 SEPARATOR: Final = re.compile(r"\n(?=---(?:\s|$))")
 KIND: Final = re.compile(r"""\nkind: *["']?(\w+)""")
@@ -108,7 +110,11 @@ class Resources:
         """Return the resources of a kind, at least those in whose text the pattern ``mark`` is found."""
         search = re.compile(mark).search
         sections = [*self._sections.get(kind, ()), *(one for one in self._sections.get("", ()) if kind in one.text)]
-        return [one for section in sections if search(section.text) for one in section.resources if one.kind == kind]
+        sections = [section for section in sections if search(section.text)]
+        if len(sections) > RESOURCES_MAX:
+            words = f"there are {len(sections):,} resources {kind}, and the lab reads {RESOURCES_MAX:,} at most"
+            raise LimitError(sections[0].file.name, f"{words}; select some with `kubectl get -l LABEL`")
+        return [one for section in sections for one in section.resources if one.kind == kind]
 
     def of_operator(self, group: str, kind: str) -> list[Resource]:
         """Return the resources of a kind in an API group such as kafka.strimzi.io."""
@@ -117,7 +123,9 @@ class Resources:
     def named(self, kind: str, name: str, user: Resource) -> list[Resource]:
         """Return the resource to which another one refers; several if it is defined more than once."""
         if (kind, name) not in self._named:
-            self._named[kind, name] = [one for one in self.find(kind, re.escape(name)) if one.name == name]
+            self._named[kind, name] = [
+                one for one in self.find(kind, rf"{re.escape(name)}(?![\w.-])") if one.name == name
+            ]
         return user.nearest(self._named[kind, name])
 
     def data(self, kind: str, name: str, user: Resource) -> dict[str, Placed] | None:

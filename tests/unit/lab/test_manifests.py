@@ -212,6 +212,12 @@ def strimzi(kind, name="mq", cluster="mq", **spec):
     return resource(kind, name, "kafka.strimzi.io/v1", {"strimzi.io/cluster": cluster}, spec=spec)
 
 
+def test_too_many_topics_are_refused(read, monkeypatch):
+    monkeypatch.setattr("lab.settings.formats.kubernetes_resources.RESOURCES_MAX", 2)
+    with pytest.raises(PlanError, match="3 resources"):
+        read(*(strimzi("KafkaTopic", name) for name in "abc"))
+
+
 def test_strimzi_sums_its_pools_and_takes_its_own_topics(read):
     disks = {"type": "jbod", "volumes": [{"type": "ephemeral"}]}
     configuration = read(
