@@ -60,13 +60,14 @@ def test_nats_survives_a_killed_leader_and_loses_messages_without_power(tmp_path
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("load", "verdict"), [("", "valid"), ('handling = "2ms"', "unknown")])
-def test_a_restart_counts_as_survived_only_if_the_work_queue_held_messages(tmp_path, load, verdict):
+@pytest.mark.parametrize("load", ["", 'handling = "2ms"'])
+def test_a_restart_meets_messages_in_a_work_queue_however_fast_its_consumers_are(tmp_path, load):
     server_or_skip("nats", "2.12.1")
     cluster = 'cluster = {system = "nats", version = "2.12.1", replicas = 1}'
     (tmp_path / "queue.toml").write_text(f'{cluster}\ntopic = {{retention = "workqueue"}}\n[load]\n{load}\n')
     arguments = (str(tmp_path / "queue.toml"), "--only", "restart")
-    (row,) = assessed(tmp_path, *arguments, shall_be_unknown=verdict == "unknown")[1]["rows"]
-    assert row["verdict"] == verdict, row
-    assert ("had emptied the queue" in (row["reason"] or "")) == (verdict == "unknown")
+    (row,) = assessed(tmp_path, *arguments)[1]["rows"]
+    assert row["verdict"] == "valid", row
+    (fault,) = json.loads((tmp_path / row["report"]).with_name("verdict.json").read_text())["faults"]
+    assert fault["backlog"] > 0
     assert "failed or got no answer" in " ".join(row["notes"])
