@@ -19,6 +19,9 @@ from lab.plans.fault_tables import Nemesis as Nemesis
 from lab.plans.fault_tables import waits_for_cluster
 from lab.plans.key_doc import Setting as Setting
 from lab.plans.key_doc import key_doc
+from lab.plans.monitor_table import MIN_MONITOR_EVERY as MIN_MONITOR_EVERY
+from lab.plans.monitor_table import OWN_MONITOR as OWN_MONITOR
+from lab.plans.monitor_table import Monitor as Monitor
 from lab.plans.simulation_table import Simulation as Simulation
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
 from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
@@ -63,8 +66,6 @@ CONSUMES = ("pull", "push", POP)
 CLIENTS = ("python", "java", GRPC)
 MESSAGE_TYPES = ("NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED")
 JAVA_CLIENT = "5.3.3"  # unless the plan sets a version
-OWN_MONITOR = "lab"
-MIN_MONITOR_EVERY = Duration.seconds(0.1)
 FARTHEST = Duration.seconds(2)
 LONGEST_WAIT = Duration.seconds(600)
 MIN_ROUTE_POLL = Duration.seconds(0.1)
@@ -496,38 +497,6 @@ class Judge(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             words=("", "valid", "unknown", "invalid"),
         ),
     ] = ""
-
-
-class Monitor(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The monitoring that watches the run from a host of its own. The result says which faults it noticed, and how
-    soon."""
-
-    command: Annotated[
-        str,
-        key_doc(
-            f"{OWN_MONITOR} for `lab monitor`; or a command, run again and again: it exits with 0 while all is well",
-            "./check.sh",
-            without="no monitoring",
-        ),
-    ] = ""
-    every: Annotated[
-        Duration, key_doc("how often the command is run, or the cluster asked", "1s", least=MIN_MONITOR_EVERY)
-    ] = Duration.seconds(5)
-    alarm: Annotated[
-        str, key_doc("for a command that always exits with 0: the text with which it prints an alarm", "[FAIL]")
-    ] = ""
-    config: Annotated[str, key_doc("the settings file of `lab monitor`", "watch.toml")] = ""
-    stays: Annotated[
-        bool, key_doc("the command keeps running, and reports its alerts as JSON lines or by webhook", True)
-    ] = False
-    webhook: Annotated[
-        str, key_doc("an address of this machine at which the run also accepts alerts from outside", "127.0.0.1:9099")
-    ] = ""
-
-    @property
-    def watches(self) -> bool:
-        """Whether the plan has any monitoring."""
-        return bool(self.command or self.webhook)
 
 
 class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
