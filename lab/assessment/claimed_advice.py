@@ -43,7 +43,7 @@ def advice_for(users: Claiming, event: Event) -> dict[str, str]:
         return {}
     remedies = all_remedies(users, event)
     is_helped_by_copies = event.victim is Victim.PART_OF_CLUSTER
-    helping = users.lacking(users.claims.to_copy.settings) if is_helped_by_copies else remedies
+    helping = users.lacking((users.claims.to_copy or Remedy()).settings) if is_helped_by_copies else remedies
     return fewest_promising(users, event, remedies) or helping
 
 

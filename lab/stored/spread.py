@@ -2,7 +2,7 @@
 
 import math
 import statistics
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from typing import Any, Final, Literal
 
 from lab.stored.outcome import LATENCY, SURVIVAL, Outcome
@@ -43,6 +43,7 @@ class Difference:
     label: str
     first: Spread
     second: Spread
+    _: KW_ONLY
     is_rough: bool = False  # the runs did not take turns, and the second ones came later, on an emptier machine
 
     @property

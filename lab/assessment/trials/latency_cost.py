@@ -63,7 +63,9 @@ class LatencyCost:
 
 def calm_sends_in(verdict: Mapping[str, Any]) -> list[float]:
     """Return the `SEND_FIGURES` of the sends before the first fault, from verdict.json; none if they were too few."""
-    details = next((record["details"] for record in verdict["records"] if record["checker"] == LATENCY), {})
+    details: Mapping[str, Any] = next(
+        (record["details"] for record in verdict["records"] if record["checker"] == LATENCY), {}
+    )
     for row in details.get("quantiles ms", ()):
         if (row["what"], row["phase"]) == ("send", "before") and row["count"] >= ENOUGH_SENDS:
             return [row["p50"], row["p99"]]

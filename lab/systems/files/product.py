@@ -183,7 +183,7 @@ class ShippedProduct(FileProduct):
             limits = self.stated_claims(plan, self.resolved_settings(plan)).limits
         except ValueError:  # a wrong setting, which the check of the plan reports
             return False
-        return not any(limit.messages or limit.size for limit in limits)
+        return all(limit.messages is None for limit in limits)
 
     def known_losses(self) -> Sequence[KnownLoss]:
         module = f"lab.systems.{self._name}.known_losses"

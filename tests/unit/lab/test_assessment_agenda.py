@@ -3,12 +3,16 @@
 from concurrent.futures import Future
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
 
 import brokerlab
+from checkers.claims import Claims
 from lab.assessment.assess import Request, carry_out_assessment, read_candidates
+from lab.assessment.claimed_advice import claimed_advice
+from lab.assessment.events.catalogue import EVENTS
 from lab.assessment.progress import Stage
 from lab.assessment.trials.latency_cost import CALM_SENDS
 from lab.assessment.trials.shared_clusters import part_for, with_parts
@@ -155,14 +159,24 @@ def test_each_event_of_a_shared_run_has_its_own_downtime_unless_something_is_ami
         assert downtimes_of_parts(**finding) == [None, None]
 
 
-def test_the_load_is_light_only_where_that_hides_nothing(runs):
-    def rate(*lines, **options):
-        Path("plan.toml").write_text("\n".join(['[cluster]\nsystem = "valkey"', *lines]))
-        return common_load([configuration_of(Path("plan.toml"), with_server=False)], **options)["rate"]
+@pytest.mark.parametrize(
+    ("lines", "is_thorough", "rate"),
+    [
+        ("", False, 20),
+        ("", True, 50),
+        ("[topic]\nmax_msgs = 200", False, 50),
+        ("[topic]\nmax_bytes = 90000", False, 50),
+        ('[topic]\nmax_age = "1h"', False, 20),
+        ("[load]\nclients = 9", False, 50),
+    ],
+)
+def test_the_load_is_light_only_where_that_hides_nothing(tmp_path, lines, is_thorough, rate):
+    (tmp_path / "plan.toml").write_text(f'[cluster]\nsystem = "nats"\n{lines}')
+    configuration = configuration_of(tmp_path / "plan.toml", with_server=False)
+    assert common_load([configuration], is_thorough=is_thorough)["rate"] == rate
 
-    assert [rate(), rate(is_thorough=True), rate("[broker]", "maxlen = 200"), rate("[load]", "clients = 9")] == [
-        20,
-        50,
-        50,
-        50,
-    ]
+
+def test_claims_that_name_no_remedy_give_no_advice():
+    assert (
+        claimed_advice(SimpleNamespace(claims=Claims(to_copy=None), lacking=dict, changed=lambda _: None), EVENTS) == {}
+    )
