@@ -63,7 +63,9 @@ def audit_of_source(source: Path | None, choices: Choices) -> tuple[Audit, Clust
             raise
         reason = " ".join(str(error).split())
         return replace(audit_of_nodes(nodes, source), conditions=[f"There is no forecast: {reason}"]), nodes
-    if audit.version and configuration.form and not (choices.version or configuration.deployment.version):
+    if configuration.form is None:  # a plan or options, which have the lab's defaults
+        audit = replace(audit, conditions=[*configuration.assumed, *audit.conditions])
+    elif audit.version and not (choices.version or configuration.deployment.version):
         assumed = f"Version {audit.version} is assumed; --version names another."
         audit = replace(audit, conditions=[assumed, *audit.conditions])
     return (audit if own is None else replace(audit, overview=own.overview)), nodes
