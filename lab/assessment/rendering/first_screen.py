@@ -70,6 +70,10 @@ def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:
     above, below = [], cautions(assessment)
     while below and (room := room - len(below[0].split())) >= 0:
         above.append(below.pop(0))
+    if not above:  # there is always room for the name of what the runs cannot show
+        findings = [finding for row in assessment.rows for finding in row.contradicted_by]
+        findings += [one for candidate in assessment.candidates for one in candidate.findings if one.is_beyond_runs]
+        above = [f"Audit: {finding.problem}." for finding in findings[:1]]
     return above, below
 
 

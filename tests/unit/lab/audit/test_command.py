@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from lab.assessment.audited_rows import AuditedRows
 from lab.assessment.auditing import opening_text
 from lab.assessment.events import EVENTS
-from lab.assessment.rendering.first_screen import cautions
+from lab.assessment.rendering.first_screen import cautions, split_cautions
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.commands.cli import main
 from lab.plans.plan_from_tables import plan_from_tables
@@ -128,6 +128,7 @@ def test_a_finding_takes_the_promise_from_its_rows_only(event, kind, edits, tmp_
     assert row_of(folder, "late-requests").is_promised
     candidate = Candidate(Configuration("conf", {}), "conf", "nats", "NATS", "", "", (row,))
     assert row.contradicted_by[0].sentence in cautions(Assessment((candidate,)))[0]
+    assert row.contradicted_by[0].problem in split_cautions(Assessment((candidate,)))[0][0]
     assert row_of(edited(tmp_path / "sound", "nats", ALWAYS), event).is_promised
 
 
