@@ -3,8 +3,7 @@
 from dataclasses import replace
 from pathlib import Path
 
-from lab.assessment.result import Advice, Assessment, Candidate, Change, Exposure, Row, Worse, Worsening
-from lab.assessment.timeline import Timeline
+from lab.assessment.result import Advice, Assessment, Candidate, Change, Exposure, Row, Timeline, Worse, Worsening
 from lab.assessment.trials.latency_cost import LatencyCost
 from lab.stored.spread import Difference, Spread
 from lab.systems.configuration import Configuration, Location

@@ -12,7 +12,6 @@ from typing import Any, Final, Literal
 from checkers.remedy import Remedy
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
 from lab.assessment.row_evidence import Evidence
-from lab.assessment.timeline import Timeline
 from lab.audit.finding import Finding
 from lab.audit.forecast import Forecast
 from lab.stored.spread import Spread
@@ -133,6 +132,19 @@ class OtherRun:
     def to_json(self) -> dict[str, Any]:
         """Return the run as plain JSON values."""
         return {"verdict": self.verdict, "reason": self.reason or None, "report": _text(self.report)}
+
+
+Span = tuple[float, float]
+
+
+@dataclass(frozen=True, slots=True)
+class Timeline:
+    """Spans in seconds from the beginning of the first fault. Of an outage they have only the part that is certain."""
+
+    faults: tuple[Span, ...]
+    producers_down: tuple[Span, ...] = ()
+    consumers_down: tuple[Span, ...] = ()
+    lost: tuple[Span, ...] = ()  # when the lost messages were acknowledged
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,8 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from checkers.explanation.formatting import many
-from lab.assessment.result import Candidate
-from lab.assessment.timeline import Timeline
+from lab.assessment.result import Candidate, Timeline
 
 TIMELINE_WIDTH: Final = 200
 NARROWEST_BAR: Final = 3.0

@@ -31,8 +31,8 @@ from lab.assessment.result import (
     Row,
     RowVerdict,
 )
-from lab.assessment.timeline import timeline_of
 from lab.assessment.trials.standstills import consumers_standstill, producers_standstill, standstill_notes
+from lab.assessment.trials.timeline import timeline_of
 from lab.stored.outcome import Outcome
 from nemesis.restarting import Handover
 

@@ -11,7 +11,8 @@ from lab.assessment.rendering import first_screen, render_text
 from lab.assessment.rendering.differences import Hunk, differing_settings, hunks_of
 from lab.assessment.rendering.live import LiveTable, progress_lines
 from lab.assessment.rendering.opening import opening_lines
-from lab.assessment.timeline import Timeline, timeline_of
+from lab.assessment.result import Timeline
+from lab.assessment.trials.timeline import timeline_of
 from lab.errors import PlanError
 from lab.sources.reading import configuration_of
 from lab.stored.outcome import Fault, Outcome

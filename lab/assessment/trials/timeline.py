@@ -1,24 +1,12 @@
 """When the faults, the outages and the losses of one row took place."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any
 
 from checkers.summary import Cause
 from lab.assessment.events.observed import observed_in
+from lab.assessment.result import Span, Timeline
 from lab.stored.outcome import Outcome
-
-Span = tuple[float, float]
-
-
-@dataclass(frozen=True, slots=True)
-class Timeline:
-    """Spans in seconds from the beginning of the first fault. Of an outage they have only the part that is certain."""
-
-    faults: tuple[Span, ...]
-    producers_down: tuple[Span, ...] = ()
-    consumers_down: tuple[Span, ...] = ()
-    lost: tuple[Span, ...] = ()  # when the lost messages were acknowledged
 
 
 def timeline_of(outcome: Outcome) -> Timeline | None:
