@@ -95,7 +95,9 @@ class AdviceSearch:
         if last is None or needs_advice(last.outcome):
             return self._without_change(describe)
         sentences = [self._failures_text()]
-        if not last.avoids_loss:
+        if not last.outcome.ran:
+            sentences.append(f"The lab could not try this change: {last.outcome.reason}")
+        elif not last.avoids_loss:
             sentences.append(f"The run with this change leaves open whether messages were lost: {last.outcome.reason}")
         if further := {key: value for key, value in self._promising.items() if key not in last.changes}:
             sentences.append(f"The settings promise this only with {_listed(further)} as well.")

@@ -6,13 +6,13 @@ import os
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from lab.assessment.audited_rows import AuditedRows
 from lab.assessment.claimed_advice import claimed_advice
 from lab.assessment.events import Event, NotApplicableError, Victim, events_of
 from lab.assessment.exposures import exposures_of
-from lab.assessment.result import VALID, Candidate, Change, Row
+from lab.assessment.result import NOT_TRIED, VALID, Candidate, Change, Row
 from lab.assessment.trials.advice import AdviceSearch, Trial
 from lab.assessment.trials.costs import Work, demand_of, expected_s, needs_all_cpus, runs_at_once
 from lab.assessment.trials.event_cells import EventCell
@@ -197,14 +197,12 @@ class CandidateRuns:
         """Give a search its runs that have ended, and return the cell that it waits for; None if it is over."""
         if search.last_changes:  # a repetition of its last trial may have lost messages
             last = self.runs_of(self.cell(search.event, self.users.changed(search.last_changes)), runs)
-            search.note(cast(Trial, last.trial()))
+            search.note(_trial_of(last))
         while (variant := search.next_variant()) is not None:
             row = self.runs_of(self.cell(search.event, variant), runs)
             if row.needed_for_verdict() is not None:
                 return row.own
-            if (trial := row.trial()) is None:  # the changed cluster cannot have the event
-                return None
-            search.note(trial)
+            search.note(_trial_of(row))
         return None
 
     def _combine_advice(self) -> None:
@@ -290,6 +288,8 @@ class CandidateRuns:
     def _row_of_run(self, cell: EventCell, found: RowRun) -> Row:
         row = self.row(cell, found.run.outcome, found.command)
         notes = [*row.notes, *found.notes]
+        if cell.plan is not None and cell.plan.load.rate < cell.variant.plan.load.rate:
+            notes.append(f"This event had only {cell.plan.load.rate} sends a second, since it has a single consumer.")
         includes_start = row.needs_promotion or cell.event.victim is Victim.ALL_BROKERS or row.stalls
         if includes_start and found.run.outcome.ran:
             notes += filter(None, [product_of(self.users.plan).start_note])
@@ -298,10 +298,11 @@ class CandidateRuns:
     def _advised_row(self, cell: EventCell, users: Row, runs: TableRuns) -> Row:
         """A row that is skipped counts as promised only if its run with the user's settings speaks for that, too."""
         row = self.final_row(cell, runs)
-        if cell.plan is None or self._is_tried_again(cell.event):
+        if cell.plan is None or self._is_tried_again(cell.event) or row.verdict != NOT_TRIED:
             return row
         is_kept = users.verdict == VALID and (users.is_promised or not cell.event.is_promised(self.users.claims))
-        is_promised = bool(is_kept) and cell.event.is_promised(cell.variant.claims) and not row.contradicted_by
+        is_doubted = row.contradicted_by or (row.forecast and row.forecast.loss)
+        is_promised = bool(is_kept) and cell.event.is_promised(cell.variant.claims) and not is_doubted
         return replace(row, reason=SKIPPED, is_skipped=True, is_promised=is_promised)
 
     def _row_with_advice(self, cell: EventCell, runs: TableRuns) -> Row:
@@ -318,6 +319,11 @@ class CandidateRuns:
         claims, places = self.users.claims, self._locations(setting)
         edit, vendor = claims.edits.get(setting, ""), claims.vendor_advice.get(setting, "")
         return Change(setting, value, self.users.given_value(setting), places, edit, vendor)
+
+
+def _trial_of(row: RowRuns) -> Trial:
+    """Return the trial of a row that needs no further run. If it can have none, the outcome says why."""
+    return row.trial() or Trial(row.own.variant.changes, Outcome(why=(row.own.cell.obstacle,)), "")
 
 
 def _title_and_version(plan: Plan) -> tuple[str, str]:

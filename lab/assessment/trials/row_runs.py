@@ -9,12 +9,15 @@ import msgspec
 from lab.assessment.trials.advice import Trial
 from lab.assessment.trials.cpu_waits import is_distorted, with_downtimes_of
 from lab.assessment.trials.event_cells import EventCell
-from lab.assessment.trials.shared_clusters import duplicates_text, keeper_of_finding, part_for
+from lab.assessment.trials.shared_clusters import duplicates_text, keepers_of_findings, part_for, with_standstill_of
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import CellRun, worst_run
 from lab.stored.outcome import Outcome
 
 _REPEATED: Final = "A node waited for a CPU while other runs went on, so the downtime is from a second run, made alone."
+_SHARED_STANDSTILL: Final = (
+    "In an earlier run with several events on one cluster, the consumers stood still without a fault. That counts here."
+)
 _ONLY_SHARED: Final = (
     "This is the result of several events in turn on one cluster. On a new cluster, this event has not shown it again."
 )
@@ -74,7 +77,14 @@ class RowRuns:
         return Trial(self.own.variant.changes, found[0].run.outcome, found[0].command) if found else None
 
     def _first_runs(self) -> list[RowRun]:
-        return [*self._part(), *self._of(self.own)]
+        return [*self._part(), *map(self._with_shared_standstill, self._of(self.own))]
+
+    def _with_shared_standstill(self, again: RowRun) -> RowRun:
+        """A standstill that began with no event counts for the first one of its cluster."""
+        for shared in self._shared_runs() if self.sharing and self.own is self.sharing[0] else ():
+            if (outcome := with_standstill_of(shared.run.outcome, again.run.outcome)) is not None:
+                return again.with_outcome(outcome, _SHARED_STANDSTILL)
+        return again
 
     def _of(self, cell: EventCell) -> list[RowRun]:
         return [RowRun(run, cell.command(run.seed), self.runs.is_earlier(run)) for run in self.runs.of(cell.cell)]
@@ -95,7 +105,7 @@ class RowRuns:
         return [
             replace(each, notes=(_ONLY_SHARED,))
             for each in self._shared_runs()
-            if keeper_of_finding(each.run.outcome, repeated) == self.own.event.name
+            if self.own.event.name in keepers_of_findings(each.run.outcome, repeated)
         ]
 
 

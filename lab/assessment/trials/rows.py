@@ -55,6 +55,7 @@ _BOUND_IGNORED: Final = (
     "--accept names its event."
 )
 _RESUMED: Final = "This run is from an earlier, interrupted call; --fresh repeats it."
+_RISK_OF_OTHER_RUN: Final = "The early acknowledgements were seen in another run of this event."
 _PROMISE_NOT_KEPT: Final = (
     "By the settings, these acknowledgements should have waited, so do not rely on their promise."
 )
@@ -182,8 +183,12 @@ def row_of_runs(chosen: Row, others: Sequence[Row]) -> Row:
     """Return the row of an event from that of its `worst_run` and those of its other runs, which it names.
 
     One of those takes its place if only that fails the gate, as by a standstill in a run that put nothing at risk.
+    A row without a loss has the evidence of any run that has acknowledged too early.
     """
     row, *others = sorted([chosen, *others], key=lambda each: each.result.gate != INVALID)
+    if row.verdict == VALID and not row.is_at_risk and (risky := [other for other in others if other.is_at_risk]):
+        promise, notes_of_risk = _PROMISE_NOT_KEPT if row.is_promised else row.promise, (*row.notes, _RISK_OF_OTHER_RUN)
+        row = replace(row, evidence=risky[0].evidence, is_promised=False, promise=promise, notes=notes_of_risk)
     notes = [*row.notes, *([_RESUMED] if row.is_resumed else [])]
     differing = (other for other in others if other.verdict != row.verdict)
     notes += (f"Another run of this event was {other.verdict}. {other.reason}".strip() for other in differing)

@@ -114,13 +114,25 @@ def duplicates_text(shared: Outcome) -> str:
     return figures and f"The events on this row's cluster had {figures} in all."
 
 
-def keeper_of_finding(shared: Outcome, repeated: Mapping[str, Sequence[Outcome]]) -> str | None:
-    """Return the event whose row shows the failure of a shared run, since the runs on new clusters lack it; None if no
-    row has to. It is the event that the largest cause names, or else the first one."""
-    causes = sorted(shared.causes, key=lambda cause: -cause.messages)
-    blamed = [name for cause in causes for name in cause.faults if name in repeated] or list(repeated)
-    worst_again = max((_harm(again) for name in blamed for again in repeated[name]), default=(False, False, False))
-    return blamed[0] if _harm(shared) > worst_again else None
+def keepers_of_findings(shared: Outcome, repeated: Mapping[str, Sequence[Outcome]]) -> set[str]:
+    """Return the events whose rows show the failure of a shared run, since the runs on new clusters lack it. They are
+    the first event that each cause names, or else the first one of the run."""
+    by_cause = [[name for name in cause.faults if name in repeated] for cause in shared.causes]
+    keepers = set()
+    for blamed in [*filter(None, by_cause)] or [list(repeated)]:
+        worst_again = max((_harm(again) for name in blamed for again in repeated[name]), default=(False, False, False))
+        if _harm(shared) > worst_again:
+            keepers.add(blamed[0])
+    return keepers
+
+
+def with_standstill_of(shared: Outcome, again: Outcome) -> Outcome | None:
+    """Return the outcome of a repetition with the standstill that the consumers of a valid shared run had without a
+    fault; None if they had none, or a shorter one."""
+    longer, own = shared.consumer_standstill_s, again.consumer_standstill_s
+    if shared.verdict != VALID or longer is None or (own is not None and own[0] >= longer[0]):
+        return None
+    return replace(again, consumer_standstill_s=longer)
 
 
 def _harm(outcome: Outcome) -> tuple[bool, bool, bool]:

@@ -14,11 +14,13 @@ from lab.assessment.assess import Request, carry_out_assessment, read_candidates
 from lab.assessment.claimed_advice import claimed_advice
 from lab.assessment.events.catalogue import EVENTS
 from lab.assessment.progress import Stage
+from lab.assessment.result import Result
 from lab.assessment.trials.latency_cost import CALM_SENDS
 from lab.assessment.trials.shared_clusters import part_for, with_parts
 from lab.assessment.variant import common_load
 from lab.batch.machine_load import CpuBudget, MachineLoad
 from lab.batch.suite import Execution
+from lab.errors import SetupError
 from lab.show import Silent
 from lab.sources.reading import configuration_of
 from lab.stored.outcome import RECOVERY, Check
@@ -137,6 +139,38 @@ def test_when_no_cluster_is_shared(sharing, options):
 def test_a_finding_is_repeated_on_new_clusters_and_counts_even_if_it_does_not_recur(sharing, again, lost):
     rows, ran = sharing({BOTH: PAUSE_LOSES, **again})
     assert (ran, [row.lost for row in rows]) == ([BOTH, "kill-leader", "pause-leader"], lost)
+
+
+@pytest.mark.parametrize("again", [{}, {"kill-leader": losing(1, {})}])
+def test_no_event_that_has_lost_on_a_shared_cluster_is_green(sharing, again):
+    causes = (replace(PAUSE_LOSES.causes[0], faults=("kill-leader",)), *PAUSE_LOSES.causes)
+    rows, _ = sharing({BOTH: replace(PAUSE_LOSES, lost=6, causes=causes), **again})
+    assert [row.result for row in rows] == [Result.LOSS] * 2
+
+
+def test_a_standstill_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
+    rows, _ = sharing({BOTH: replace(SURVIVED, consumer_standstill_s=(40.0, 40.1))}, downtime=30)
+    assert [row.exceeds_downtime for row in rows] == [True, False]
+
+
+def test_a_repetition_does_not_hide_early_acknowledgements(runs):
+    window = {"stopped": "replication", "length_s": 0.3, "begun": 5, "acknowledged": 2, "withheld": 3}
+    early = replace(SURVIVED, verdict="unknown", examined={"faults": {"leader": FAULT | {"sends": {"window": window}}}})
+    runs.outcome_of = lambda plan: SURVIVED if runs.plans else early
+    (row,) = assess(only="kill-leader", settings=TO_COPY).rows
+    assert (row.result, row.is_promised) == (Result.AT_RISK, False)
+
+
+def test_advice_that_this_machine_cannot_try_is_still_named(runs, monkeypatch):
+    def refuse_lacking(plan):
+        if "window=fsync" in plan.fault[0].kind:
+            raise SetupError("no FUSE")
+
+    monkeypatch.setattr("lab.assessment.trials.candidate_runs.refuse_lacking", refuse_lacking)
+    (row,) = assess(only="power-all").rows
+    assert "flush=true" in advised(row)
+    assert "no FUSE" in row.advice.text
+    assert not row.advice.is_confirmed
 
 
 def downtimes_of_parts(*, recovered=True, gap_s=8.0, **changes):
