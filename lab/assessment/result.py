@@ -170,8 +170,6 @@ class Row:
     exceeds_downtime: bool = False  # producers or consumers stood still for longer than --downtime
     is_accepted: bool = False  # by --accept, so the row does not count for the exit code
     is_applicable: bool = True  # False: no machine can try the event on this cluster, so the row does not count either
-    is_skipped: bool = False  # of a row with the advice: it has no run, since only --thorough tries every event again
-    shared_with: tuple[str, ...] = ()  # the other events of its run, if they had one cluster
     advice: Advice | None = None  # only of a row that `needs_advice`, and only if advice was asked for
     report: Path | None = None  # the page of its run
     command: str = ""  # repeats its run
@@ -193,12 +191,20 @@ class Row:
     timeline: Timeline | None = None
     other_runs: tuple[OtherRun, ...] = ()  # of the same event; none has shown anything worse
     removed_by_limit: int = 0  # those of `lost` that a limit of the topic has removed, or may have
+    is_skipped: bool = False  # of a row with the advice: it has no run, since only --thorough tries every event again
+    shared_with: tuple[str, ...] = ()  # the other events of its run, if they had one cluster
     is_resumed: bool = False  # its run is from an earlier, interrupted call
 
     @property
     def is_at_risk(self) -> bool:
         """Whether sends were acknowledged too early in the window before the fault, even if none was lost."""
         return self.evidence is not None and self.evidence.is_risk
+
+    @property
+    def has_waited_in_window(self) -> bool:
+        """Whether no send of the window before the fault was acknowledged, so that a run without a loss is no luck."""
+        evidence = self.evidence
+        return evidence is not None and bool(evidence.window_s and evidence.count) and not evidence.acknowledged
 
     def down_s(self, who: str) -> Interval | None:
         """Return the longest standstill of `PRODUCERS` or `CONSUMERS`."""

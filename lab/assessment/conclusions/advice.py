@@ -19,6 +19,7 @@ class AdviceState(Enum):
     NOT_SOUGHT = auto()
     NO_LOSS_TO_AVOID = auto()  # rows have failed in other ways
     INCOMPLETE = auto()  # no row has failed, but some have no result
+    ONLY_AT_RISK = auto()  # no row has failed, but sends were acknowledged too early
     NOT_NEEDED = auto()
 
 
@@ -43,6 +44,8 @@ def advice_state(candidate: Candidate, *, is_interrupted: bool = False) -> Advic
     table = Table(candidate.rows)
     if table.failures or table.too_slow:
         return AdviceState.NO_LOSS_TO_AVOID
+    if table.at_risk:
+        return AdviceState.ONLY_AT_RISK
     return AdviceState.NOT_NEEDED if table.has_survived else AdviceState.INCOMPLETE
 
 

@@ -8,7 +8,7 @@ from checkers.remedy import Remedy
 from lab.assessment.conclusions.comparison import differences, recommendation
 from lab.assessment.conclusions.known_losses import protective_settings, unavoidable
 from lab.assessment.conclusions.table import Harm, Table, harm_of
-from lab.assessment.rendering.phrases import NAMED, named_events, quoted, when
+from lab.assessment.rendering.phrases import NAMED, named_events, quoted, skipped_text, when
 from lab.assessment.rendering.summary import own_notes
 from lab.assessment.result import REACHES_BACK, Assessment, Candidate, Row
 
@@ -144,6 +144,7 @@ def _with_advice(candidate: Candidate) -> Iterator[str]:
         yield f"Setting {_changes(candidate)} did not make it safe in every event."
     else:
         yield f"With {_changes(candidate)}, not every event has a result."
+    yield from filter(None, [skipped_text(table.rows)])
     yield from _drawbacks(table.rows)
     if candidate.advice_needs_all_replicas:
         yield sentence(NEEDS_ALL)

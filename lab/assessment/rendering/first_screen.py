@@ -41,7 +41,7 @@ def cautions(assessment: Assessment) -> list[str]:
     """Return the sentences without which the table could mislead, those about the cluster itself first."""
     owners: dict[str, list[str]] = {}
     for candidate in assessment.candidates:
-        surprises = [f"`{row.event}`: {row.against_forecast}" for row in candidate.rows if row.against_forecast]
+        surprises = summary.against_forecasts(candidate)
         if repeated := [
             row.event for row in candidate.rows if any(run.verdict != row.verdict for run in row.other_runs)
         ]:

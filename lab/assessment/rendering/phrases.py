@@ -89,6 +89,8 @@ def shown_row(row: Row) -> ShownRow:
     tone, result = RESULTS[result_of(row)]
     if result_of(row) is Result.UNPROMISED and row.contradicted_by:
         result = "no loss, but see the audit"
+    elif result_of(row) is Result.UNPROMISED and row.has_waited_in_window:
+        result = "no loss, not promised"
     figures = (
         _lost(row),
         NOTHING if not row.lost else "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s"),

@@ -32,6 +32,10 @@ _WITHOUT_ADVICE: Final = {
     AdviceState.INCOMPLETE: (
         "These runs give no reason to change a setting, but they say nothing about the events without a result."
     ),
+    AdviceState.ONLY_AT_RISK: (
+        "The lab tries advice only after a loss, but sends were acknowledged too early, so another failure may lose "
+        "them. See the audit for settings against that."
+    ),
     AdviceState.NOT_NEEDED: "The events that were tried call for no change of a setting.",
 }
 _STANDINGS: Final = {
@@ -55,6 +59,9 @@ def headline(assessment: Assessment) -> str:
     if cured := quoted(found.safe_only_with_advice):
         omitted = len(assessment.omitted_events)
         limit = f"; {many(omitted, 'event was', 'events were')} not tried" if omitted else ""
+        advised = (each.advised_rows for each in assessment.candidates if each.name in found.safe_only_with_advice)
+        if skipped := len({row.event for rows in advised for row in rows if row.is_skipped}):
+            limit += f"; {many(skipped, 'event was', 'events were')} not run with those settings"
         return f"In these runs, only {cured} with changed settings was safe throughout{limit}. {verdict}"
     return verdict
 
@@ -108,7 +115,12 @@ def three_answers(candidate: Candidate, *, is_interrupted: bool = False) -> tupl
 
 def open_questions(candidate: Candidate) -> list[str]:
     """Return sentences that name what the table says nothing about, what it depends on, and if it was simulated."""
-    return [*missing_results(candidate), *conditions_of(candidate)]
+    return [*missing_results(candidate), *conditions_of(candidate), *against_forecasts(candidate)]
+
+
+def against_forecasts(candidate: Candidate) -> list[str]:
+    """Return sentences about each row that did worse than the audit had expected."""
+    return [f"`{row.event}`: {row.against_forecast}" for row in candidate.rows if row.against_forecast]
 
 
 def missing_results(candidate: Candidate) -> list[str]:
@@ -183,6 +195,8 @@ def _losses(table: Table) -> str:
     if table.at_risk:
         return f"{text}, but sends were acknowledged too early {named_events(table.at_risk)}, and so were at risk."
     where = "" if len(table.lucky) == decided else f" {named_events(table.lucky)}"
+    if any(row.contradicted_by or row.has_waited_in_window for row in table.lucky):
+        return f"{text}, but that is not guaranteed{where}."
     return f"{text}, but that may have been luck{where}: the settings do not promise it."
 
 
@@ -243,7 +257,7 @@ def what_to_do(candidate: Candidate, *, is_interrupted: bool = False) -> str:
     if state is AdviceState.NEEDS_EDIT:
         return f"The lab advises {listed(remedy_of_rows(candidate).phrases())}, but cannot edit your files to try it."
     fixes = {finding.kind: finding.change for finding in candidate.findings if finding.is_beyond_runs}
-    if fixes and state is AdviceState.NOT_NEEDED:
+    if fixes and state in (AdviceState.NOT_NEEDED, AdviceState.ONLY_AT_RISK):
         return f"The runs lost nothing, but the audit calls for a change: {'; '.join(fixes.values())}."
     return _WITHOUT_ADVICE[state]
 

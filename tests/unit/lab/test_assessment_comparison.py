@@ -110,7 +110,7 @@ def test_the_headline_names_the_only_safe_candidate_and_the_untried_events():
     assert "only “now” with changed settings was safe" in headline(assessment(NOW, NEW))
     assert "1 event was not tried" in headline(assessment(NOW, NEW, omitted_events=("restart",)))
     lucky = candidate(KEPT[0], replace(KEPT[1], is_promised=False))
-    assert headline(assessment(NOW, lucky)).endswith("lost none, which may have been luck")
+    assert headline(assessment(NOW, lucky)).endswith("lost none, without a guarantee")
     assert not headline_of(assessment(NOW, candidate(*KEPT))).safe_only_with_advice
 
 
@@ -149,3 +149,9 @@ def test_advice_that_failed_is_named_with_its_losses_first():
     assert text.startswith(f"Setting `{ACKS}` did not make it safe in every event. When all nodes lose power, it lost")
     assert "It also lost messages when the leader is cut off" in text
     assert text.endswith("It also failed when the leader is killed.")
+
+
+def test_safety_with_the_advice_names_the_events_that_had_no_run():
+    now = replace(NOW, advised_rows=(KEPT[0], replace(KEPT[1], verdict="not tried", is_skipped=True)))
+    assert "1 event was not run with those settings" in headline(assessment(now, NEW))
+    assert f"Not run with the advice: `{KEPT[1].event}`" in text_below(STAYING, now, NEW)

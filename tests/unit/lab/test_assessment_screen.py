@@ -6,12 +6,14 @@ from pathlib import Path
 import pytest
 
 from checkers.summary import Cause
+from lab.assessment.conclusions.advice import AdviceState, advice_state
 from lab.assessment.progress import Progress, RowProgress, Stage
-from lab.assessment.rendering import first_screen, render_text
+from lab.assessment.rendering import first_screen, render_markdown, render_text
 from lab.assessment.rendering.differences import Hunk, differing_settings, hunks_of
 from lab.assessment.rendering.live import LiveTable, progress_lines
 from lab.assessment.rendering.opening import opening_lines
 from lab.assessment.result import Timeline
+from lab.assessment.row_evidence import Evidence, EvidenceKind
 from lab.assessment.trials.timeline import timeline_of
 from lab.errors import PlanError
 from lab.sources.reading import configuration_of
@@ -109,3 +111,14 @@ def test_without_root_the_first_line_names_the_skipped_events():
     first = next(opening_lines(nats, ["kill-leader", "power-all"], has_root=False))
     assert first == "Skipped without --sudo: power-all"
     assert first not in opening_lines(nats, ["power-all"], has_root=True)
+
+
+def test_acknowledgements_that_waited_are_no_luck_and_early_ones_are_not_approved():
+    waited = Evidence(EvidenceKind.NO_FOLLOWER, 5, 0, 0.3)
+    assert "luck" not in render_text(assessment(candidate(replace(LUCKY, evidence=waited))))
+    early = replace(LUCKY, evidence=replace(waited, acknowledged=5, is_risk=True))
+    assert advice_state(candidate(early)) is AdviceState.ONLY_AT_RISK
+
+
+def test_markdown_names_a_result_against_the_forecast():
+    assert "Unforeseen." in render_markdown(assessment(candidate(replace(LOSING, against_forecast="Unforeseen."))))
