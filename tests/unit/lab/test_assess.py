@@ -178,7 +178,7 @@ def test_an_operator_is_played_where_nobody_takes_over_and_then_a_copy_is_needed
     runs.outcome_of = lambda plan: SURVIVED
     only = "kill-leader,power-all"
     kill, power = assess("pair.toml", only=only, settings={"flushDiskType": "SYNC_FLUSH"}).rows
-    assert [[step.kind for step in plan.fault] for plan in runs.plans] == [
+    assert [[step.kind.partition(",")[0] for step in plan.fault] for plan in runs.plans] == [
         ["kill:leader", "promote:follower"],
         ["power:all"],
     ]

@@ -27,7 +27,9 @@ def text_below(heading, *candidates):
 @pytest.mark.parametrize("render", [render_text, render_markdown, lambda result: render_html(result).decode()])
 def test_each_form_has_the_comparison(render):
     text = render(assessment(NOW, NEW))
-    assert text.index(CHOICE) < text.index("“new”, compared with “now”") < text.index("It is safer when")
+    is_choice_last = text.index(CHOICE) > text.index("“new”, compared with “now”")
+    assert is_choice_last == (render is render_text), "a terminal keeps its last lines visible"
+    assert text.index("“new”, compared with “now”") < text.index("It is safer when")
 
 
 def test_the_name_of_a_candidate_stays_text_in_the_headings():

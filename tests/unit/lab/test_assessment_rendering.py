@@ -304,7 +304,8 @@ def test_the_first_lines_say_that_java_consumers_are_assumed(tmp_path, has_consu
 def test_the_first_lines_say_that_publisher_confirms_are_assumed(tmp_path):
     (tmp_path / "rabbitmq.conf").write_text("listeners.tcp.default = 5672\n")
     assumed, given = (
-        read_candidates([tmp_path], None, None, settings, None)[0] for settings in ([], ["client.confirms=true"])
+        read_candidates([tmp_path], None, None, settings, None, replicas=3)[0]
+        for settings in ([], ["client.confirms=true"])
     )
     assert "only if your producers wait" in open_questions(replace(candidate(SAFE), configuration=assumed))[0]
     assert not given.conditions
