@@ -75,7 +75,7 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     if rate is None or rate <= 0 or history.meta.workload != "queue":
         return None
     begun = history.events.time[sends.invoked[sends.sentinel == 0]]
-    ends = [int(begun.max(initial=0)), *(window.inject_begin for window in facts.windows)]
+    ends = [int(begun.max(initial=0)), *(window.disturbs_from for window in facts.windows)]
     calm_until = min(ends if until is None else [*ends, until])
     seconds = (calm_until - span.load_begin) // SECOND
     if seconds < MIN_CALM_S:

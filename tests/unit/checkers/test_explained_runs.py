@@ -57,6 +57,16 @@ def test_sends_without_an_answer_are_no_overload_if_the_others_are_quick(answer_
     assert shortfall_text(gather(story.history())) == text
 
 
+def test_sends_that_a_window_has_held_up_are_no_overload() -> None:
+    story = loaded(100)
+    story.events.pop()
+    story.at(14).fault("f", "kill", targets=[NODES[1]], lasts=0)
+    window = {"stopped": "fsync", "from": 13_500 * MS, "to": 14_000 * MS, "earlier": [[10_000 * MS, 10_500 * MS]]}
+    story.events[-1].value["evidence"] = {"window": window}
+    story.at(15).tell("0>s(late) 0<s(late)@1000")
+    assert shortfall_of(gather(story.history())) is None
+
+
 def test_a_load_that_fell_short_before_anything_was_broken_is_told() -> None:
     for story in (loaded(60), loaded(60, fault=5)):
         assert shortfall_text(gather(story.history())) == "asked for 100 sends/s, managed 60"
