@@ -242,7 +242,7 @@ def _nothing_recognized(source: Path, system: str | None, program: str) -> Itera
         if fnmatch.filter(names, pattern):
             yield f"If {form} deploys the brokers: {command} | {program} -"
     yield f"On Kubernetes: kubectl get statefulsets,deployments,configmaps,secrets -o yaml | {program} -"
-    if likely := [system] if system in readers() else named_systems(source, 1):
+    if likely := [system] if system and system in readers() else named_systems(source, 1):
         yield "Elsewhere, dump the running cluster into an empty folder:"
         yield from (f"  {line}" for line in dump_lines(likely[0], program))
     else:
