@@ -3,7 +3,6 @@
 import json
 import shutil
 import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator
 from functools import partial
@@ -12,6 +11,7 @@ from typing import Final
 
 from benches.bench import Bench, Session
 from benches.figures import Figure, shortest_time
+from lab.interpreter import python_command
 
 EXAMPLES: Final = Path(__file__).resolve().parents[1] / "examples" / "audit"
 TOPICS: Final = 5000
@@ -42,7 +42,7 @@ def write_topics(system: str, folder: Path, retentions: int = RETENTIONS) -> Non
 
 
 def _audit(folder: Path, least_topics: int = 0) -> None:
-    done = subprocess.run([sys.executable, "-m", "lab", "audit", folder, "--json"], capture_output=True, check=False)
+    done = subprocess.run(python_command("lab", "audit", str(folder), "--json"), capture_output=True, check=False)
     if not done.stdout or sum(len(group["topics"]) for group in json.loads(done.stdout)["groups"]) < least_topics:
         raise RuntimeError(f"the audit of {folder} is incomplete: {done.stderr.decode()}")
 

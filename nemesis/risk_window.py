@@ -170,9 +170,10 @@ class RiskWindow:
         return max(seen.acknowledged, sum(begun_ns <= due_ns for begun_ns in seen.begun_ns))
 
     def _disks(self) -> SyncHoldingDisks:
-        if not isinstance(self._world.disks, SyncHoldingDisks):
+        disks: object = self._world.disks
+        if not isinstance(disks, SyncHoldingDisks):
             raise UnsupportedError("window=fsync: the disks of this cluster cannot hold fsyncs")
-        return self._world.disks
+        return disks
 
 
 def _groups_led_by(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> list[str]:

@@ -115,7 +115,7 @@ def _unwrapped_pieces(files: Sequence[TextFile], environments: Mapping[str, str]
 def _separate_dumps(piece: Found, files: Sequence[TextFile]) -> list[Found]:
     """Split a dump whose outputs repeat in folders that are not those of nodes. The servers of two clusters may well
     have the same names."""
-    homes = {name: home_of(name, readers()[piece.system].signs.words) for name in piece.names}
+    homes = {name: home_of(name, readers()[piece.system].signs.words) for name in sorted(piece.names)}
     outputs = {(home, posixpath.basename(name)) for name, home in homes.items()}
     if piece.unwrapped.form is not Form.DUMP or len(outputs) == len({name for _, name in outputs}):
         return [piece]
@@ -350,9 +350,13 @@ def _joined(first: Unwrapped, second: Unwrapped) -> Unwrapped:
     )
 
 
+def _is_same_system(found: Found, form: Unread) -> bool:
+    return found.system == form.system
+
+
 def _stands_for(cluster: Found, form: Unread, environment: str, rendered: set[str]) -> bool:
     """Return whether a cluster is what a form yields: its dump, or its output in the same folder or at the top."""
-    if cluster.system != form.system or not cluster.unwrapped.has_servers:
+    if not _is_same_system(cluster, form) or not cluster.unwrapped.has_servers:
         return False
     if cluster.environment not in ("", environment) and (environment or cluster.is_for_development):
         return False
@@ -368,7 +372,7 @@ def _stands_for(cluster: Found, form: Unread, environment: str, rendered: set[st
 
 def _is_part_of(cluster: Found, form: Unread, environment: str) -> bool:
     """Return whether native files are only a part of what a form deploys, so that alone they give another cluster."""
-    if cluster.system != form.system or cluster.unwrapped.form is not Form.NATIVE:
+    if not _is_same_system(cluster, form) or cluster.unwrapped.form is not Form.NATIVE:
         return False
     if not cluster.unwrapped.has_servers:
         is_shared = not cluster.environment and not is_development(environment)

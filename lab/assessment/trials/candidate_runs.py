@@ -5,6 +5,7 @@ import math
 import os
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
@@ -99,8 +100,11 @@ class CandidateRuns:
         self._gate = gate
         self._is_local = is_local
         self._notes = [*product_of(self.users.plan).assessment_notes(self.users.plan)]
-        self._programs_digest = product_of(self.users.plan).programs_digest(self.users.plan)
         self._cells: dict[tuple[str, frozenset[tuple[str, str]]], EventCell] = {}
+
+    @cached_property
+    def _programs_digest(self) -> str:
+        return product_of(self.users.plan).programs_digest(self.users.plan)
 
     def cells(self, variant: Variant) -> list[EventCell]:
         """Return the cells of all events."""

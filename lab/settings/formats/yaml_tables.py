@@ -174,6 +174,7 @@ class _Builder:
     def _new_value(self, event: Any, depth: int) -> Any:
         if type(event) is yaml.ScalarEvent:
             text = Text(event.value)
+            assert event.start_mark is not None
             text.file, text.line, text.style = self._file, self._first_line + event.start_mark.line, event.style or ""
             self._size += 1 + len(text) // LETTERS_PER_VALUE
             return text if text.style or text not in NULLS else None

@@ -23,6 +23,7 @@ MISTAKEN = {
     "product": ({"cluster": {"system": "nats"}, "load": {"retries": 2}}, "is for RocketMQ"),
     "gates and bounds": ({"judge": {"bounds": {"rto": 3}}}, "unknown key 'rto' in [judge.bounds]"),
     "measured demands": ({"judge": {"bounds": {"detect_s": 3}}}, "nothing measures detect_s"),
+    "ephemeral": ({"cluster": {"ephemeral": {"brokr": 1}}}, "no nodes with a store have the role"),
     "webhook": ({"monitor": {"webhook": "9093"}}, "HOST:PORT is expected"),
     "times": ({"time_limit": "1s"}, "time_limit = 1s: from 10s to 24h"),
     "mode": ({"cluster": {"mode": "dleger"}}, "unknown word 'dleger'; did you mean 'dledger'?"),

@@ -32,6 +32,7 @@ USERS_FILES = {
         "brokerName=broker-a\nbrokerId=0\nbrokerRole=ASYNC_MASTER\n",
     ),
     "check.sh": "#!/bin/sh\n",
+    "build/nats-server": "#!/bin/sh\necho nats-server: v2.12.1\n",
 }
 """Stand-ins for the files that the manual expects its reader to have."""
 NEEDS_MORE = ("compose.yml", "examples/")
@@ -45,6 +46,7 @@ def readers_folder(tmp_path, monkeypatch):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
     (tmp_path / "check.sh").chmod(0o755)
+    (tmp_path / "build/nats-server").chmod(0o755)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 

@@ -49,6 +49,8 @@ def test_one_word_is_told_alone() -> None:
     assert [line.split()[0] for line in result.output.splitlines() if line.startswith("  ") and line[2] != " "] == [
         "destroy",
         "rejoin",
+        "window",
+        "longest",
     ]
     unknown = CliRunner().invoke(main, ["faults", "crash"])
     assert (unknown.exit_code, unknown.output) == (2, "lab: no fault has the word 'crash'; did you mean 'kill'?\n")

@@ -10,7 +10,6 @@ import pytest
 from lab.cluster.clocks.host_clocks import Clocks
 from lab.cluster.privileges import permissions
 from lab.recording.rundir import RunDir
-from lab.systems.rocketmq.apache import release as releases
 from lab.systems.rocketmq.apache.java_compilation import compiled
 from lab.systems.rocketmq.apache.release import Release, resolve
 
@@ -67,7 +66,9 @@ def test_releases_and_compiled_programs_in_the_cache_cannot_be_changed(tmp_path,
     for program in (maven, compiler):
         program.chmod(0o755)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(releases, "program", lambda name, package: str(tmp_path / name))
+    (tmp_path / "java").touch(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.delenv("JAVA_HOME", raising=False)
     downloaded = resolve("5.3.3", "client")
     assert isinstance(downloaded, Release)
     classes = compiled(downloaded, maven)

@@ -160,8 +160,10 @@ def test_a_misspelled_setting_gets_a_suggestion(system, setting, meant):
 def test_a_release_of_nats_says_which_go_it_needs(monkeypatch, tmp_path):
     (tmp_path / "go").write_text("#!/bin/sh\necho 'go: m@v2.15.4 requires go >= 1.27.0 (running go 1.26.1)'; exit 1")
     (tmp_path / "go").chmod(0o755)
+    (tmp_path / "conda").symlink_to("/bin/false")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(SetupError, match=r"nats 2.15.4 needs Go 1.27.0 or newer"):
+    with pytest.raises(SetupError, match=r"2.15.4 needs Go 1.27.0 or newer"):
         nats_download.SERVER.download("2.15.4", tmp_path)
 
 

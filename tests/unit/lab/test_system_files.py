@@ -130,6 +130,8 @@ def servers(tmp_path, monkeypatch):
         path = (tmp_path / "cache" / "brokerlab" / name).resolve()
         path.parent.mkdir(parents=True)
         shutil.copy(shutil.which("true"), path)
+        with path.open("ab") as program:  # the lab looks for the names of Valkey's other settings in its program
+            program.write(b"\0maxmemory\0maxmemory-policy\0")
     for version in ("4.1.0", "3.9.1"):
         (tmp_path / "cache" / "brokerlab" / "kafka" / version).mkdir(parents=True)
 

@@ -64,9 +64,10 @@ def _quorum(voters: str) -> str:
 
 def _of_command(server: Server) -> list[Placed]:
     """Kafka's own script reads a file and options, and no variables."""
-    path, *options = [word for word in IMAGES.arguments(server.start) if word.text != "-daemon"] or [None]
-    if path is None:
+    words = [word for word in IMAGES.arguments(server.start) if word.text != "-daemon"]
+    if not words:
         raise FormatError(str(server.place), "Kafka is started without a file")
+    path, *options = words
     if SAMPLE_PATH.fullmatch(path.text) and server.has_vendors_image and server.optional_file(path.text) is None:
         lines = defaults("the image", server.place, *SAMPLE)
     else:

@@ -114,7 +114,7 @@ def _storage(storage: Table) -> Fact[Storage] | None:
     kinds = [volume.text("type") for volume in storage.tables("volumes") or [storage]]
     for word, kind in (("ephemeral", Storage.POD), ("persistent-claim", Storage.PERSISTENT)):
         if word in kinds:
-            return Fact(kind, kinds[kinds.index(word)].placed.place)
+            return Fact(kind, next(text for text in kinds if text == word).placed.place)
     return None
 
 
