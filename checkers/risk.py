@@ -28,6 +28,7 @@ class RiskGap(StrEnum):
     EMPTY_QUEUE = "empty-queue"
     REMOVED_BY_DELIVERY = "removed-by-delivery"
     IDLE_WINDOW = "idle-window"
+    STUCK_WINDOW = "stuck-window"
     NO_SEND_HELD = "no-send-held"
     IDLE_CONSUMER = "idle-consumer"
 
@@ -57,6 +58,9 @@ _CLAUSES: Final = {
         "may have put no message at risk: a message leaves the queue as soon as it is sent to a consumer"
     ),
     RiskGap.IDLE_WINDOW: "put no new message at risk: no send was due to be acknowledged in the window before",
+    RiskGap.STUCK_WINDOW: (
+        "may have put no new message at risk: sends in the window before may have waited for an older message's fsync"
+    ),
     RiskGap.NO_SEND_HELD: "put no message at risk: the connections that were held carried no send",
     RiskGap.IDLE_CONSUMER: "put no delivered message at risk: the consumers held none",
 }
@@ -64,6 +68,7 @@ _REMEDIES: Final = {
     RiskGap.NOTHING_SENT: "Let the fault begin later.",
     RiskGap.NO_REPLICA: "Aim at the leader or at a follower.",
     RiskGap.IDLE_WINDOW: "More sends decide: --rate.",
+    RiskGap.STUCK_WINDOW: "Fewer sends decide: --rate.",
     RiskGap.NO_SEND_HELD: "A run whose producers keep their connections decides.",
 }
 

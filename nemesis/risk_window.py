@@ -60,6 +60,7 @@ class RiskWindow:
         self._is_cut = False
         self._held: list[str] = []  # the nodes whose fsyncs wait
         self._probing: asyncio.Future[Matrix] | None = None
+        self._may_be_stuck = False  # in the last attempt
         self._spans: list[tuple[int, int]] = []  # of all attempts, on the clock of the history
 
     async def run(self) -> None:
@@ -114,6 +115,7 @@ class RiskWindow:
             "groups": self._groups,
             "cut": sorted(self.pairs),
             "earlier": earlier,
+            "may_be_stuck": self._may_be_stuck,
         }
 
     async def _attempt(self) -> bool:
@@ -131,8 +133,9 @@ class RiskWindow:
             has_shown = True
         else:
             seen, with_opening = await self._await_sends(sends.watch(self._groups)), look_with_opening()
-            may_be_stuck = len(self._held) > 1 and with_opening.acknowledged + with_opening.acknowledged_older > 0
-            has_shown = seen.acknowledged > 0 or (self._tested(seen) > 0 and not may_be_stuck)
+            was_under_way = with_opening.acknowledged + with_opening.acknowledged_older > 0
+            self._may_be_stuck = len(self._held) > 1 and was_under_way
+            has_shown = seen.acknowledged > 0 or (self._tested(seen) > 0 and not self._may_be_stuck)
         self._spans.append((begin_ns, world.now_ns()))
         return has_shown
 

@@ -12,7 +12,7 @@ from checkers.facts.client_absences import hits_only_clients
 from checkers.facts.deliveries_under_way import hits_consumer
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_STORE, Effect
-from checkers.facts.fault_sends import fault_sends
+from checkers.facts.fault_sends import fault_sends, untested_windows
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import occurrences
 from checkers.history.columns import HANDLE, NEVER, Int
@@ -46,6 +46,7 @@ class _Run:
         of_broker_roles = (nodes for nodes in meta.roles.values() if not self._replicas.isdisjoint(nodes))
         self._brokers = self._replicas.union(*of_broker_roles)
         self._sends = fault_sends(facts)
+        self._untested = untested_windows(facts)
         self._first_send_ns = int(history.events.time[history.sends.invoked].min(initial=NEVER))
 
     def risk_of(self, window: Window) -> FaultRisk:
@@ -61,8 +62,8 @@ class _Run:
             return RiskGap.NOTHING_SENT
         if self._misses_replicas(window):
             return RiskGap.NO_REPLICA
-        if sends.window is not None and not sends.window.has_tested:
-            return RiskGap.IDLE_WINDOW
+        if (untested := self._untested.get(window.id)) is not None:
+            return RiskGap.STUCK_WINDOW if untested.may_be_stuck else RiskGap.IDLE_WINDOW
         if sends.held == 0:
             return RiskGap.NO_SEND_HELD
         if not claims.consuming_removes:

@@ -52,6 +52,25 @@ def fault_sends(facts: Facts) -> dict[str, FaultSends]:
     return {fault.id: counter.of(fault) for fault in facts.windows}
 
 
+def untested_windows(facts: Facts) -> dict[str, RiskWindow]:
+    """Return the windows whose sends have shown nothing, by the id of their fault. If the targets led no group alone,
+    any send may have met their window."""
+    windows = [(fault, window) for fault in facts.windows if (window := _countable_window(facts, fault))]
+    if not windows:
+        return {}
+    counter = _Counter(facts)
+    return {fault.id: window for fault, window in windows if not counter.in_window(fault, window).has_tested}
+
+
+def _countable_window(facts: Facts, fault: Window) -> RiskWindow | None:
+    return fault.risk_window if _knows_beginnings(facts) and fault.injected.holds else None
+
+
+def _knows_beginnings(facts: Facts) -> bool:
+    """A user's program prints only the ends of its sends."""
+    return facts.history.meta.workload != APPLICATION
+
+
 class _Counter:
     """Has the sends of the load in the order of their beginning, so that a fault looks only at those of its time."""
 
@@ -67,31 +86,32 @@ class _Counter:
 
     def of(self, fault: Window) -> FaultSends:
         during = self._acknowledged_at[self._begun_in(fault.inject_end, fault.heal_begin)]
-        knows_beginnings = self._facts.history.meta.workload != APPLICATION  # a user's program prints only the ends
-        window = fault.risk_window if knows_beginnings and fault.injected.holds else None
+        window = _countable_window(self._facts, fault)
         return FaultSends(
             acknowledged_before=int(np.searchsorted(self._sorted_acknowledgements, fault.inject_end)),
             begun=len(during),
             acknowledged=int(np.count_nonzero(during <= fault.heal_begin)),
-            window=self._in_window(fault, window) if window is not None and window.groups else None,
-            held=self._held(fault) if knows_beginnings and _holds_producers(fault) else None,
+            window=self.in_window(fault, window) if window is not None and window.groups else None,
+            held=self._held(fault) if _knows_beginnings(self._facts) and _holds_producers(fault) else None,
         )
 
     def _begun_in(self, begin: int, end: int) -> slice:
         return slice(*np.searchsorted(self._begin, [begin, end]).tolist())
 
-    def _in_window(self, fault: Window, window: RiskWindow) -> WindowSends:
+    def in_window(self, fault: Window, window: RiskWindow) -> WindowSends:
         inside = self._begun_in(window.begin, window.end)
         is_acknowledged = self._acknowledged_at[inside] <= window.end
-        counts = self._may_go_to(window.groups, inside, is_acknowledged)
-        counts &= ~(is_acknowledged & self._is_answered_by_others(fault, inside))
+        counts = np.ones_like(is_acknowledged)
+        if window.groups:
+            counts &= self._may_go_to(window.groups, inside, is_acknowledged)
+            counts &= ~(is_acknowledged & self._is_answered_by_others(fault, inside))
         had_time = self._begin[inside] + self._usual_ns(window.begin) < window.end
         return WindowSends(
             window.stopped,
             length_s=round((window.end - window.begin) / 1e9, 3),
             begun=int(np.count_nonzero(counts)),
             acknowledged=int(np.count_nonzero(counts & is_acknowledged)),
-            withheld=int(np.count_nonzero(counts & ~is_acknowledged & had_time)),
+            withheld=0 if window.may_be_stuck else int(np.count_nonzero(counts & ~is_acknowledged & had_time)),
         )
 
     def _may_go_to(self, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:

@@ -26,6 +26,7 @@ class RiskWindow(msgspec.Struct, frozen=True):
     end: _Instant = msgspec.field(name="to")
     groups: tuple[str, ...] = ()  # those whose sends only the targets could acknowledge
     earlier: tuple[tuple[_Instant, _Instant], ...] = ()  # the attempts that showed nothing, and were closed again
+    may_be_stuck: bool = False  # its sends may have waited for the fsync of an older message, and not for their own
 
 
 def risk_window_in(evidence: Any) -> RiskWindow | None:

@@ -4,8 +4,10 @@ import pytest
 
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.facts.facts import gather
+from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_sends import fault_sends
 from checkers.judgement import judge
+from checkers.risk import RiskGap
 from tests.unit.checkers.raft import B, RaftStory
 from tests.unit.checkers.story import MS, NODES, Story
 
@@ -15,11 +17,11 @@ def begun():
     return Story().at(1).tell("0>s(a)").at(1.05).tell("0<s(a)@0")
 
 
-def killed(story, group="broker-a"):
+def killed(story, group="broker-a", **recorded):
     """Kill the leader at 2.4 s, after a window from 2 s on."""
     story.at(2.4).fault("f", "kill", targets=[NODES[0]], lasts=0.001)
     window = {"stopped": "replication", "from": 2000 * MS, "to": 2400 * MS, "groups": [group]}
-    story.events[-1].value["evidence"] = {"window": window}
+    story.events[-1].value["evidence"] = {"window": window | recorded}
     return story
 
 
@@ -66,3 +68,14 @@ def test_the_window_explains_only_the_loss_of_its_own_messages(sent_s, cause):
     story.at(3).lead(B, 2).at(4).tell("1>s(x) 1<s(x)@1").at(5).fault("f", "kill", "heal", targets=[NODES[0]])
     story.at(6).drain("[a,x]")
     assert [each.name for each in judge(story.history()).summary.causes] == [cause]
+
+
+@pytest.mark.parametrize("groups", [["broker-a"], []])
+@pytest.mark.parametrize(
+    ("begin_s", "may_be_stuck", "gap"),
+    [(2.1, False, None), (2.1, True, RiskGap.STUCK_WINDOW), (2.38, False, RiskGap.IDLE_WINDOW)],
+)
+def test_a_window_needs_a_send_that_waited_for_its_own_fsync(groups, begin_s, may_be_stuck, gap):
+    story = killed(begun().at(begin_s).tell("0>s(b)"), stopped="fsync", groups=groups, may_be_stuck=may_be_stuck)
+    story.at(3).tell("0<s(b)@1")
+    assert fault_risks(gather(story.history()))["f"].gap is gap

@@ -76,6 +76,7 @@ def test_a_window_is_repeated_if_only_some_disks_may_have_the_last_message(targe
     fake = LoadedWorld(SendsSeen((-(10**9),) * SENDS, 0, older))
     injected, _ = run(fake, f"power:{target},window=fsync,longest=1ms")
     assert bool(risk_window_in(injected.evidence).earlier) is is_repeated
+    assert risk_window_in(injected.evidence).may_be_stuck is is_repeated
 
 
 def test_a_window_whose_cut_did_nothing_is_not_proven():
