@@ -9,15 +9,24 @@ import msgspec
 from lab.assessment.trials.advice import Trial
 from lab.assessment.trials.cpu_waits import is_distorted, with_downtimes_of
 from lab.assessment.trials.event_cells import EventCell
-from lab.assessment.trials.shared_clusters import duplicates_text, keepers_of_findings, part_for, with_standstill_of
+from lab.assessment.trials.shared_clusters import (
+    duplicates_text,
+    keepers_of_findings,
+    part_for,
+    with_early_acknowledgements_of,
+    with_gap_of,
+    with_sends_only_of,
+    with_standstill_of,
+)
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import CellRun, worst_run
 from lab.stored.outcome import Outcome
 
 _REPEATED: Final = "A node waited for a CPU while other runs went on, so the downtime is from a second run, made alone."
 _SHARED_STANDSTILL: Final = (
-    "In an earlier run with several events on one cluster, the consumers stood still without a fault. That counts here."
+    "In an earlier run with several events on one cluster, clients stood still without a fault. That counts here."
 )
+_SHARED_EVIDENCE: Final = "The sends in the window are those of an earlier run with several events on one cluster."
 _ONLY_SHARED: Final = (
     "This is the result of several events in turn on one cluster. On a new cluster, this event has not shown it again."
 )
@@ -65,7 +74,8 @@ class RowRuns:
     def worst_first(self) -> list[RowRun]:
         """Return the runs that took place, beginning with the one that stands for the row; else the last refused."""
         first, alone = self._first_runs(), self._of(self.own.alone)
-        found = [*(_corrected(each, alone) for each in first), *alone, *self._kept_finding()]
+        own = [*(_corrected(each, alone) for each in first), *alone]
+        found = [*map(self._with_shared_findings, own), *self._kept_finding()]
         if not (ended := [each for each in found if each.run.outcome.ran]):
             return found[-1:]
         worst = worst_run([each.run for each in ended])
@@ -77,13 +87,16 @@ class RowRuns:
         return Trial(self.own.variant.changes, found[0].run.outcome, found[0].command) if found else None
 
     def _first_runs(self) -> list[RowRun]:
-        return [*self._part(), *map(self._with_shared_standstill, self._of(self.own))]
+        return [*self._part(), *self._of(self.own)]
 
-    def _with_shared_standstill(self, again: RowRun) -> RowRun:
-        """A standstill that began with no event counts for the first one of its cluster."""
-        for shared in self._shared_runs() if self.sharing and self.own is self.sharing[0] else ():
-            if (outcome := with_standstill_of(shared.run.outcome, again.run.outcome)) is not None:
-                return again.with_outcome(outcome, _SHARED_STANDSTILL)
+    def _with_shared_findings(self, again: RowRun) -> RowRun:
+        """Early acknowledgements count for their event, and a standstill that began with no event for the first one."""
+        for shared in (each.run.outcome for each in self._shared_runs()):
+            if (outcome := with_early_acknowledgements_of(shared, self.own.event.name, again.run.outcome)) is not None:
+                again = again.with_outcome(outcome, _SHARED_EVIDENCE)
+            for with_finding in (with_standstill_of, with_gap_of) if self.own is self.sharing[0] else ():
+                if (outcome := with_finding(shared, again.run.outcome)) is not None:
+                    again = again.with_outcome(outcome, _SHARED_STANDSTILL)
         return again
 
     def _of(self, cell: EventCell) -> list[RowRun]:
@@ -103,7 +116,7 @@ class RowRuns:
     def _kept_finding(self) -> list[RowRun]:
         repeated = {each.event.name: [run.outcome for run in self.runs.of(each.cell)] for each in self.sharing}
         return [
-            replace(each, notes=(_ONLY_SHARED,))
+            each.with_outcome(with_sends_only_of(self.own.event.name, each.run.outcome), _ONLY_SHARED)
             for each in self._shared_runs()
             if self.own.event.name in keepers_of_findings(each.run.outcome, repeated)
         ]

@@ -15,10 +15,10 @@ from checkers.explanation.formatting import many
 from checkers.summary import worst_recovery
 from lab.assessment.events import Event, Step, Target
 from lab.assessment.events.evidence import Proof
-from lab.assessment.events.observed import observed_from
+from lab.assessment.events.observed import ObservedFault, observed_from, observed_in
 from lab.assessment.result import INVALID, VALID
 from lab.assessment.trials.rows import lost_in, with_evidence
-from lab.assessment.trials.standstills import SAME_OUTAGE_S
+from lab.assessment.trials.standstills import unexplained_gap_s
 from lab.assessment.variant import Variant
 from lab.batch.suite_cells import suggests_failure
 from lab.stored.outcome import RECOVERY, Outcome
@@ -90,7 +90,7 @@ def _has_finding(outcome: Outcome) -> bool:
     if outcome.verdict != VALID or lost_in(outcome) or outcome.consumer_standstill_s:
         return True
     explained_s = (outcome.rto_s or (0.0, 0.0))[1]
-    return explained_s is None or (outcome.check(RECOVERY).figure("largest gap s") or 0.0) > explained_s + SAME_OUTAGE_S
+    return explained_s is None or unexplained_gap_s(outcome) > 0
 
 
 def _of_one_fault(outcome: Outcome, fault: Mapping[str, Any]) -> Outcome:
@@ -133,6 +133,38 @@ def with_standstill_of(shared: Outcome, again: Outcome) -> Outcome | None:
     if shared.verdict != VALID or longer is None or (own is not None and own[0] >= longer[0]):
         return None
     return replace(again, consumer_standstill_s=longer)
+
+
+def with_gap_of(shared: Outcome, again: Outcome) -> Outcome | None:
+    """Return the same for a time without acknowledgements."""
+    if shared.verdict != VALID or unexplained_gap_s(shared) <= unexplained_gap_s(again):
+        return None
+    others = (each for each in again.records if each.checker != RECOVERY)
+    return replace(again, records=(shared.check(RECOVERY), *others))
+
+
+def with_early_acknowledgements_of(shared: Outcome, event: str, again: Outcome) -> Outcome | None:
+    """Return a repetition without a loss with the sends that its event met in a shared run, if some were acknowledged
+    in the window only there; else None."""
+    first, faults = observed_in(shared).faults.get(event), observed_in(again).faults
+    if first is None or not _is_early(first) or lost_in(again) or any(map(_is_early, faults.values())):
+        return None
+    return _with_faults(again, {name: msgspec.structs.replace(one, sends=first.sends) for name, one in faults.items()})
+
+
+def with_sends_only_of(event: str, shared: Outcome) -> Outcome:
+    """Return a shared run without the sends that its other events met, which are no evidence for this one."""
+    faults = observed_in(shared).faults
+    others = {name: msgspec.structs.replace(fault, sends=None) for name, fault in faults.items() if name != event}
+    return _with_faults(shared, faults | others)
+
+
+def _is_early(fault: ObservedFault) -> bool:
+    return bool(fault.sends and fault.sends.window and fault.sends.window.acknowledged)
+
+
+def _with_faults(outcome: Outcome, faults: Mapping[str, ObservedFault]) -> Outcome:
+    return replace(outcome, examined=outcome.examined | {"faults": msgspec.to_builtins(faults)})
 
 
 def _harm(outcome: Outcome) -> tuple[bool, bool, bool]:

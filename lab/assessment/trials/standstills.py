@@ -36,11 +36,15 @@ def standstill_notes(event: Event, outcome: Outcome) -> Iterator[str]:
 
 
 def _gap_without_fault_s(event: Event, outcome: Outcome) -> float:
-    """Return the longest time without an acknowledgement if no fault explains it, and else 0. The fault of a consumer
-    may stop all producers, since they share its host."""
+    """The fault of a consumer may stop all producers, since they share its host."""
+    return 0.0 if event.victim is Victim.CONSUMER else unexplained_gap_s(outcome)
+
+
+def unexplained_gap_s(outcome: Outcome) -> float:
+    """Return the longest time without an acknowledgement if no fault explains it, and else 0."""
     gap_s: float = outcome.check(RECOVERY).figure("largest gap s") or 0.0
     explained_s = (outcome.rto_s or (0.0, 0.0))[1]
-    if explained_s is None or event.victim is Victim.CONSUMER:
+    if explained_s is None:
         return 0.0
     return gap_s if gap_s > explained_s + SAME_OUTAGE_S else 0.0
 

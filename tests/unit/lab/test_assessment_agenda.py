@@ -153,6 +153,24 @@ def test_a_standstill_on_a_shared_cluster_counts_even_if_it_does_not_recur(shari
     assert [row.exceeds_downtime for row in rows] == [True, False]
 
 
+def test_a_gap_of_the_producers_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
+    rows, _ = sharing({BOTH: replace(SURVIVED, records=(Check(RECOVERY, metrics={"largest gap s": 40.0}),))})
+    assert [row.producers_down_s[1] for row in rows] == [40.0, 4.2]
+
+
+@pytest.mark.parametrize(
+    ("shared", "result"), [(replace(SURVIVED, verdict="unknown"), Result.AT_RISK), (PAUSE_LOSES, Result.LOSS)]
+)
+def test_early_acknowledgements_on_a_shared_cluster_are_the_evidence_of_their_own_event(sharing, shared, result):
+    def fault(early):
+        window = {"stopped": "replication", "length_s": 0.3, "begun": 5, "acknowledged": early, "withheld": 5 - early}
+        return FAULT | {"sends": {"window": window}}
+
+    faults = {"kill-leader": fault(0), "pause-leader": fault(3)}
+    (kill, pause), _ = sharing({BOTH: replace(shared, examined={"faults": faults})})
+    assert (kill.is_at_risk, pause.result, pause.evidence.acknowledged) == (False, result, 3)
+
+
 def test_a_repetition_does_not_hide_early_acknowledgements(runs):
     window = {"stopped": "replication", "length_s": 0.3, "begun": 5, "acknowledged": 2, "withheld": 3}
     early = replace(SURVIVED, verdict="unknown", examined={"faults": {"leader": FAULT | {"sends": {"window": window}}}})
