@@ -233,6 +233,8 @@ def carry_out_assessment(
         candidate.prepare(Method(request.with_advice, with_latency and request.is_thorough, request.is_thorough, cpus))
         _announce(candidate, show, with_events=on_progress is None)
     with TableRuns(folder / FILE, "assessment", request.out, request.execution, show, _examination(candidates)) as runs:
+        for candidate in candidates:
+            candidate.resume(runs)
         at_once = min(runs.jobs, *(runs_at_once(each.users, cpus) for each in candidates))
         agenda = AssessmentAgenda(candidates, runs, at_once, on_progress)
         runs.carry_out(agenda, agenda.plan_of, describe=None if on_progress else partial(_described, agenda))

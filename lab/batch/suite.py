@@ -153,6 +153,10 @@ class TableRuns:
         """Return the runs of a cell that have ended, in their order."""
         return runs_of(cell, self._results)
 
+    def earlier_scenarios(self) -> list[str]:
+        """Return the scenarios of which an earlier call has left runs."""
+        return list(dict.fromkeys(run.scenario for run in self._earlier))
+
     def is_earlier(self, run: CellRun) -> bool:
         """Return whether an earlier call has carried out this run."""
         return any(run is earlier for earlier in self._earlier)

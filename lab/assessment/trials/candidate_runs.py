@@ -20,7 +20,7 @@ from lab.assessment.trials.event_cells import EventCell
 from lab.assessment.trials.latency_cost import TURNS
 from lab.assessment.trials.row_runs import RowRun, RowRuns
 from lab.assessment.trials.rows import needs_advice, row_of, row_of_runs, untried_row
-from lab.assessment.trials.shared_clusters import SharedCluster, shared_clusters
+from lab.assessment.trials.shared_clusters import SharedCluster, shared_cluster_named, shared_clusters
 from lab.assessment.trials.worsening import new_copies_text, what_got_worse
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
@@ -81,6 +81,7 @@ class CandidateRuns:
         self.users, self.configuration = users_variant(configuration, load, is_upgraded=bool(upgrade_to))
         upgrade = (first_version(self.users.plan, upgrade_to), upgrade_to) if upgrade_to else None
         self.events: Sequence[Event] = events_of(self.users.target, upgrade)
+        self._sharable = [event for event in self.events if event.may_share_cluster]  # also those that --only omits
         self.searches: dict[str, AdviceSearch] = {}
         self.advised: Variant | None = None
         self.latency_cost: Any = None
@@ -127,11 +128,21 @@ class CandidateRuns:
             clusters = shared_clusters(self.users, tried)
             self.shared = [each for each in clusters if self.cell(each.event, self.users).plan is not None]
 
+    def resume(self, runs: TableRuns) -> None:
+        """Keep the shared clusters on which an earlier call has run, though other options would group events anew."""
+        for name in runs.earlier_scenarios():
+            possible = [event for event in self._sharable if self.cell(event, self.users).plan is not None]
+            earlier = shared_cluster_named(name, possible, self.users.target)
+            if earlier is not None and runs.of(self.cell(earlier.event, self.users).cell):
+                others = [each for each in self.shared if each.own_ids.keys().isdisjoint(earlier.own_ids)]
+                self.shared = [earlier, *others]
+
     def runs_of(self, cell: EventCell, runs: TableRuns) -> RowRuns:
         """Return the runs of a cell's row."""
         for cluster in self.shared if cell.variant is self.users else ():
             if cell.event.name in cluster.own_ids:
-                sharing = [each for each in self.cells(self.users) if each.event.name in cluster.own_ids]
+                selected_first = sorted(self._sharable, key=lambda event: event not in self.events)
+                sharing = [self.cell(event, self.users) for event in selected_first if event.name in cluster.own_ids]
                 return RowRuns(runs, cell, self.cell(cluster.event, self.users), sharing)
         return RowRuns(runs, cell)
 

@@ -26,6 +26,7 @@ from lab.stored.outcome import RECOVERY, Outcome
 MOST_EVENTS: Final = 5
 """A longer run would go on alone at the end of the assessment."""
 _PARTS: Final = "parts"
+_SEPARATOR: Final = "_"
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,10 +50,17 @@ def shared_clusters(variant: Variant, events: Sequence[Event]) -> list[SharedClu
     return [_shared(fitting[first::count], variant.target) for first in range(count)]
 
 
+def shared_cluster_named(name: str, events: Sequence[Event], target: Target) -> SharedCluster | None:
+    """Return the cluster whose plan has this name; None unless it consists of several of these events."""
+    by_name, names = {event.name: event for event in events}, name.split(_SEPARATOR)
+    is_shared = len(names) > 1 and by_name.keys() >= set(names)
+    return _shared([by_name[each] for each in names], target) if is_shared else None
+
+
 def _shared(events: Sequence[Event], target: Target) -> SharedCluster:
     names = [event.name for event in events]
     title = f"On one cluster: {', '.join(names)}"
-    whole = replace(events[0], name="_".join(names), title=title, faults=partial(_in_turn, events), repeats=0)
+    whole = replace(events[0], name=_SEPARATOR.join(names), title=title, faults=partial(_in_turn, events), repeats=0)
     return SharedCluster(whole, {event.name: event.steps(target)[0]["id"] for event in events})
 
 
@@ -116,8 +124,8 @@ def duplicates_text(shared: Outcome) -> str:
 
 def keepers_of_findings(shared: Outcome, repeated: Mapping[str, Sequence[Outcome]]) -> set[str]:
     """Return the events whose rows show the failure of a shared run, since the runs on new clusters lack it. They are
-    the first event that each cause names, or else the first one of the run."""
-    by_cause = [[name for name in cause.faults if name in repeated] for cause in shared.causes]
+    the first event of `repeated` that each cause names, or else its first one."""
+    by_cause = [[name for name in repeated if name in cause.faults] for cause in shared.causes]
     keepers = set()
     for blamed in [*filter(None, by_cause)] or [list(repeated)]:
         worst_again = max((_harm(again) for name in blamed for again in repeated[name]), default=(False, False, False))

@@ -171,6 +171,24 @@ def test_early_acknowledgements_on_a_shared_cluster_are_the_evidence_of_their_ow
     assert (kill.is_at_risk, pause.result, pause.evidence.acknowledged) == (False, result, 3)
 
 
+@pytest.mark.parametrize(
+    ("only", "jobs", "lost"),
+    [("kill-leader,pause-leader", 1, [0, 3]), ("pause-leader", None, [3]), ("kill-leader", None, [0])],
+)
+@pytest.mark.usefixtures("sharing")
+def test_a_call_that_resumes_with_other_options_keeps_the_finding_of_a_shared_run(runs, only, jobs, lost):
+    def interrupted(plan):
+        if plan.name != BOTH:
+            raise KeyboardInterrupt
+        return PAUSE_LOSES
+
+    runs.outcome_of = interrupted
+    with pytest.raises(KeyboardInterrupt):
+        assess(only="kill-leader,pause-leader", settings=TO_COPY, advice=False)
+    runs.outcome_of = lambda _: SURVIVED
+    assert [row.lost for row in assess(only=only, settings=TO_COPY, advice=False, jobs=jobs).rows] == lost
+
+
 def test_a_repetition_does_not_hide_early_acknowledgements(runs):
     window = {"stopped": "replication", "length_s": 0.3, "begun": 5, "acknowledged": 2, "withheld": 3}
     early = replace(SURVIVED, verdict="unknown", examined={"faults": {"leader": FAULT | {"sends": {"window": window}}}})
