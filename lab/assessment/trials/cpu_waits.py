@@ -16,11 +16,22 @@ def is_distorted(run: CellRun) -> bool:
     return run.had_company and any(fault.processor_wait for fault in observed_in(run.outcome).faults.values())
 
 
+def lacks_stall_of(distorted: Outcome, alone: Outcome) -> bool:
+    """Return whether clients waited for the healing of a fault only in the distorted run."""
+    first, again = observed_in(distorted).faults, observed_in(alone).faults
+    return any(
+        (fault.producers_waited and not again[name].producers_waited)
+        or (fault.consumers_waited and not again[name].consumers_waited)
+        for name, fault in first.items()
+        if name in again and not fault.roll
+    )
+
+
 def with_downtimes_of(alone: Outcome, distorted: Outcome) -> Outcome | None:
     """Return the distorted outcome, with its verdict and its losses, and with the downtimes of the other. None if that
-    has no result, or if clients were never served again, which no wait for a CPU explains."""
+    has no result, or would hide that clients were served again never, or only after the healing."""
     is_endless = any(down and down[1] is None for down in (distorted.rto_s, distorted.consumer_rto_s))
-    if is_endless or alone.verdict not in (VALID, INVALID):
+    if is_endless or alone.verdict not in (VALID, INVALID) or lacks_stall_of(distorted, alone):
         return None
     again = observed_in(alone).faults
     faults = {name: _timed_as(again.get(name, fault), fault) for name, fault in observed_in(distorted).faults.items()}

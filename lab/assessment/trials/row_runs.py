@@ -6,9 +6,11 @@ from typing import Final
 
 import msgspec
 
+from lab.assessment.result import VALID
 from lab.assessment.trials.advice import Trial
-from lab.assessment.trials.cpu_waits import is_distorted, with_downtimes_of
+from lab.assessment.trials.cpu_waits import is_distorted, lacks_stall_of, with_downtimes_of
 from lab.assessment.trials.event_cells import EventCell
+from lab.assessment.trials.rows import lost_in
 from lab.assessment.trials.shared_clusters import (
     duplicates_text,
     keepers_of_findings,
@@ -78,7 +80,7 @@ class RowRuns:
         found = [*map(self._with_shared_findings, own), *self._kept_finding()]
         if not (ended := [each for each in found if each.run.outcome.ran]):
             return found[-1:]
-        worst = worst_run([each.run for each in ended])
+        worst = _worst([each.run for each in ended])
         return sorted(ended, key=lambda each: each.run is not worst)
 
     def trial(self) -> Trial | None:
@@ -120,6 +122,16 @@ class RowRuns:
             for each in self._shared_runs()
             if self.own.event.name in keepers_of_findings(each.run.outcome, repeated)
         ]
+
+
+def _worst(runs: Sequence[CellRun]) -> CellRun:
+    """Among valid runs without a loss, a stall until the healing is worse than any downtime that ended by itself."""
+    worst = worst_run(runs)
+    if worst.outcome.verdict != VALID or lost_in(worst.outcome):
+        return worst
+    valid = (run for run in runs if run.outcome.verdict == VALID)
+    stalled = (run for run in valid if lacks_stall_of(run.outcome, worst.outcome))
+    return next((run for run in stalled if not lacks_stall_of(worst.outcome, run.outcome)), worst)
 
 
 def _corrected(first: RowRun, alone: Sequence[RowRun]) -> RowRun:

@@ -10,6 +10,7 @@ import pytest
 
 import brokerlab
 from checkers.claims import Claims
+from checkers.summary import RecoveryState
 from lab.assessment.assess import Request, carry_out_assessment, read_candidates
 from lab.assessment.claimed_advice import claimed_advice
 from lab.assessment.events.catalogue import EVENTS
@@ -100,6 +101,15 @@ def test_a_row_that_waited_for_a_cpu_beside_others_is_repeated_alone_and_keeps_i
         down_s,
         jobs == 1,
     )
+
+
+@pytest.mark.parametrize(("who", "down_s"), [("producers", 9.0), ("consumers", 1.0)])
+def test_a_repetition_alone_does_not_hide_a_stall_until_the_healing(runs, who, down_s):
+    stall = {who: RecoveryState.AFTER_HEAL, "reaction": {}, "processor_wait": {"node": "broker-a-1", "s": 1.0}}
+    outcomes = [replace(SURVIVED, rto_s=(down_s, down_s), examined={"faults": {"leader": FAULT | stall}}), SURVIVED]
+    runs.slots, runs.outcome_of = 2, lambda plan: outcomes.pop(0) if plan.name == "kill-leader" else SURVIVED
+    row, _ = assess(only="kill-leader,pause-leader", advice=False, jobs=2).rows
+    assert (outcomes, row.waited_for_healing) == ([], (who,))
 
 
 BOTH = "kill-leader_pause-leader"
