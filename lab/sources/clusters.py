@@ -119,7 +119,7 @@ def _separate_dumps(piece: Found, files: Sequence[TextFile]) -> list[Found]:
     outputs = {(home, posixpath.basename(name)) for name, home in homes.items()}
     if piece.unwrapped.form is not Form.DUMP or len(outputs) == len({name for _, name in outputs}):
         return [piece]
-    groups = ([file for file in files if homes.get(file.name) == home] for home in dict.fromkeys(homes.values()))
+    groups = ([file for file in files if homes.get(file.name) == home] for home in sorted({*homes.values()}))
     return [part for group in groups for part in _unwrapped(group, piece.environment) if part.system == piece.system]
 
 
