@@ -244,7 +244,9 @@ def queue_logs(history: History, windows: tuple[Window, ...], drain: Drain) -> Q
         was_answered = np.zeros(len(queue), dtype=bool)
         was_answered[inverse[len(of_entry) :]] = True
         holds_promise &= was_answered
-    settled = ~revocable | in_drain | holds_promise
+    # A reader that leaves out the message of an aborted transaction skips nothing, even if another reader has got it.
+    may_be_aborted = bool(history.lab("transaction"))
+    settled = ~(revocable | may_be_aborted) | in_drain | holds_promise
     real = np.flatnonzero(known)
     same = (queue[real][1:] == queue[real][:-1]) & (offset[real][1:] == offset[real][:-1])
     clashes = real[np.flatnonzero(same) + 1]

@@ -341,23 +341,36 @@ class DrainPhase:
                 other_queues, min(short_deadline_ns, deadline_ns), self._counter
             )
             placed, missing = (*placed, *late_sentinels), (*missing, *late_missing)
-        self._counter += 1_000_000
-        outcome.sentinels = {sentinel.queue: sentinel for sentinel in placed}
-        for sentinel in placed:
-            place = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
-            detail = f"end marker{place}, acknowledged {sentinel.ack}"
-            self._record.step(DrainRule.END_MARKER, str(sentinel.queue), True, detail, self._cluster.excluded())
+        outcome.sentinels = {}
+        self._note_placed(outcome, placed)
         for queue in missing:
             detail = "no end marker was acknowledged in time"
             self._record.step(DrainRule.END_MARKER, str(queue), False, detail, self._cluster.excluded())
 
+    def _note_placed(self, outcome: Outcome, placed: Sequence[Sentinel]) -> None:
+        self._counter += 1_000_000
+        for sentinel in placed:
+            outcome.sentinels[sentinel.queue] = sentinel
+            place = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
+            detail = f"end marker{place}, acknowledged {sentinel.ack}"
+            self._record.step(DrainRule.END_MARKER, str(sentinel.queue), True, detail, self._cluster.excluded())
+
+    async def _unread(self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int) -> set[Queue]:
+        """Read the queues of these sentinels, and return those in which the sentinel was not reached."""
+        return set((await self._clients.drain(round_number, sentinels, deadline_ns))[1]) if sentinels else set()
+
     async def _drain(self, outcome: Outcome, deadline_ns: int, turn: int) -> None:
-        sentinels = tuple(outcome.sentinels.values())
-        failed: set[Queue] = set(self._topology.queues) - set(outcome.sentinels)
-        for round_number in (2 * turn - 1, 2 * turn):
-            if sentinels:
-                _, incomplete = await self._clients.drain(round_number, sentinels, deadline_ns)
-                failed.update(incomplete)
+        """Read each queue twice. A broker that loses messages may lose a sentinel too, so a queue of a Ready group gets
+        a second one if the first is not found."""
+        failed = await self._unread(2 * turn - 1, tuple(outcome.sentinels.values()), deadline_ns)
+        if again := [queue for queue in outcome.sentinels if queue in failed and outcome.ready.get(queue.group)]:
+            deadline_ns = self._clock.monotonic_ns() + min(self._bounds.budget, LAST_TRY).ns
+            placed, _ = await self._clients.place_sentinels(again, deadline_ns, self._counter)
+            self._note_placed(outcome, placed)
+            failed -= {sentinel.queue for sentinel in placed}
+            failed |= await self._unread(2 * turn - 1, placed, deadline_ns)
+        failed |= await self._unread(2 * turn, tuple(outcome.sentinels.values()), deadline_ns)
+        failed |= set(self._topology.queues) - set(outcome.sentinels)
         for queue in self._topology.queues:
             ok = queue not in failed
             detail = "read twice up to its end marker" if ok else "was not read up to its end marker"

@@ -18,6 +18,7 @@ ASSESSMENTS = {
     "a standstill that begins before the fault": (60, "invalid"),
     "a hold that catches no send": (28, "unknown"),
     "a server that is rebuilt": (20, "invalid"),
+    "a lost end marker": (790, "invalid"),
     "a loss within the plan's bound": (2, "invalid"),
     "a limit that removes unhandled messages": (35, "invalid"),
 }

@@ -16,6 +16,8 @@ from lab.run.runner import Run
 from lab.show import Silent
 from lab.systems.files.api import NotStored
 from lab.workloads.handling import handle
+from nemesis.effects import Need
+from nemesis.vocabulary import kinds_with
 from tests.model.infrastructure import ModelInfrastructure
 from tests.model.system import BROKER, SCENARIO, system_file_text
 from tests.model.transaction_system import FILE_ENDING
@@ -25,7 +27,7 @@ SHORTCUTS = {
     "lab.run.runner._log_workers": lambda *_, **__: None,
     "lab.systems.files.system_file.SystemFile.method_mistakes": lambda *_: [],
     "lab.systems.files.system_file.SystemFile.error_text": lambda _, error, *__, **___: type(error).__name__,
-    "lab.systems.files.adapter.refused_faults": lambda *_: {},
+    "lab.systems.files.adapter.refused_faults": lambda *_: dict.fromkeys(kinds_with(Need.HAND_OVER), "no such method"),
     "lab.workers.worker.PROGRESS_S": 1.0,
 }
 """These save processor time in parts of the lab that no check depends on: logs, the wording of errors, the review of
