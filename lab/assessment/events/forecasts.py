@@ -65,6 +65,8 @@ def _service(event: Event, claims: Claims) -> Service:
         return Service.CONTINUES
     if any(one.role == "broker" and one.purpose in (Purpose.SENDS, Purpose.FAILOVER) for one in fragile):
         of_group = Service.STOPS
+    elif Failure.SECOND_FAILURE in event.failures and claims.successor == "in-sync" and claims.copies == 1:
+        of_group = Service.STOPS  # the lost leader was the only replica that may lead
     elif claims.fails_over or claims.successor == "leaderless":
         return Service.CONTINUES
     else:
