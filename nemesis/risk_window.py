@@ -60,7 +60,7 @@ class RiskWindow:
         self._is_cut = False
         self._held: list[str] = []  # the nodes whose fsyncs wait
         self._probing: asyncio.Future[Matrix] | None = None
-        self._may_be_stuck = False  # in the last attempt
+        self._may_be_stuck = self._has_withheld_all = False  # in the last attempt
         self._spans: list[tuple[int, int]] = []  # of all attempts, on the clock of the history
 
     async def run(self) -> None:
@@ -70,11 +70,12 @@ class RiskWindow:
         """
         if self._request.stopped is Stopped.REPLICATION and not self.pairs:
             raise TargetError(f"window=replication: no other node copies from {', '.join(self._nodes)}")
-        for attempt in range(1, ATTEMPTS + 1):
-            if await self._attempt() or attempt == ATTEMPTS:
-                return
-            await self.abandon()
-            await asyncio.sleep(2 * self._request.longest_s)  # TCP retransmits, so the failure timers start anew
+        has_shown = await self._attempts()
+        if has_shown and len(self._held) > 1 and self._has_withheld_all:
+            # A follower that lags may have written an older message after its fsyncs were stopped, and so have
+            # blocked every send. No client can see that, but it seldom happens twice.
+            await self._close_for_a_while()
+            await self._attempts()
 
     async def leaks(self) -> list[Pair]:
         """Return the pairs of hosts between which a probe has passed the cut."""
@@ -118,6 +119,18 @@ class RiskWindow:
             "may_be_stuck": self._may_be_stuck,
         }
 
+    async def _attempts(self) -> bool:
+        """Open the window until its sends show something, and return whether they have."""
+        for _ in range(ATTEMPTS - 1):
+            if await self._attempt():
+                return True
+            await self._close_for_a_while()
+        return await self._attempt()
+
+    async def _close_for_a_while(self) -> None:
+        await self.abandon()
+        await asyncio.sleep(2 * self._request.longest_s)  # TCP retransmits, so the failure timers start anew
+
     async def _attempt(self) -> bool:
         """Open the window and wait for its end. Return False if the sends of the lab's load have shown nothing.
 
@@ -135,6 +148,7 @@ class RiskWindow:
             seen, with_opening = await self._await_sends(sends.watch(self._groups)), look_with_opening()
             was_under_way = with_opening.acknowledged + with_opening.acknowledged_older > 0
             self._may_be_stuck = len(self._held) > 1 and was_under_way
+            self._has_withheld_all = not seen.acknowledged
             has_shown = seen.acknowledged > 0 or (self._tested(seen) > 0 and not self._may_be_stuck)
         self._spans.append((begin_ns, world.now_ns()))
         return has_shown

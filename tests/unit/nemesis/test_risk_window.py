@@ -70,13 +70,13 @@ def test_a_window_without_sends_is_opened_again_and_does_not_prevent_the_fault()
 
 
 @pytest.mark.parametrize(
-    ("target", "older", "is_repeated"), [("all", 1, True), ("all", 0, False), ("master", 1, False)]
+    ("target", "older", "repetitions"), [("all", 1, ATTEMPTS - 1), ("all", 0, 1), ("master", 1, 0)]
 )
-def test_a_window_is_repeated_if_only_some_disks_may_have_the_last_message(target, older, is_repeated):
+def test_a_window_is_repeated_if_only_some_disks_may_have_the_last_message(target, older, repetitions):
     fake = LoadedWorld(SendsSeen((-(10**9),) * SENDS, 0, older))
     injected, _ = run(fake, f"power:{target},window=fsync,longest=1ms")
-    assert bool(risk_window_in(injected.evidence).earlier) is is_repeated
-    assert risk_window_in(injected.evidence).may_be_stuck is is_repeated
+    assert len(risk_window_in(injected.evidence).earlier) == repetitions
+    assert risk_window_in(injected.evidence).may_be_stuck is (repetitions == ATTEMPTS - 1)
 
 
 def test_a_window_whose_cut_did_nothing_is_not_proven():
