@@ -26,6 +26,7 @@ SENDS: Final = 5
 ANSWER_SHARE: Final = 0.3
 ATTEMPTS: Final = 5
 """So often a window is opened at most. It is closed again, without the fault, if it has shown nothing."""
+GAP_WAIT_WINDOWS: Final = 6
 POLL_S: Final = 0.01
 _WITHOUT_REPLICAS: Final = (Role.CLIENT, Role.PROXY, Role.NAME_SERVER)
 
@@ -129,7 +130,20 @@ class RiskWindow:
 
     async def _close_for_a_while(self) -> None:
         await self.abandon()
+        sends = self._world.sends
+        look = sends.watch(self._groups) if sends is not None and self._may_be_stuck else None
         await asyncio.sleep(2 * self._request.longest_s)  # TCP retransmits, so the failure timers start anew
+        if look is not None:
+            await self._await_gap(look)
+
+    async def _await_gap(self, look: Callable[[], SendsSeen]) -> None:
+        """Wait a while for a moment at which no send is under way. With slow disks, chance seldom meets one."""
+        before = look()
+        for _ in range(round(GAP_WAIT_WINDOWS * self._request.longest_s / POLL_S)):
+            await asyncio.sleep(POLL_S)
+            if (seen := look()) == before and seen.acknowledged >= len(seen.begun_ns):
+                return
+            before = seen
 
     async def _attempt(self) -> bool:
         """Open the window and wait for its end. Return False if the sends of the lab's load have shown nothing.

@@ -79,6 +79,24 @@ def test_a_window_is_repeated_if_only_some_disks_may_have_the_last_message(targe
     assert risk_window_in(injected.evidence).may_be_stuck is (repetitions == ATTEMPTS - 1)
 
 
+def test_a_repeated_window_opens_between_two_sends():
+    class BusyWorld(LoadedWorld):
+        """A send is under way until the lab has looked three times while no fsync is held."""
+
+        idle_looks = 0
+
+        def watch(self, groups):
+            def look():
+                self.idle_looks += not self.disks.armed
+                is_busy = self.idle_looks < 3
+                return SendsSeen((-(10**9),) * SENDS, 0, is_busy) if self.disks.armed else SendsSeen((0,), not is_busy)
+
+            return look
+
+    window = risk_window_in(run(BusyWorld(), "power:all,window=fsync,longest=10ms")[0].evidence)
+    assert (window.may_be_stuck, len(window.earlier)) == (False, 2)
+
+
 def test_a_window_whose_cut_did_nothing_is_not_proven():
     injected, _ = run(LoadedWorld(), "kill:broker-a-0,window=replication", (LeverFlaw.NO_CUT,))
     assert injected.verified is Verified.FALSE
