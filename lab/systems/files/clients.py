@@ -161,7 +161,9 @@ class FileProcess(ClientProcess):
             self._ends[partition] = end, began_ns
         elif began_ns - since_ns > STALE_NS:
             self.drop_client()
-        return Batch(self._values(entries), entries[-1][0] + 1 if entries else min(offset, end), end)
+        # read() need not stop at an open transaction, so a message that it leaves out may be committed later
+        extras: dict[str, object] = {"filtered": True} if self.context.plan.load.workload in TRANSACTIONAL else {}
+        return Batch(self._values(entries), entries[-1][0] + 1 if entries else min(offset, end), end, extras)
 
     async def end(self, queue: Queue) -> int:
         """See `ClientProcess`."""

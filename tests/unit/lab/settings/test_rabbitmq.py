@@ -50,7 +50,8 @@ THREE_NODES = "cluster_formation.target_cluster_size_hint = 3\n"
 @pytest.fixture(autouse=True)
 def _server_without_schema(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    (tmp_path / "brokerlab/rabbitmq/3.10.8/lib").mkdir(parents=True)
+    for version in ("3.10.8", "4.2.5"):
+        (tmp_path / "brokerlab/rabbitmq" / version / "lib").mkdir(parents=True)
 
 
 def files_of(setting, queue_type):
