@@ -18,7 +18,9 @@ INVALID: Final = Validity.INVALID.word
 LOSING_RUNS: Final = 3
 MORE_RUNS: Final = 2
 """Additional runs of a cell whose result is still inconclusive."""
-_CHECKS_OF_DELIVERY: Final = frozenset({"delivery", "received-until-acknowledged", "transactions-hold"})
+_CHECKS_OF_DELIVERY: Final = frozenset(
+    {"acknowledged-survive", "delivery", "received-until-acknowledged", "transactions-hold"}
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,8 +103,8 @@ def state(cell: Cell, runs: Sequence[CellRun]) -> State:
 
 
 def suggests_failure(outcome: Outcome) -> bool:
-    """Return whether an unknown run lacks messages or deliveries, or its cluster did not get ready again. A defect may
-    show in only some runs, so a repetition does not replace such a run."""
+    """Return whether an unknown run lacks messages or deliveries, was not read back, or its cluster did not get ready
+    again. A defect may show in only some runs, so a repetition does not replace such a run."""
     is_undelivered = not _CHECKS_OF_DELIVERY.isdisjoint(outcome.undecided_checks)
     has_signs = outcome.undecided or _missing(outcome) or outcome.sentences_of(SentenceKind.NOT_RECOVERED)
     return outcome.verdict == Validity.UNKNOWN.word and bool(has_signs or is_undelivered)

@@ -26,6 +26,7 @@ UNKNOWN = replace(SURVIVED, verdict="unknown", why=("The first reason.",))
         ({"undecided_checks": ("faults-proven",)}, 0),
         ({"undecided": 573}, 3),
         ({"undecided_checks": ("delivery",)}, 3),
+        ({"undecided_checks": ("acknowledged-survive",)}, 3),
         (saying(Sentence(SentenceKind.NOT_RECOVERED, "No leader.")), 3),
         ({"rto_s": (40.0, 40.1)}, 1),
         ({"never_handled": 3}, 1),
