@@ -154,8 +154,18 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
         if len(short) > 1:
             yield f"The same holds for {joined([name for name, _, _ in short[1:]], 3)}."
     if unread:
-        names = joined([name for name, _ in unread], 3)
-        yield f"{names} could not be read back ({unread[0][1]}). More time may decide: budget in the plan's [drain]."
+        yield _unread_text(facts, unread)
+
+
+def _unread_text(facts: Facts, unread: Sequence[tuple[str, str]]) -> str:
+    """Return the sentence about queues that were not read back, from the name and the first doubt of each."""
+    reported = {rule for rule, _ in facts.drain.steps}
+    is_given_up = DrainRule.READ_BACK in reported and DrainRule.END_MARKER not in reported
+    if is_given_up and facts.history.meta.claims.consuming_removes:
+        remedy = "More time may decide: consume_within in the plan's [drain]."
+        return f"Nothing was read back, since the consumers were still emptying the queue. {remedy}"
+    names = joined([name for name, _ in unread], 3)
+    return f"{names} could not be read back ({unread[0][1]}). More time may decide: budget in the plan's [drain]."
 
 
 def _short_drain(facts: Facts, queue: int) -> tuple[int, int] | None:

@@ -24,12 +24,13 @@ from lab.workloads.client_process import Sentinel
 
 READY_POLL_S: Final = 0.1
 EVERYTHING: Final = "*"
-EXTENSION: Final = 2  # how many times the deadline a replica gets in addition, as long as it catches up
+EXTENSION: Final = 2  # how many times the deadline a replica or a consumer gets in addition, while it catches up
 COPYING_S: Final = 5.0
 """Replicas that report unequal amounts are taken to be copying until none of these has changed for so long."""
 LAST_TRY: Final = Duration.seconds(5)
 """For so long the lab still tries to use a group that did not become Ready, or to read a topic that no replica has."""
 STALLED: Final = 0.25  # part of the deadline: a replica that has not caught up at all for so long is stalled
+_LATE_CONSUMERS: Final = "the consumers still took messages out of the queue after drain.consume_within"
 
 
 STEPS: Final[Mapping[str, str]] = {
@@ -205,13 +206,11 @@ class DrainPhase:
         self._step(DrainRule.HEALED, *await self._cluster.heal_all())
         self._step(DrainRule.ALL_RUNNING, *await self._cluster.revive())
         deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
-        if self._consuming_removes and not await self._clients.suspend_consumers(deadline_ns):
+        is_late = self._consuming_removes and not await self._clients.suspend_consumers(deadline_ns)
+        if is_late and not await self._suspend_late_consumers():
             # Two reads of a queue that consumers are emptying would differ, which would count against the system.
-            self._step(
-                DrainRule.READ_BACK,
-                False,
-                "the consumers still took messages out of the queue after drain.consume_within",
-            )
+            outcome.ready = await self._wait_until_ready()
+            self._step(DrainRule.READ_BACK, False, _LATE_CONSUMERS)
             outcome.behind = dict(await self._clients.consume_until({}, deadline_ns))
             return outcome
         await self._read_back(outcome, 1)
@@ -221,9 +220,18 @@ class DrainPhase:
             await self._read_back(outcome, 2)
         if self._consuming_removes:
             self._clients.resume_consumers()
-        await self._consume(outcome)
+        await self._consume(outcome, is_late=is_late)
         self._retention(await self._cluster.views())
         return outcome
+
+    async def _suspend_late_consumers(self) -> bool:
+        """Wait longer for consumers that have broken rule D9, since only the final read can prove a loss; return
+        whether they have left."""
+        deadline_ns = self._clock.monotonic_ns() + EXTENSION * self._bounds.consume_within.ns
+        self._waits.note("the consumers have not handled everything", deadline_ns)
+        have_left = await self._clients.suspend_consumers(deadline_ns)
+        self._waits.end()
+        return have_left
 
     async def _read_back(self, outcome: Outcome, turn: int) -> None:
         outcome.ready = await self._wait_until_ready()
@@ -430,14 +438,14 @@ class DrainPhase:
 
     # --- D9, D10
 
-    async def _consume(self, outcome: Outcome) -> None:
+    async def _consume(self, outcome: Outcome, *, is_late: bool) -> None:
         if not self._consumes:
             return
         deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
         goal = {queue: (sentinel.offset or 0) + 1 for queue, sentinel in outcome.sentinels.items()}
         self._waits.note("the consumers have not handled everything", deadline_ns)
         settled, description = await self._cluster.settle(goal, deadline_ns)
-        self._step(DrainRule.CONSUMED, settled, description)
+        self._step(DrainRule.CONSUMED, settled and not is_late, _LATE_CONSUMERS if is_late else description)
         outcome.behind = dict(await self._clients.consume_until(goal, deadline_ns))
         self._waits.end()
         for queue in self._topology.queues:

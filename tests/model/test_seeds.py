@@ -1,11 +1,13 @@
 """The lab makes no wrong statement about the first seeds of the model broker. `make model SEED=…` shows one of them."""
 
 import zlib
+from dataclasses import replace
 
 import pytest
 
+from checkers.reasons import SentenceKind
 from tests.model.scenario import scenario_of
-from tests.model.trial import trial_of
+from tests.model.trial import trial_of, trial_with
 
 SEEDS = 300
 SEEDS_OF_A_TEST = 20
@@ -54,3 +56,13 @@ def test_the_rare_seeds_still_draw_their_cases():
         for one in map(scenario_of, RARE_SEEDS.values())
     ]
     assert zlib.crc32(repr(drawn).encode()) == 598494598
+
+
+def test_consumers_that_empty_a_work_queue_late_hide_no_loss_and_do_not_pass():
+    late = scenario_of(1825)
+    _skip, standstill = late.defects
+    assert trial_with(late).answer.summary.lost == 1
+    assert trial_with(replace(late, defects=(standstill,))).answer.summary.verdict == "unknown"
+    never_done = trial_with(replace(late, behaviour=replace(late.behaviour, busy_share=8))).answer.summary
+    assert not never_done.sentences_of(SentenceKind.NOT_RECOVERED)
+    assert "consume_within" in never_done.why[1]

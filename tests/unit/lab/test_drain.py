@@ -164,7 +164,7 @@ class FakeClients:
         self.without_sentinel: tuple[Queue, ...] = ()
         self.undrained: tuple[Queue, ...] = ()
         self.behind: dict[str, int] = {}
-        self.suspends = True
+        self.suspends = [True]
 
     async def stop_load(self) -> tuple[bool, str]:
         self.calls.append("stop")
@@ -187,7 +187,7 @@ class FakeClients:
 
     async def suspend_consumers(self, deadline_ns: int) -> bool:
         self.calls.append("suspend")
-        return self.suspends
+        return self.suspends.pop(0)
 
     def resume_consumers(self) -> None:
         self.calls.append("resume")
@@ -223,15 +223,17 @@ def drained(
 
 
 def test_a_queue_that_consumers_empty_is_read_only_while_they_are_away() -> None:
-    def calls(*, suspends: bool) -> tuple[list[str], set[bool]]:
+    def calls(*suspends: bool) -> tuple[list[str], set[str]]:
         clients, steps = FakeClients(), Steps()
-        clients.suspends = suspends
+        clients.suspends = list(suspends)
         options = {"consumes": True, "consuming_removes": True, "clock": LoopClock()}
         asyncio.run(DrainPhase(topology(), BOUNDS, FakeCluster(), clients, steps, **options).run())
-        return clients.calls[1:-1], set(steps.kept("D6").values())
+        return clients.calls[1:-1], {rule for rule in ("D4", "D6", "D9") if set(steps.kept(rule).values()) == {True}}
 
-    assert calls(suspends=True) == (["suspend", "sentinels 2", "drain 1", "drain 2", "resume"], {True})
-    assert calls(suspends=False) == (["suspend"], {False})
+    read = ["sentinels 2", "drain 1", "drain 2", "resume"]
+    assert calls(True) == (["suspend", *read], {"D4", "D6", "D9"})
+    assert calls(False, True) == (["suspend", "suspend", *read], {"D4", "D6"})
+    assert calls(False, False) == (["suspend", "suspend"], {"D4"})
 
 
 def test_all_rules_are_kept_in_order() -> None:
