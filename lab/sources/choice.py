@@ -141,6 +141,8 @@ class _Offer:
             reader = Choice(form.system if len(systems) > len(alike) else None).command(self._program, Path("-"))
             yield from [f"  {form.preparation}  # first"] if form.preparation else []
             yield from (f"  {command} | {reader}" for command in form.commands[:LISTED_MAX])
+        elif form.form is UnreadForm.OPERATOR:
+            yield f"{form.names[0]} is for {form.service}, which the lab does not read. Dump the running cluster."
         elif form.service:
             tool = " in Terraform" if ".tf" in form.names[0] else ""
             yield f"{form.names[0]} defines {form.service}{tool}, a managed service. Dump the running cluster."

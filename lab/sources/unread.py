@@ -32,6 +32,7 @@ class UnreadForm(StrEnum):
     VARIABLES = "a script or a file of variables"
     TERRAFORM = "a file of Terraform"
     MANAGED = "the definition of a managed service"
+    OPERATOR = "a resource of an operator that the lab does not read"
     RESOURCE = "a manifest without a workload or operator that the lab knows"
     COMPOSE = "a compose file without an image or command that the lab knows"
 
@@ -45,7 +46,7 @@ class Unread:
     names: Sequence[str]  # the files, the main one first
     commands: Sequence[str] = ()  # each prints the manifests of one cluster
     preparation: str = ""  # a command that must come before them
-    service: str = ""  # the managed one
+    service: str = ""  # the managed one, or the operator
     unbuilt: Sequence[str] = ()  # the topologies that the files hint at, and that the lab cannot build
     is_certain: bool = True  # False if the files may as well belong to a cluster that others describe
 

@@ -47,6 +47,7 @@ def unread_files(files: Sequence[TextFile]) -> UnreadFiles:
         if form is not UnreadForm.VARIABLES:  # a compose file may name these
             unread.withheld.add(file.name)
         unread.found += _described_in(file, form)
+    unread.found += [one for file in files if file.name not in unread.withheld for one in _unread_operators(file)]
     return unread
 
 
@@ -58,12 +59,20 @@ def unknown_deployments(file: TextFile, servers: Mapping[str, Sequence[str]]) ->
         for system, names in servers.items():
             if own := [name for name in names if name in mounted]:
                 yield Unread(UnreadForm.COMPOSE, system, [file.name, *own])
-    elif is_manifest(file) and "kind: CustomResourceDefinition" not in file.text:
+    elif is_manifest(file) and "kind: CustomResourceDefinition" not in file.text and not any(_unread_operators(file)):
         deployed = deployed_systems(file, "image" if "kind: StatefulSet" in file.text else NOTHING)
         text = plain_text(file) if deployed or _mentions_system(file) else ""
         for system in deployed or systems_where(lambda signs: re.search(signs.keys, text)):
             unbuilt = unbuilt_in(system, [file])
             yield Unread(UnreadForm.RESOURCE, system, [file.name], unbuilt=unbuilt, is_certain=bool(deployed))
+
+
+def _unread_operators(file: TextFile) -> Iterator[Unread]:
+    """Yield the operators that own resources of a file. They count even if the same file has another cluster."""
+    for system, reader in readers().items():
+        for operator, group in reader.signs.unread_operators.items():
+            if group in file.text and re.search(rf"""apiversion["']? *: *["']?{re.escape(group)}/""", plain_text(file)):
+                yield Unread(UnreadForm.OPERATOR, system, [file.name], service=operator)
 
 
 def _mentions_system(file: TextFile) -> bool:

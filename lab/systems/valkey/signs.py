@@ -9,6 +9,7 @@ SIGNS: Final = Signs(
     words=("redis", "valkey", "elasticache"),
     servers=r"(?:redis|valkey)(?:-(?:ha|cluster|server|sentinel|replication|stack|stack-server))?",
     kinds=r"(?:redis|valkey)(?:failover|replication|sentinel|cluster|enterprisecluster)?",
+    unread_operators={"Opstree's operator": "redis.redis.opstreelabs.in"},
     keys=r"appendonly\b|appendfsync|replicaof |slaveof |sentinel monitor|maxmemory-policy|requirepass ",
     coordinators=r"^[ \t]*sentinel[ \t]",
     identity=r"^[ \t]*(?:sentinel\s+monitor\s+\S+|replicaof|slaveof)\s+(\S+\s+\d+)",

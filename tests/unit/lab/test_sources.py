@@ -273,3 +273,12 @@ def test_a_value_is_assumed_if_no_file_gives_it_or_a_script_may_change_it():
 def test_springs_settings_reach_the_clients_of_rabbitmq(line, client):
     files = {"rabbitmq.conf": "", "app/application.properties": f"spring.rabbitmq.{line}\n"}
     assert read(files).tables["client"] == client
+
+
+@pytest.mark.parametrize("beside", ["", f"---\n{WORKLOAD}", "---\napiVersion: v1\nkind: CustomResourceDefinition\n"])
+def test_an_operator_that_is_not_read_is_named_until_its_dump_is_there(beside):
+    error = refused({"all.yaml": f"apiVersion: redis.redis.opstreelabs.in/v1beta2\nkind: RedisReplication\n{beside}"})
+    assert [one.form for one in error.unread] == [UnreadForm.OPERATOR]
+    assert all(words in str(error) for words in ("Opstree", "CONFIG GET", "SENTINEL MASTERS"))
+    shutil.copytree(Path(__file__).parents[2] / "inputs/dumps/valkey", "repo", dirs_exist_ok=True)
+    assert "config.txt" in read({}, system="valkey", with_server=False).files
