@@ -54,7 +54,6 @@ def _temporary_stores(subject: Subject) -> Iterator[Finding]:
     if any(nodes.storage is not None for nodes in configuration.deployment.with_role()):
         return
     stores = [one for one in configuration.inventory.stores if TEMPORARY.fullmatch(posixpath.normpath(one.value))]
-    harm = {Failure.REBOOT, Failure.ALL_DOWN} if subject.claims.successor_has_all else {Failure.REBOOT}
     for store in stores:
         if store.place.line:
             problem, condition = f"{store.key}={store.value} puts the store into a temporary folder", ""
@@ -64,7 +63,11 @@ def _temporary_stores(subject: Subject) -> Iterator[Finding]:
             problem = f"{store.key} is not set, so the store is in the temporary folder {store.value}"
             condition = "unless the command line or the environment sets it"
         found = at_places(finding(subject, "temporary-store", Severity.LOSS, problem), [store.place], store.key)
-        yield replace(found, condition=condition, harmed_by=(frozenset(harm),))
+        yield replace(found, condition=condition, harmed_by=(_harmful_reboot(subject),))
+
+
+def _harmful_reboot(subject: Subject) -> frozenset[Failure]:
+    return frozenset({Failure.REBOOT, Failure.ALL_DOWN} if subject.claims.successor_has_all else {Failure.REBOOT})
 
 
 def _of_containers(subject: Subject, nodes: NodeSet) -> Iterator[Finding]:
@@ -75,6 +78,11 @@ def _of_containers(subject: Subject, nodes: NodeSet) -> Iterator[Finding]:
         yield replace(
             found, harmed_by=WITH_CONTAINER, event="restart" if subject.claims.replicas == 1 and nodes.is_pod else ""
         )
+    for folder in nodes.host_folders or ():
+        if TEMPORARY.fullmatch(posixpath.normpath(folder.value)):
+            problem = f"{nodes.name} keeps its store in the temporary folder {folder.value} of its host"
+            found = at_places(finding(subject, "temporary-store", Severity.LOSS, problem), [folder.place])
+            yield replace(found, harmed_by=(_harmful_reboot(subject),))
     if names is not None and not names.value and subject.claims.outlook.store_has_host_name:
         problem = f"the host name of {nodes.name} changes with its container, and the store is named after it"
         found = at_places(finding(subject, "changing-node-name", Severity.LOSS, problem), [names.place])

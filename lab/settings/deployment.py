@@ -62,6 +62,7 @@ class NodeSet:
     readiness: Fact[str] | None = None  # a phrase such as "a port opens"; empty without a probe
     start_scripts: tuple[Place, ...] = ()  # programs that may change settings, and that the lab does not interpret
     is_pod: bool | None = None  # whether Kubernetes runs them
+    host_folders: tuple[Fact[str], ...] | None = None  # those that are mounted at the store
 
 
 @dataclass(frozen=True, slots=True)

@@ -57,14 +57,25 @@ class Server:
 
     @property
     def storage(self) -> Fact[Storage] | None:
-        """What holds the least durable of its stores. None if a path is unknown."""
+        """What holds the least durable of its stores. None if an unknown path may be in a durable volume."""
         container, kinds = self.start.container, []
         for path in self.stores:
             known = path.partition("$")[0]
             if not known.startswith("/") or (known != path and container.mount_of(known) is None):
-                return None
+                volumes = [mount.storage for mount in container.mounts if mount.storage]
+                if any(volume.value.outlives_pod for volume in volumes):
+                    return None
+                return next(iter(volumes), Fact(Storage.CONTAINER, self.place))
             kinds.append(container.storage_at(known))
         return min(kinds, key=lambda kind: kind.value.outlives_pod, default=None)
+
+    @property
+    def host_folders(self) -> tuple[Fact[str], ...]:
+        """The folders of the host that hold its stores."""
+        mounts = filter(None, map(self.start.container.mount_of, self.stores))
+        return tuple(
+            Fact(one.source, one.storage.place) for one in mounts if one.storage and one.storage.value is Storage.HOST
+        )
 
     def add_file(self, name: str, lines: Sequence[Placed], origin: Place | None = None) -> None:
         """Add a native file. Without ``origin``, a missing setting belongs beside the first that the user has given."""

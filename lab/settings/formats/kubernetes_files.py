@@ -178,7 +178,7 @@ def storage_of(volume: Table) -> Fact[Storage]:
     """Return what a volume of a pod is. One without a source is an emptyDir, and an "ephemeral" one is like that."""
     if volume.text("emptyDir", "medium") == "Memory":
         return Fact(Storage.MEMORY, volume.place)
-    if volume.keys() <= {"name", "emptyDir", "ephemeral"}:
+    if {key for key in volume if volume[key] is not None} <= {"name", "emptyDir", "ephemeral"}:
         return Fact(Storage.POD, volume.place)
     return Fact(Storage.HOST if "hostPath" in volume else Storage.PERSISTENT, volume.place)
 

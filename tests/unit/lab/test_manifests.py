@@ -7,6 +7,7 @@ import textwrap
 import pytest
 import yaml
 
+from lab.assessment.auditing import audit_of
 from lab.assessment.events.catalogue import EVENTS
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
@@ -104,6 +105,7 @@ def test_namespaces_are_not_merged(read):
         (CLAIM, Storage.PERSISTENT),
         ({"hostPath": {"path": "/srv"}}, Storage.HOST),
         ({"emptyDir": {}}, Storage.POD),
+        ({"emptyDir": {}, "persistentVolumeClaim": None}, Storage.POD),
         ({"ephemeral": {"volumeClaimTemplate": {}}}, Storage.POD),
         ({"emptyDir": {"medium": "Memory"}}, Storage.MEMORY),
     ],
@@ -115,6 +117,21 @@ def test_only_the_volume_under_the_store_decides_what_a_restart_promises(read, v
     assert plan.cluster.ephemeral == ({} if storage.outlives_pod else {"broker": 3})
     (restart,) = (event for event in EVENTS if event.name == "restart")
     assert restart.is_promised(product_of(plan).claims(plan)) is storage.outlives_pod
+
+
+@pytest.mark.parametrize(
+    ("store", "volume", "kinds"),
+    [
+        ("data", {"emptyDir": {}}, {"ephemeral-store"}),
+        ("data", CLAIM, set()),
+        ("/data", {"hostPath": {"path": "/tmp/mq"}}, {"temporary-store"}),
+        ("/data", {"hostPath": {"path": "/srv/mq"}}, set()),
+    ],
+)
+def test_relative_stores_and_folders_of_the_host_are_audited(read, store, volume, kinds):
+    server = container("nats:2.12.1", *ROUTED, "-sd", store, mounts={"/data": "data"})
+    findings = audit_of(read(workload(server, data=volume))).findings
+    assert {one.kind for one in findings if one.kind.endswith("-store")} == kinds
 
 
 def apart(app, key):
