@@ -225,6 +225,13 @@ def test_each_image_of_kafka_reads_its_own_variables(read, image, prefix, versio
     assert configuration.origins["default.replication.factor"][0].key == f"{prefix}DEFAULT_REPLICATION_FACTOR"
 
 
+@pytest.mark.parametrize(("image", "copies"), [("wurstmeister/kafka:2.13-2.8.1", 1), ("apache/kafka:3.9.0", 3)])
+def test_an_image_that_edits_the_sample_file_has_one_copy_of_the_offsets(read, image, copies):
+    server = container(image, env={"KAFKA_ZOOKEEPER_CONNECT": "a:2181,b:2181,c:2181"})
+    kinds = {one.kind for one in audit_of(read(workload(server))).findings}
+    assert ("fragile-offsets" in kinds) is (copies == 1)
+
+
 def strimzi(kind, name="mq", cluster="mq", **spec):
     return resource(kind, name, "kafka.strimzi.io/v1", {"strimzi.io/cluster": cluster}, spec=spec)
 

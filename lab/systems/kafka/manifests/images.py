@@ -85,7 +85,7 @@ def _of_image(server: Server) -> list[Placed]:
     variables = [*_of_variables(server, is_bitnami=is_bitnami)]
     if file is not None and is_bitnami:
         return [*_beside_file(server, variables), *file]
-    if file is None and (is_bitnami or not variables):
+    if file is None and (is_bitnami or "wurstmeister/" in server.start.container.image or not variables):
         file = defaults("the image", server.place, *SAMPLE)
     return [*(file or ()), *variables]
 
