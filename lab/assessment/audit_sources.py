@@ -15,6 +15,7 @@ from lab.audit.result import Audit
 from lab.errors import PlanError
 from lab.plans.toml_reader import BYTES_MAX
 from lab.sources.reading import configuration_of
+from lab.systems.registry import readers
 from lab.systems.rocketmq.deployment.cluster import Cluster, is_topology, read_cluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.unwrapping import Form
@@ -91,6 +92,8 @@ def with_version(cluster: Cluster, version: str | None) -> Cluster:
 
 def _nodes_in(source: Path | None, choices: Choices) -> Cluster | None:
     if source is None or not source.exists() or choices.changes_files or source.suffix.lower() == ".toml":
+        return None
+    if choices.system in readers().keys() - {"rocketmq"}:
         return None
     try:
         return with_version(read_configurations(source, release_numbers(choices.version or "")), choices.version)

@@ -59,6 +59,7 @@ def _new_findings(new: Audit, old: Audit) -> Iterator[Finding]:
     had_replicas = not old.groups or any(group.judged.subject.claims.replicas > 1 for group in old.groups)
     known = {(SAME_AS.get(one.kind, one.kind), one.severity) for one in old.findings}
     unjudged = {topic for one in old.findings if one.kind == NOT_AUDITED for topic in one.topics}
+    emptied = _no_longer_durable(new, old) if has_measures else set()
     for finding in new.findings:
         kind = SAME_AS.get(finding.kind, finding.kind)
         if kind.startswith(KNOWN_DEFECT):
@@ -70,8 +71,16 @@ def _new_findings(new: Audit, old: Audit) -> Iterator[Finding]:
         else:
             counts = finding.kind in _UNMEASURED or finding.kind not in RULES
         is_new = {*finding.topics} - unjudged if kind == NOT_AUDITED else (kind, finding.severity) not in known
-        if counts and is_new:
+        if (counts and is_new) or (kind == "ephemeral-store" and finding.where in emptied):
             yield replace(finding, is_error=True)
+
+
+def _no_longer_durable(new: Audit, old: Audit) -> set[str]:
+    """Return the places of the ephemeral stores whose nodes have durable ones in the baseline."""
+    now, before = (audit.groups[0].judged.subject.configuration.deployment.nodes for audit in (new, old))
+    durable = {nodes.name for nodes in before if nodes.storage and nodes.storage.value.outlives_pod}
+    stores = (nodes.storage for nodes in now if nodes.name in durable)
+    return {str(store.place) for store in stores if store and not store.value.outlives_pod}
 
 
 def _errors_of_added(new: Audit, old: Audit, added: Sequence[TopicId]) -> Iterator[Finding]:

@@ -133,10 +133,11 @@ def _regressions(
     from lab.assessment.audit_sources import audit_of_source
     from lab.audit.baseline import regressions
     from lab.audit.revisions import baseline_of
+    from lab.audit.rules import NOT_AUDITED
 
     with baseline_of(source, baseline) as path:
         if path is None:
-            return [finding for finding in new.findings if finding.is_error]
+            return [finding for finding in new.findings if finding.is_error or finding.kind == NOT_AUDITED]
         try:
             old, _ = audit_of_source(path, choices)
         except PlanError as error:

@@ -9,6 +9,7 @@ import yaml
 
 from lab.assessment.auditing import audit_of
 from lab.assessment.events.catalogue import EVENTS
+from lab.audit.baseline import regressions
 from lab.errors import PlanError
 from lab.plans.planfile import build_plan
 from lab.settings.deployment import Spread, Storage
@@ -132,6 +133,13 @@ def test_relative_stores_and_folders_of_the_host_are_audited(read, store, volume
     server = container("nats:2.12.1", *ROUTED, "-sd", store, mounts={"/data": "data"})
     findings = audit_of(read(workload(server, data=volume))).findings
     assert {one.kind for one in findings if one.kind.endswith("-store")} == kinds
+
+
+def test_an_ephemeral_store_in_the_baseline_excuses_no_further_one(read):
+    empty = {"emptyDir": {}}
+    old, new = (audit_of(read(nats(name="a", data=empty), nats(name="b", data=data))) for data in (CLAIM, empty))
+    assert [one.kind for one in regressions(new, old)] == ["ephemeral-store"]
+    assert regressions(old, new) == regressions(new, new) == ()
 
 
 def apart(app, key):

@@ -175,3 +175,16 @@ def test_a_dump_of_rocketmq_is_not_taken_for_the_file_of_one_broker():
 def test_nobody_follows_a_leader_that_was_alone_in_sync(in_sync, service):
     _, result = audited(EXAMPLES / "kafka", "--set", f"min.insync.replicas={in_sync}")
     assert forecast(result, "lag-then-lose-leader")["service"] == service
+
+
+def test_rocketmq_is_not_audited_in_place_of_the_named_system():
+    assert CliRunner().invoke(main, ["audit", str(EXAMPLES / "rocketmq"), "--system", "kafka"]).exit_code == 2
+
+
+def test_a_topic_that_cannot_be_judged_fails_in_a_folder_that_the_revision_lacks(tmp_path):
+    folder = edited(tmp_path / "conf", "nats")
+    subprocess.run(["git", "init"], cwd=tmp_path, check=True, capture_output=True)
+    assert audited(folder, "--baseline", "HEAD")[0] == 0
+    (folder / "wide.json").write_text('{"name": "WIDE", "subjects": ["w"], "storage": "file", "num_replicas": "many"}')
+    code, result = audited(folder, "--baseline", "HEAD")
+    assert (code, [one["id"] for one in result["regressions"]]) == (1, ["not-audited"])
