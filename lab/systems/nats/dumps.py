@@ -206,7 +206,7 @@ def _read_streams(dump: Dump, answers: Sequence[Answer]) -> None:
         dump.lacks(Lack.TOPICS, JSZ)
     asked = len({answer.server_id for answer in answers})
     if lines and any(nodes.count and asked < nodes.count.value for nodes in dump.nodes):
-        dump.assumed.append(f"The dump lacks the streams that only other servers hold; run `{JSZ.command}` for each.")
+        dump.lacks(Lack.DETAIL, JSZ._replace(shows="the streams that only the other servers hold"))
 
 
 def _stream_lines(dump: Dump, name: str, copies: Sequence[tuple[Answer, dict[str, Any]]]) -> Iterator[Line]:

@@ -113,9 +113,9 @@ def test_no_password_is_shown(system, old, added, read):
     ("system", "without", "commands"),
     [
         ("kafka", "", [kafka.TOPICS, kafka.FEATURE_LEVELS]),
-        ("nats", "", []),
+        ("nats", "", [nats.JSZ]),  # one of three servers was asked
         ("nats", "jsz.json", [nats.JSZ]),
-        ("nats", "varz.json", [nats.VARZ]),
+        ("nats", "varz.json", [nats.VARZ, nats.JSZ]),
         ("rabbitmq", "", []),
         ("rabbitmq", "status.json", [rabbitmq.STATUS]),
         ("rabbitmq", "environment.txt", [rabbitmq.ENVIRONMENT]),
