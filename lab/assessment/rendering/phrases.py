@@ -118,7 +118,7 @@ def leading_remark(row: Row) -> str:
 
 def forecast_text(forecast: Forecast) -> str:
     """Return a sentence with what the audit expected of an event."""
-    return f"Forecast, not measured. Possible loss: {forecast.loss_text}. Service: {SERVICE_TEXT[forecast.service]}."
+    return f"Forecast (not measured): {forecast.loss_text}; service {SERVICE_TEXT[forecast.service]}."
 
 
 def shared_promise(rows: Sequence[Row]) -> str:

@@ -1,7 +1,6 @@
 """When the faults, the outages and the losses of one row took place."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Mapping
 
 from checkers.summary import Cause
 from lab.assessment.events.observed import observed_in
@@ -16,21 +15,18 @@ def timeline_of(outcome: Outcome) -> Timeline | None:
     if not spans:
         return None
     zero = min(begin for begin, _ in spans.values())
-    losses = {fault.id: fault.rpo for fault in outcome.faults if fault.rpo}
+    during = [span for fault in outcome.faults if fault.rpo and (span := fault.rpo.get("acked_during"))]
     lanes = (
         spans.values(),
         [fault.producers_span for fault in faults.values() if fault.producers_span],
         [fault.consumers_span for fault in faults.values() if fault.consumers_span],
-        [span for cause in outcome.causes for span in _lost_spans(cause, spans, losses)],
+        [*(span for cause in outcome.causes if (span := _lost_before_fault(cause, spans))), *during],
     )
     return Timeline(*(tuple((begin - zero, end - zero) for begin, end in lane) for lane in lanes))
 
 
-def _lost_spans(cause: Cause, faults: Mapping[str, Span], losses: Mapping[str, Mapping[str, Any]]) -> Iterator[Span]:
+def _lost_before_fault(cause: Cause, faults: Mapping[str, Span]) -> Span | None:
     if cause.age_s is None or not cause.faults or cause.faults[-1] not in faults:
-        return
+        return None
     (newest_s, oldest_s), began = cause.age_s, faults[cause.faults[-1]][0]
-    yield began - oldest_s, began - newest_s
-    for name in cause.faults:
-        if during := losses.get(name, {}).get("acked_during"):
-            yield during[0], during[1]
+    return began - oldest_s, began - newest_s

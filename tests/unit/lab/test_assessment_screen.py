@@ -81,6 +81,7 @@ def test_a_timeline_counts_from_the_fault_and_has_the_losses_before_and_during_i
         examined={"faults": {"cut": {"span": [6.0, 16.0], "producers_span": [8.0, 12.0]}}},
     )
     assert timeline_of(outcome) == Timeline(((0.0, 10.0),), ((2.0, 6.0),), (), ((-2.0, 0.0), (0.5, 2.0)))
+    assert timeline_of(replace(outcome, causes=(Cause("unknown", "lost", 9),))).lost == ((0.5, 2.0),)
     assert timeline_of(replace(outcome, examined={"faults": {"cut": {}}})) is None
 
 
