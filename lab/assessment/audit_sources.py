@@ -14,6 +14,7 @@ from lab.audit.node_findings import node_findings, overview
 from lab.audit.result import Audit
 from lab.errors import PlanError
 from lab.plans.toml_reader import BYTES_MAX
+from lab.sources.choice import NoSingleCluster
 from lab.sources.reading import configuration_of
 from lab.systems.registry import readers
 from lab.systems.rocketmq.deployment.cluster import Cluster, is_topology, read_cluster, release_numbers
@@ -60,7 +61,7 @@ def audit_of_source(source: Path | None, choices: Choices) -> tuple[Audit, Clust
         arguments = [*([str(source)] if source else []), *choices.arguments()]
         audit = audit_of(configuration, arguments=arguments, of_nodes=None if own is None else own.findings)
     except PlanError as error:
-        if (nodes := _nodes_in(source, choices)) is None:
+        if _offers_other_system(error) or (nodes := _nodes_in(source, choices)) is None:
             raise
         reason = " ".join(str(error).split())
         return replace(audit_of_nodes(nodes, source), conditions=[f"There is no forecast: {reason}"]), nodes
@@ -88,6 +89,11 @@ def with_version(cluster: Cluster, version: str | None) -> Cluster:
         return cluster
     brokers = (msgspec.structs.replace(broker, version=f"V{version.replace('.', '_')}") for broker in cluster.broker)
     return msgspec.structs.replace(cluster, broker=tuple(brokers))
+
+
+def _offers_other_system(error: PlanError) -> bool:
+    """Whether a refusal lists clusters that an audit of RocketMQ's nodes would leave out."""
+    return isinstance(error, NoSingleCluster) and any(one.system not in (None, "rocketmq") for one in error.choices)
 
 
 def _nodes_in(source: Path | None, choices: Choices) -> Cluster | None:

@@ -57,7 +57,7 @@ def _new_findings(new: Audit, old: Audit) -> Iterator[Finding]:
     """Yield the findings that no measure covers, and that the baseline has in fewer places."""
     has_measures = bool(new.groups and old.groups)
     had_replicas = not old.groups or any(group.judged.subject.claims.replicas > 1 for group in old.groups)
-    known = {(SAME_AS.get(one.kind, one.kind), one.severity) for one in old.findings}
+    known = {_identity(one) for one in old.findings}
     unjudged = {topic for one in old.findings if one.kind == NOT_AUDITED for topic in one.topics}
     emptied = _no_longer_durable(new, old) if has_measures else set()
     for finding in new.findings:
@@ -70,9 +70,15 @@ def _new_findings(new: Audit, old: Audit) -> Iterator[Finding]:
             counts = not has_measures
         else:
             counts = finding.kind in _UNMEASURED or finding.kind not in RULES
-        is_new = {*finding.topics} - unjudged if kind == NOT_AUDITED else (kind, finding.severity) not in known
+        is_new = {*finding.topics} - unjudged if kind == NOT_AUDITED else _identity(finding) not in known
         if (counts and is_new) or (kind == "ephemeral-store" and finding.where in emptied):
             yield replace(finding, is_error=True)
+
+
+def _identity(finding: Finding) -> tuple[str, Severity, str]:
+    """Return what a finding shares with the same one of the baseline. Each setting that is left out counts alone."""
+    detail = finding.problem if finding.kind == "left-out" else ""
+    return SAME_AS.get(finding.kind, finding.kind), finding.severity, detail
 
 
 def _no_longer_durable(new: Audit, old: Audit) -> set[str]:
