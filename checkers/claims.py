@@ -192,6 +192,12 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         return self.replicas > 1 and self.successor in ELECTED
 
     @property
+    def restart_forces_election(self) -> bool:
+        """Whether a leader loses its leadership by a crash, however soon it is back."""
+        is_stated = self.outlook.leads_after_restart is False or self.restarted_need_leader
+        return self.fails_over and (self.successor == "majority" or is_stated)
+
+    @property
     def successor_has_all(self) -> bool:
         """Whether a new leader has every acknowledged message, as long as no copy is destroyed."""
         if self.successor == "in-sync":

@@ -275,7 +275,8 @@ def _select_events(candidates: Sequence[CandidateRuns], request: Request) -> tup
     known = list(dict.fromkeys(event.name for candidate in candidates for event in candidate.events))
     refuse_unknown_events(known, request.only, request.gate.accepted)
     for candidate in candidates if request.only else ():
-        candidate.events = [event for event in candidate.events if event.name in request.only]
+        named = (event for event in candidate.events if event.name in request.only)
+        candidate.events = [replace(event, gates_only_loss=False) for event in named]
     return tuple(name for name in known if request.only and name not in request.only)
 
 

@@ -194,6 +194,7 @@ class Row:
     is_skipped: bool = False  # of a row with the advice: it has no run, since only --thorough tries every event again
     shared_with: tuple[str, ...] = ()  # the other events of its run, if they had one cluster
     is_resumed: bool = False  # its run is from an earlier, interrupted call
+    gates_only_loss: bool = False  # no other result of it counts for the exit code, since --only has not named it
 
     @property
     def is_at_risk(self) -> bool:
@@ -235,9 +236,14 @@ class Row:
         return Result.PROMISED if self.is_promised else Result.UNPROMISED
 
     @property
+    def is_excused(self) -> bool:
+        """Whether its result would change the exit code only if --only named the event."""
+        return self.gates_only_loss and not self.lost and self.result.gate != VALID
+
+    @property
     def gate(self) -> str:
         """What the row means for the exit code: valid, invalid or unknown."""
-        return VALID if self.is_accepted else self.result.gate
+        return VALID if self.is_accepted or self.is_excused else self.result.gate
 
     def to_json(self) -> dict[str, Any]:
         """Return the row as plain JSON values."""
@@ -272,6 +278,7 @@ class Row:
             "resumed": self.is_resumed,
             "exceeds_downtime": self.exceeds_downtime,
             "accepted": self.is_accepted,
+            "excused": self.is_excused,
             "applicable": self.is_applicable,
             "skipped": self.is_skipped,
             "shared_with": list(self.shared_with),

@@ -25,6 +25,7 @@ QUORUM_RULES: Final = {
 
 def claim_findings(subject: Subject, forecasts: Sequence[Forecast], advise: Advise) -> Iterator[Finding]:
     """Yield a finding for each cause of a possible loss or of an outage in these forecasts."""
+    forecasts = [forecast for forecast in forecasts if not forecast.gates_only_loss]
     losing = [forecast for forecast in forecasts if forecast.loss is not Loss.NONE]
 
     def having(failure: Failure) -> list[Forecast]:

@@ -1,5 +1,6 @@
 """What the claims of a cluster let one expect of an event. Nothing in a forecast was measured."""
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
 from typing import Any, Final
@@ -17,6 +18,24 @@ class Failure(Enum):
     LEADER_ALONE = auto()  # clients reach the leader, and its followers do not
     SECOND_FAILURE = auto()  # two independent failures overlap
     CONSUMER_DOWN = auto()
+    QUICK_RESTART = auto()  # the leader is back before a failover
+    FOLLOWER_DOWN = auto()
+    DISK_SLOW = auto()
+
+
+class Scope(Enum):
+    """How much fails at once."""
+
+    ONE = auto()  # one node, disk, link, client or availability zone at a time
+    TWO = auto()  # two independent failures overlap
+    ALL = auto()  # all brokers
+
+
+def scope_of(failures: Collection[Failure]) -> Scope:
+    """Return the scope of an event with these failures."""
+    if Failure.ALL_DOWN in failures:
+        return Scope.ALL
+    return Scope.TWO if Failure.SECOND_FAILURE in failures else Scope.ONE
 
 
 class Loss(IntEnum):
@@ -31,7 +50,7 @@ class Service(IntEnum):
     """Whether clients are served while the fault lasts, apart from the time of a failover. The best comes first."""
 
     CONTINUES = 0
-    DEGRADED = 1  # some queues or consumer groups are unavailable, or no further failover is possible
+    DEGRADED = 1  # some queues or consumer groups are unavailable, sends are slow, or no further failover is possible
     NEEDS_OPERATOR = 2
     STOPS = 3
 
@@ -58,11 +77,12 @@ class Forecast:
     conditions: tuple[str, ...] = ()  # the assumed values on which it rests, each as KEY=VALUE
     findings: tuple[str, ...] = ()  # the ids of the findings that make it worse than the claims alone
     failures: frozenset[Failure] = frozenset()
+    gates_only_loss: bool = False  # as of its event
 
     @property
     def is_single_failure(self) -> bool:
         """Whether one failed node, disk, link or consumer is enough for the event."""
-        return not self.failures & {Failure.ALL_DOWN, Failure.SECOND_FAILURE}
+        return scope_of(self.failures) is Scope.ONE
 
     @property
     def loss_text(self) -> str:

@@ -10,7 +10,7 @@ from lab.assessment.events.evidence import Proof
 from lab.assessment.events.faults import Step, promotion
 from lab.assessment.events.promises import Promised, PromiseRule, with_promotion
 from lab.assessment.events.target import Target
-from lab.audit.forecast import Failure
+from lab.audit.forecast import Failure, Scope, scope_of
 
 
 class Operator(Enum):
@@ -47,10 +47,16 @@ class Event:
     may_share_cluster: bool = False  # it needs no load of its own, and cluster and clients are soon as before
     needs_root: bool = False  # its faults need disks on loop devices
     repeats: int = 1  # how often a run without a result is repeated
+    gates_only_loss: bool = False  # CI jobs are older than it: unless --only names it, only a loss fails them
 
     def __post_init__(self) -> None:
         if not self.evidence:
             raise ValueError(f"the event {self.name} needs a proof that it has put messages at risk")
+
+    @property
+    def scope(self) -> Scope:
+        """How much fails at once."""
+        return scope_of(self.failures)
 
     def steps(self, target: Target) -> list[Step]:
         """Return its faults with the operator's step. Raises NotApplicableError if the cluster cannot have the event,

@@ -21,6 +21,7 @@ LAG: Final = "lag"
 OPERATOR: Final = "operator"
 CONSUMER: Final = "consumer"
 DISK: Final = "disk"
+FOLLOWER: Final = "follower"
 BACKLOG: Final = "backlog"
 
 WARM_UP_S: Final = 60.0
@@ -28,6 +29,9 @@ WARM_UP_S: Final = 60.0
 BRIEF_S: Final = 5.0
 """How long a fault lasts to which nothing can react."""
 FULL_DISK_S: Final = 10.0
+SLOW_DISK_S: Final = 10.0
+RESTART_DELAY: Final = "100ms"
+"""The default of systemd and of Docker."""
 HOLD_S: Final = 75.0
 """A hold ends when sends succeed over new connections, or else after this time. A client of Kafka may need 30 s to give
 up its connection to the leader, and 30 s more for that to another broker."""
@@ -42,6 +46,7 @@ ISOLATION: Final = "partition:isolate:{},clients=free"
 POWER: Final = "power:{}"
 DESTRUCTION: Final = "destroy:{},rejoin=yes"
 FULL_DISK: Final = "disk:{},how=full"
+SLOW_DISK: Final = "disk:{},how=slow,delay=1s"
 ROLL: Final = "roll"
 
 
@@ -114,6 +119,27 @@ def isolation(target: Target) -> list[Step]:
     if len(target.topology.brokers) < 2 or target.claims.successor == "never":
         raise NotApplicableError("The leader depends on no other node that holds messages.")
     return on_leader(ISOLATION, is_silent=True)(target)
+
+
+def quick_restart(target: Target) -> list[Step]:
+    """The leader is killed and started again at once. A window before the kill would use up the failover timer."""
+    if reason := _why_untried(target.claims, KILL):
+        raise PlanError(f"{reason}.")
+    return [_first(LEADER, KILL.format(target.of_group("leader")), **{"for": RESTART_DELAY})]
+
+
+def frozen_follower(target: Target) -> list[Step]:
+    """A follower freezes until clients are served without it, or the cluster's timers say that they will not be."""
+    claims = target.claims
+    if claims.replicas < 2 or claims.successor == "leaderless":
+        raise NotApplicableError("No node follows a leader.")
+    lasting = {"for": _duration(max(claims.lag_s, claims.recovery_s, BRIEF_S) + RESUMING_S)}
+    return [_first(FOLLOWER, PAUSE.format(target.of_group("follower")), until=SERVICE, **lasting)]
+
+
+def slow_disk(target: Target) -> list[Step]:
+    """Each fsync of the leader takes a second."""
+    return [_first(DISK, SLOW_DISK.format(target.of_group("leader")), **{"for": _duration(SLOW_DISK_S)})]
 
 
 def full_disk(target: Target) -> list[Step]:

@@ -14,7 +14,8 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
     """Return the worst that the claims allow."""
     promised, failures = event.promised(claims), frozenset(event.failures)
     loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(event, claims)
-    return Forecast(event.name, loss, _service(event, claims), extent, bound_s, promised.why, failures=failures)
+    forecast = Forecast(event.name, loss, _service(event, claims), extent, bound_s, promised.why)
+    return replace(forecast, failures=failures, gates_only_loss=event.gates_only_loss)
 
 
 def with_findings(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:
@@ -34,6 +35,7 @@ def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | Non
     if Failure.CONSUMER_DOWN in failures:
         return Loss.BOUNDED, "what the consumer holds", None
     stays = claims.successor == "never" or (claims.successor == "by-hand" and event.operator is Operator.WAITS)
+    stays |= Failure.QUICK_RESTART in failures and not claims.restart_forces_election and not claims.written
     is_replaced = claims.replicas > 1 and not stays
     if Failure.DISK_LOST in failures and not is_replaced:
         return Loss.UNBOUNDED, "all messages", None
@@ -61,9 +63,15 @@ def _service(event: Event, claims: Claims) -> Service:
         return Service.STOPS
     if event.role:
         return Service.DEGRADED if any(quorum.role == event.role for quorum in fragile) else Service.CONTINUES
+    if Failure.DISK_SLOW in event.failures:
+        return Service.DEGRADED if _waits_for_disk(claims) else Service.CONTINUES
     if Failure.BROKER_DOWN not in event.failures:
         return Service.CONTINUES
-    if any(one.role == "broker" and one.purpose in (Purpose.SENDS, Purpose.FAILOVER) for one in fragile):
+    if Failure.FOLLOWER_DOWN in event.failures and not claims.outlook.spreads_leaders:
+        if claims.replicas == 1 or not any(quorum.purpose is Purpose.SENDS for quorum in fragile):
+            return Service.CONTINUES
+        of_group = Service.STOPS
+    elif any(one.role == "broker" and one.purpose in (Purpose.SENDS, Purpose.FAILOVER) for one in fragile):
         of_group = Service.STOPS
     elif Failure.SECOND_FAILURE in event.failures and claims.successor == "in-sync" and claims.copies == 1:
         of_group = Service.STOPS  # the lost leader was the only replica that may lead
@@ -73,3 +81,8 @@ def _service(event: Event, claims: Claims) -> Service:
         is_promoted = claims.successor == "by-hand" and Failure.REPLACEMENT not in event.failures
         of_group = Service.NEEDS_OPERATOR if is_promoted else Service.STOPS
     return Service.DEGRADED if claims.outlook.independent_groups > 1 else of_group
+
+
+def _waits_for_disk(claims: Claims) -> bool:
+    unsynced = claims.outlook.unsynced
+    return claims.synced or claims.leader_synced or (unsynced is not None and not unsynced.seconds)

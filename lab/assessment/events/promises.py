@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from checkers.claims import Claims
+from lab.assessment.events.faults import KILL
 from lab.generator.envelope import Reach, envelope_for, family_of
 
 
@@ -33,6 +34,31 @@ def on_one_node(kind: str) -> PromiseRule:
 def on_all_nodes(kind: str) -> PromiseRule:
     """Return the rule for a fault of all brokers."""
     return lambda claims: _by_copies(claims, _reach(kind, claims) is Reach.ANY)
+
+
+def on_follower(kind: str) -> PromiseRule:
+    """Return the rule for a fault of a node that follows, but that may lead other partitions."""
+
+    def rule(claims: Claims) -> Promised:
+        if claims.outlook.spreads_leaders:
+            return on_one_node(kind)(claims)
+        return Promised(True, "The leader has every acknowledged message, and does not fail.")
+
+    return rule
+
+
+def with_quick_restart(claims: Claims) -> Promised:
+    """A leader that may go on leading must itself keep every message, whatever its followers have."""
+    of_kill = on_one_node(KILL)(claims)
+    if claims.successor == "leaderless" or claims.restart_forces_election:
+        return of_kill
+    if not claims.written:
+        return Promised(
+            False, "A restarted leader may go on leading without the messages that were only in its memory."
+        )
+    if claims.outlook.leads_after_restart:
+        return Promised(True, "The leader writes a message before it acknowledges it, and leads again after a restart.")
+    return of_kill
 
 
 def with_lagging_followers(claims: Claims) -> Promised:

@@ -141,7 +141,8 @@ class CandidateRuns:
         """Return the runs of a cell's row."""
         for cluster in self.shared if cell.variant is self.users else ():
             if cell.event.name in cluster.own_ids:
-                selected_first = sorted(self._sharable, key=lambda event: event not in self.events)
+                selected = {event.name for event in self.events}
+                selected_first = sorted(self._sharable, key=lambda event: event.name not in selected)
                 sharing = [self.cell(event, self.users) for event in selected_first if event.name in cluster.own_ids]
                 return RowRuns(runs, cell, self.cell(cluster.event, self.users), sharing)
         return RowRuns(runs, cell)
