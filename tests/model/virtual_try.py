@@ -96,6 +96,7 @@ class _Background:
         self._infrastructure.abandon()
         if self._server is not None:
             self._server._journal.close()
+            self._nodes.system._library_log.close()
 
     def _sleep(self, seconds):
         self._infrastructure.run(asyncio.sleep(max(seconds, SHORTEST_SLEEP_S)))
@@ -106,7 +107,8 @@ class _Background:
 
     @contextlib.contextmanager
     def _start(self, checked, out, owner):
-        self._server = Server(TestCluster(checked, self._folder, infrastructure=self._infrastructure), self._folder)
+        self._nodes = TestCluster(checked, self._folder, infrastructure=self._infrastructure)
+        self._server = Server(self._nodes, self._folder)
         self._infrastructure.run(self._server._open())
         self.broker.record.load.begin_s = self.broker.now
         yield self._folder

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -45,6 +44,7 @@ from lab.systems.files.connection import CLOSE_S, CONNECT_S, Connection, Entry, 
 from lab.systems.files.consumers import Member
 from lab.systems.files.description import description
 from lab.systems.files.group_progress import GroupProgress
+from lab.systems.files.library_log import LibraryLog
 from lab.systems.files.node_calls import NodeCalls
 from lab.systems.files.plan_checks import fault_refusal
 from lab.systems.files.programs import node_spec, program_of, refused_faults
@@ -110,10 +110,7 @@ class SystemOfFile:
             emptying=FileEmptying(self._call) if file.has("delete_topics") and disk_of(plan) == "folder" else None,
             odd_settings=changes.odd_settings if file.has("read_settings") else None,
         )
-        # Without a handler, what a client library logs is printed between the lines of the run.
-        self._library_log = logging.FileHandler(folder.path / LIBRARY_LOG, delay=True)
-        self._library_log.setFormatter(_MaskingFormatter(file.masked))
-        logging.getLogger().addHandler(self._library_log)
+        self._library_log = LibraryLog(folder.path / LIBRARY_LOG, file.masked)
 
     @property
     def has_leaders(self) -> bool:
@@ -240,7 +237,6 @@ class SystemOfFile:
 
     async def close(self) -> None:
         """Stop writing the log of client libraries. The threads of calls that hang end when the nodes do."""
-        logging.getLogger().removeHandler(self._library_log)
         self._library_log.close()
 
     # --- abilities
@@ -463,17 +459,6 @@ class SystemOfFile:
             if name_or_address in (node, self._hosts.address(node)):
                 return node
         raise self.file.wrong_result(self.file.system.status, name_or_address, "a node's name or address")
-
-
-class _MaskingFormatter(logging.Formatter):
-    """Writes the records of client libraries without passwords."""
-
-    def __init__(self, masked: Callable[[str], str]) -> None:
-        super().__init__("%(asctime)s %(process)d %(name)s %(levelname)s %(message)s")
-        self._masked = masked
-
-    def format(self, record: logging.LogRecord) -> str:
-        return self._masked(super().format(record))
 
 
 def _is_status(status: object) -> bool:

@@ -205,6 +205,17 @@ def test_what_a_library_logs_goes_into_the_folder_of_the_run(tmp_path):
     assert [line.split(maxsplit=3)[3] for line in log.read_text().splitlines()] == ["pika ERROR stream lost"]
 
 
+def test_a_library_can_log_while_the_folder_of_the_run_is_gone(tmp_path):
+    async def story(cluster):
+        moved = cluster.folder.path.rename(tmp_path / "moved")
+        logging.getLogger("pika").error("dropped")
+        moved.rename(cluster.folder.path)
+        logging.getLogger("pika").error("kept")
+        return (cluster.folder.path / "library.log").read_text()
+
+    assert [line.split()[-1] for line in with_cluster(tmp_path, story).splitlines()] == ["kept"]
+
+
 def test_the_trial_shows_the_first_exception_while_it_waits(tmp_path, monkeypatch):
     def line(text):
         if text.startswith("waiting"):
