@@ -12,8 +12,10 @@ from lab.stored.outcome import RECOVERY, Outcome
 
 
 def is_distorted(run: CellRun) -> bool:
-    """Return whether a node had no CPU for a notable part of an outage, in a run beside others."""
-    return run.had_company and any(fault.processor_wait for fault in observed_in(run.outcome).faults.values())
+    """Return whether a node had no CPU for a notable part of an outage, in a run beside others. An outage that
+    lasted until the healing does not count, since no repetition could replace it by a shorter one."""
+    delayed = (fault for fault in observed_in(run.outcome).faults.values() if fault.processor_wait)
+    return run.had_company and any(fault.roll or not fault.producers_waited for fault in delayed)
 
 
 def lacks_stall_of(distorted: Outcome, alone: Outcome) -> bool:

@@ -123,8 +123,9 @@ class GroupProgress:
 
     async def settle(self, cluster: RunningCluster, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
         """See `ConsumerGroups`. The time for a redelivery is added to the deadline twice: a dead member's messages may
-        come only after it, and then it must pass without any."""
-        deadline_ns += 2 * self._quiet_ns
+        come only after it, and then it must pass without any. No wait gives a proof if no queue has an end marker."""
+        if goal:
+            deadline_ns += 2 * self._quiet_ns
         while True:
             is_late = cluster.clock.monotonic_ns() >= deadline_ns
             await asyncio.to_thread(self._read_journals)

@@ -103,13 +103,13 @@ def test_a_row_that_waited_for_a_cpu_beside_others_is_repeated_alone_and_keeps_i
     )
 
 
-@pytest.mark.parametrize(("who", "down_s"), [("producers", 9.0), ("consumers", 1.0)])
-def test_a_repetition_alone_does_not_hide_a_stall_until_the_healing(runs, who, down_s):
+@pytest.mark.parametrize(("who", "down_s", "not_run"), [("producers", 9.0, 1), ("consumers", 1.0, 0)])
+def test_a_repetition_alone_does_not_hide_a_stall_until_the_healing(runs, who, down_s, not_run):
     stall = {who: RecoveryState.AFTER_HEAL, "reaction": {}, "processor_wait": {"node": "broker-a-1", "s": 1.0}}
     outcomes = [replace(SURVIVED, rto_s=(down_s, down_s), examined={"faults": {"leader": FAULT | stall}}), SURVIVED]
     runs.slots, runs.outcome_of = 2, lambda plan: outcomes.pop(0) if plan.name == "kill-leader" else SURVIVED
     row, _ = assess(only="kill-leader,pause-leader", advice=False, jobs=2).rows
-    assert (outcomes, row.waited_for_healing) == ([], (who,))
+    assert (len(outcomes), row.waited_for_healing) == (not_run, (who,))
 
 
 BOTH = "kill-leader_pause-leader"
