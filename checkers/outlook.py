@@ -34,7 +34,7 @@ class Quorum(msgspec.Struct, frozen=True):
     members: int
     needed: int
     setting: str = ""
-    remedy: Remedy = msgspec.field(default_factory=Remedy)  # empty if it takes more nodes
+    remedy: Remedy = msgspec.field(default_factory=Remedy)  # with it, one member may fail
     role: str = "broker"  # of the hosts on which the members run
 
     @property
@@ -83,6 +83,12 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     """For how long a leader that has lost its followers goes on acknowledging."""
     to_bound: Remedy = msgspec.field(default_factory=Remedy)
     """Gives it such a bound, in a system in which no setting rules the loss out."""
+    to_keep_serving: Remedy = msgspec.field(default_factory=Remedy)
+    """What clients need to go on while one node is down, beside the remedies of the quorums."""
+    alternatives: tuple[Remedy, ...] = ()
+    """Other modes that survive the loss of a node, each with the settings that it needs for that."""
+    limit: str = ""
+    """A sentence that says why no setting rules out a loss when one node fails, if that is so."""
     quorums: tuple[Quorum, ...] = ()
     hazards: tuple[Hazard, ...] = ()
     independent_groups: int = 1

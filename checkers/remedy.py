@@ -3,17 +3,47 @@
 from __future__ import annotations
 
 from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, ValuesView
+from enum import StrEnum, auto
 from typing import Final
 
 import msgspec
 
 VERSION_OPTION: Final = "--version"
 CLIENT_OPTION: Final = "--client"
+ROLE_OPTION: Final = "--role"
+MODE: Final = "mode"
+REPLICAS: Final = "replicas"
+GROUPS: Final = "groups"
+COUNTS: Final = (REPLICAS, GROUPS, "namesrvs")
+ROLE: Final = "role."
+"""Precedes the name of a further role in the topology of a remedy."""
+
+
+class ChangeKind(StrEnum):
+    """What a change applies to."""
+
+    SERVER = auto()
+    TOPIC = auto()
+    APPLICATION = auto()
+    TOPOLOGY = auto()
+
+
+def is_of_topology(key: str) -> bool:
+    """Return whether a key of the flat form changes the mode or a number of nodes."""
+    return key.startswith("--") and (key[2:] in (MODE, *COUNTS) or key[2:].startswith(ROLE))
+
+
+def topology_phrase(key: str, value: str) -> str:
+    """Return one entry of a remedy's topology for a sentence."""
+    if key == MODE:
+        return f"the mode {value}"
+    nouns = {REPLICAS: "broker node", GROUPS: "broker group", "namesrvs": "name server"}
+    return f"{value} {nouns.get(key, key.removeprefix(ROLE))}{'' if value == '1' else 's'}"
 
 
 class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Settings, a version of the servers and a client library that together avoid a loss. It is false if it has none of
-    them, which means that no remedy is known."""
+    """Settings, a topology, a version of the servers and a client library that together avoid a loss. It is false if it
+    has none of them, which means that no remedy is known."""
 
     settings: dict[str, str] = msgspec.field(default_factory=dict)
     """By the names under which --set takes them."""
@@ -26,13 +56,32 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
     """As --version takes it."""
     client: str = ""
     """As --client takes it."""
+    topology: dict[str, str] = msgspec.field(default_factory=dict)
+    """The "mode", and the numbers of "replicas" (the brokers of each group), "groups", "namesrvs" and "role.NAME". In
+    the flat form, each of these keys begins with two hyphens."""
 
     def __bool__(self) -> bool:
-        return bool(self.settings or self.version or self.client)
+        return bool(self.settings or self.topology or self.version or self.client)
+
+    @property
+    def counts(self) -> dict[str, int]:
+        """The numbers of its topology that are keys of a plan's [cluster]."""
+        return {key: int(value) for key, value in self.topology.items() if key in COUNTS}
+
+    @property
+    def roles(self) -> dict[str, int]:
+        """The numbers of nodes of further roles."""
+        return {key.removeprefix(ROLE): int(value) for key, value in self.topology.items() if key.startswith(ROLE)}
+
+    @property
+    def changes(self) -> dict[str, str]:
+        """The flat form of what the lab can try on a user's cluster: the topology and the settings."""
+        return {f"--{key}": value for key, value in self.topology.items()} | self.settings
 
     def phrases(self) -> list[str]:
         """Return its parts for a sentence, with settings as code."""
-        parts = [f"`{key}={value}`" for key, value in self.settings.items()]
+        parts = [topology_phrase(key, value) for key, value in self.topology.items()]
+        parts += [f"`{key}={value}`" for key, value in self.settings.items()]
         parts += [f"version {self.version}"] if self.version else []
         parts += [f"the {self.client.capitalize()} client"] if self.client else []
         return parts
@@ -40,23 +89,26 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
     def arguments(self) -> list[str]:
         """Return the arguments with which `lab run` applies the remedy."""
         settings = [("--set", f"{key}={value}") for key, value in self.settings.items()]
-        return [word for pair in (*settings, *self.options().items()) for word in pair]
+        roles = [(ROLE_OPTION, f"{role}={count}") for role, count in self.roles.items()]
+        return [word for pair in (*settings, *self.options().items(), *roles) for word in pair]
 
     def options(self) -> dict[str, str]:
-        """Return the options of `lab run` that choose its version and its client, with their values."""
-        options = {VERSION_OPTION: self.version, CLIENT_OPTION: self.client}
+        """Return the options of `lab run` that it needs and that are given once, with their values."""
+        options = {f"--{key}": value for key, value in self.topology.items() if not key.startswith(ROLE)}
+        options |= {VERSION_OPTION: self.version, CLIENT_OPTION: self.client}
         return {option: value for option, value in options.items() if value}
 
     def to_table(self) -> dict[str, str]:
         """Return the flat form of histories and JSON, which has the options among the settings."""
-        return self.settings | self.options()
+        return self.changes | self.options()
 
     @classmethod
     def from_table(cls, table: Mapping[str, object]) -> Remedy:
         """Read the flat form, which system files use, too."""
         settings = {key: str(value) for key, value in table.items()}
         version, client = settings.pop(VERSION_OPTION, ""), settings.pop(CLIENT_OPTION, "")
-        return cls(settings, version=version, client=client)
+        topology = {key[2:]: settings.pop(key) for key in table if is_of_topology(key)}
+        return cls(settings, version=version, client=client, topology=topology)
 
     # In release 0.3.0 four remedies of `Claims` are tables in the flat form, and users' checks may read them so.
 
@@ -88,9 +140,4 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
 
 def combined(remedies: Iterable[Remedy]) -> Remedy:
     """Return the changes of all these remedies. Where they disagree, the last one decides."""
-    settings: dict[str, str] = {}
-    version = client = ""
-    for remedy in remedies:
-        settings |= remedy.settings
-        version, client = remedy.version or version, remedy.client or client
-    return Remedy(settings, version=version, client=client)
+    return Remedy.from_table({key: value for remedy in remedies for key, value in remedy.items()})

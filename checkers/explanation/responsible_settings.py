@@ -9,6 +9,8 @@ import shlex
 from dataclasses import dataclass, field
 from typing import Final
 
+from msgspec.structs import replace
+
 from checkers.explanation.formatting import joined
 from checkers.history.meta import GroupMeta, Meta
 from checkers.remedy import Remedy
@@ -62,9 +64,7 @@ def _weakness(meta: Meta, group: GroupMeta, remedy: Remedy | None) -> Weakness |
     if remedy is None:
         return None
     because, change = (remedy.because, remedy.settings) if remedy.because else missing_settings(meta, remedy)
-    return Weakness(
-        remedy.copies or group.copies, because, Remedy(change, version=remedy.version, client=remedy.client)
-    )
+    return Weakness(remedy.copies or group.copies, because, replace(remedy, settings=change, because="", copies=None))
 
 
 def missing_settings(meta: Meta, advice: Remedy) -> tuple[str, dict[str, str]]:

@@ -9,7 +9,7 @@ from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import Any, Final, Literal
 
-from checkers.remedy import Remedy
+from checkers.remedy import ChangeKind, Remedy, topology_phrase
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
 from lab.assessment.row_evidence import Evidence
 from lab.audit.finding import Finding
@@ -62,7 +62,10 @@ class Result(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One setting to change. `setting` is its name for --set, and `places` is empty if no file is known for it."""
+    """One setting to change. `setting` is its name for --set, and `places` is empty if no file is known for it.
+
+    A change of the topology has the key of a remedy's flat form instead, such as "--replicas".
+    """
 
     setting: str
     value: str
@@ -70,8 +73,11 @@ class Change:
     places: tuple[Location, ...] = ()
     edit: str = ""  # what to write into the user's files, if no option changes the setting
     vendor: str = ""  # what the vendor recommends instead, if anything
+    kind: ChangeKind = ChangeKind.SERVER
 
     def __str__(self) -> str:
+        if self.kind is ChangeKind.TOPOLOGY:
+            return topology_phrase(self.setting.removeprefix("--"), self.value)
         return f"{self.setting}={self.value}"
 
     def to_json(self) -> dict[str, Any]:
@@ -83,6 +89,7 @@ class Change:
             "places": [{"file": str(place.file), "line": place.line, "key": place.key} for place in self.places],
             "edit": self.edit or None,
             "vendor": self.vendor or None,
+            "kind": self.kind.value,
         }
 
 
@@ -305,6 +312,28 @@ class Worsening:
     clause: str
 
 
+class Goal(StrEnum):
+    """What a step of the advice is for."""
+
+    ONE_NODE = auto()  # the first step: no loss and no lasting downtime when one node or zone fails
+    POWER_CUT = auto()  # the second step, on top of the first: no loss when all nodes lose power
+    SERVERS_ALONE = auto()  # in place of the first step, if that changes the application
+
+
+@dataclass(frozen=True, slots=True)
+class AdviceStep:
+    """One step of the advice, and its runs. The second step has only the changes that it adds to the first."""
+
+    goal: Goal
+    changes: tuple[Change, ...]
+    rows: tuple[Row, ...] = ()  # one for each event; those without a run are skipped
+
+    @property
+    def remedy(self) -> Remedy:
+        """The changes without their places in the user's files."""
+        return Remedy.from_table({change.setting: change.value for change in self.changes})
+
+
 @dataclass(frozen=True, slots=True)
 class Exposure:
     """A known loss that the version and the mode of a cluster may have."""
@@ -354,6 +383,7 @@ class Candidate:
     findings: tuple[Finding, ...] = ()  # of the audit, for all topics, the worst first
     topic_choice: str = ""  # which of several groups of topics was tried, and which ones are worse
     roles: Mapping[str, int] = field(default_factory=dict)  # the nodes of each role, the brokers first
+    steps: tuple[AdviceStep, ...] = ()  # `changes` has the settings of the first and the second one
 
     @property
     def worse(self) -> dict[str, str]:

@@ -10,7 +10,7 @@ from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_for
 from lab.assessment.events import Event, Step, Target, Victim
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
-from lab.plan_checks.options import RunOptions, apply_options
+from lab.plan_checks.remedied import with_changes
 from lab.plan_checks.slow_consumers import BACKLOG_S, CONSUMED_SHARE, slow_handling
 from lab.plans.mistakes import Source, value_at
 from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
@@ -21,7 +21,7 @@ from lab.systems.configuration import Configuration
 from lab.systems.registry import product_of
 
 Changes = Mapping[str, str]
-"""Settings by the names under which --set takes them."""
+"""Settings by the names under which --set takes them, and a topology: the flat form of a `Remedy`."""
 
 SEED: Final = 1
 COMMON_LOAD: Final = {"rate": 50, "clients": 16, "hosts": 2, "message_bytes": 300}
@@ -68,7 +68,7 @@ class Variant:
         origins: Origins | None = None,
     ) -> None:
         self.changes = dict(changes or {})
-        self._tables = _with_settings(tables, self.changes)
+        self._tables = with_changes(tables, self.changes)
         self._no_consumers = no_consumers
         self._changed: dict[tuple[tuple[str, str], ...], Variant] = {}
         self._source = Source("", tables, origins=origins or {})
@@ -182,7 +182,7 @@ def users_variant(
             "down, so faster consumers may stand still some seconds longer."
         )
     if from_start := variant.lacking(variant.claims.to_keep_progress.settings):
-        tables = _with_settings(tables, from_start)
+        tables = with_changes(tables, from_start)
         settings = ", ".join(f"{key}={value}" for key, value in from_start.items())
         assumed.append(
             f"Your consumer group exists and has stored its progress. The lab's is new, so it runs with {settings}; "
@@ -195,7 +195,7 @@ def users_variant(
         )
     for feature in () if is_upgraded else product_of(variant.plan).idle_features(variant.plan):
         if variant.given_value(feature.setting) is None:
-            tables = _with_settings(tables, {feature.setting: feature.off})
+            tables = with_changes(tables, {feature.setting: feature.off})
             assumed.append(
                 f"The servers ran without {feature.name}, which the load does not use. On one machine its work would "
                 f"lengthen every standstill; `--set {feature.setting}={feature.on}` keeps it."
@@ -205,7 +205,3 @@ def users_variant(
     origins = {**origins, **dict.fromkeys(changed, Origin(Layer.LAB))}
     variant = Variant(tables, no_consumers=no_consumers, origins=origins)
     return variant, completed.with_settings(variant.checked.settings)
-
-
-def _with_settings(tables: Mapping[str, Any], settings: Changes) -> dict[str, Any]:
-    return apply_options(tables, RunOptions(settings=tuple(f"{key}={value}" for key, value in settings.items())))

@@ -44,6 +44,7 @@ def _fetch(
 @click.option("--replicas", type=int, metavar="N", help="Nodes of each broker group, the master included.")
 @click.option("--groups", type=int, metavar="N", help="Broker groups.")
 @click.option("--namesrvs", type=int, metavar="N", help="Name servers.")
+@click.option("--role", "roles", multiple=True, metavar="ROLE=N", help="Nodes of a further role, such as controller=3.")
 @click.option("--proxies", type=int, metavar="N", help="Proxies for gRPC clients.")
 @click.option("--lever", help="How partitions are cut: nft or iptables.")
 @click.option(

@@ -25,6 +25,7 @@ class RunOptions:
     replicas: int | None = None
     groups: int | None = None
     namesrvs: int | None = None
+    roles: tuple[str, ...] = ()  # each is ROLE=N
     proxies: int | None = None
     lever: str | None = None
     client: str | None = None
@@ -77,6 +78,12 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
     ):
         if value is not None:
             _table(merged, table)[key] = value
+    for text in options.roles:
+        role, _, count = text.partition("=")
+        if not count.isdecimal():
+            raise PlanError(f"--role {text!r}: write ROLE=N, for example --role controller=3")
+        cluster = _table(merged, "cluster")
+        cluster["roles"] = {**_table(cluster, "roles"), role: int(count)}
     if options.time_limit is not None:
         merged["time_limit"] = options.time_limit
     if options.seed is not None:
