@@ -56,7 +56,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         metavar="KEY=VALUE",
         help="a setting of every cluster, for example brokerRole=ASYNC_MASTER; may be repeated",
     )
-    group.addoption("--brokerlab-mode", metavar="MODE", help="how brokers replicate: dledger or master-slave")
+    group.addoption("--brokerlab-mode", metavar="MODE", help="the topology, such as master-slave or zookeeper")
     group.addoption(
         "--brokerlab-system",
         metavar="NAME",

@@ -72,6 +72,7 @@ def assess(
     upgrade_to: str | None = None,
     cluster: str | None = None,
     replicas: int | None = None,
+    mode: str | None = None,
     thorough: bool = False,
     offline: bool = False,
     rate: int | None = None,
@@ -92,6 +93,7 @@ def assess(
         topic,
         cluster=cluster,
         replicas=replicas,
+        mode=mode,
         for_run=True,
     )
     with contextlib.nullcontext() if offline else fetching(Silent()):
@@ -123,22 +125,29 @@ def read_candidates(
     *,
     cluster: str | None = None,
     replicas: int | None = None,
+    mode: str | None = None,
     for_run: bool = False,
 ) -> list[Configuration]:
-    """Return the cluster of each source; without one, that of `system`. Raises PlanError with the mistakes of all."""
-    if len(sources) > MOST_CANDIDATES:
-        raise PlanError(f"{len(sources)} candidates: at most {MOST_CANDIDATES} fit side by side")
+    """Return the cluster of each source; without one, that of `system`. A single one is read once for each of several
+    modes. Raises PlanError with the mistakes of all."""
     candidates: list[Path | None] = [*sources] or [None]
+    if len(candidates) == 1 and mode:
+        candidates *= len(mode.split(","))
+    if len(candidates) > MOST_CANDIDATES:
+        raise PlanError(f"{len(candidates)} candidates: at most {MOST_CANDIDATES} fit side by side")
+    modes = _version_of_each(mode, len(candidates), "--mode")
     configurations, mistakes = [], []
     read = partial(configuration_of, system=system, topic=topic, replicas=replicas, for_run=for_run)
     versions, clusters = (
         _version_of_each(version, len(candidates)),
         _version_of_each(cluster, len(candidates), "--cluster"),
     )
-    for source, own, chosen in zip(candidates, versions, clusters, strict=True):
+    for source, own, chosen, own_mode in zip(candidates, versions, clusters, modes, strict=True):
         changed = _settings_of(source, sources, settings)
         try:
-            configurations.append(read(source, version=own, settings=changed, cluster=chosen))
+            found = read(source, version=own, settings=changed, cluster=chosen, mode=own_mode)
+            differs_in_mode = own_mode and len(set(modes)) > 1 and candidates.count(source) > 1
+            configurations.append(replace(found, name=f"{found.name}-{own_mode}") if differs_in_mode else found)
         except PlanError as error:
             mistakes.append(str(error))
     if mistakes and settings and configurations:

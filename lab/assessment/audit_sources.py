@@ -34,6 +34,7 @@ class Choices:
     topic: str | None = None
     cluster: str | None = None
     replicas: int | None = None
+    mode: str | None = None
 
     def arguments(self) -> list[str]:
         """Return them for the command line of `lab assess`, without the topic."""

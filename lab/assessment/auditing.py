@@ -171,7 +171,7 @@ def _plan_of(configuration: Configuration) -> Plan:
     product = product_of(plan)
     if product.survey is not None:
         raise PlanError(f"only a start tells the brokers of {configuration.name}; `lab assess` starts its containers")
-    return plan if product.reader() else product.with_roles(plan, Source(configuration.name))
+    return product.with_needs(plan) if product.reader() else product.with_roles(plan, Source(configuration.name))
 
 
 def _findings_of_nodes(configuration: Configuration) -> list[Finding]:

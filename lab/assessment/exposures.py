@@ -18,13 +18,18 @@ def exposures_of(users: Variant | Subject, advice: Changes, upgrade_to: str = ""
     return tuple(
         _exposure(loss, users, advice, versions)
         for loss in product_named(product.server_system(plan)).known_losses()
-        if loss.fits_mode(plan.cluster.mode or "") and any(version in loss.affects for version in versions)
+        if loss.fits_mode(_mode_of(users)) and any(version in loss.affects for version in versions)
     )
+
+
+def _mode_of(users: Variant | Subject) -> str:
+    mode = product_of(users.plan).mode(users.plan)
+    return "" if mode is None else mode.name
 
 
 def _exposure(loss: KnownLoss, users: Variant | Subject, advice: Changes, versions: list[str]) -> Exposure:
     remedies = loss.remedies if loss.remedies_replicas in (None, users.claims.replicas) else ()
-    is_mode_certain = loss.mode in ("", users.plan.cluster.mode)
+    is_mode_certain = loss.mode in ("", _mode_of(users))
     are_obeyed = all(loss.remedies_work_in(version) for version in versions if version in loss.affects)
     working = remedies if are_obeyed and is_mode_certain else ()
     applied = next((remedy for remedy in working if _has(users, remedy, {})), None)

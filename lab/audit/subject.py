@@ -169,7 +169,7 @@ def subject_of(configuration: Configuration, plan: Plan, topic: TopicId | None) 
         cluster = msgspec.structs.replace(
             plan.cluster, replicas=read.cluster["replicas"], roles=read.cluster.get("roles", {})
         )
-        shape = msgspec.structs.replace(plan, cluster=cluster)
+        shape = product_of(plan).with_needs(msgspec.structs.replace(plan, cluster=cluster))
         subject = Subject(configuration, shape, read.assignments, read.origins, read.unbuilt)
     left_out = [*subject.unbuilt.left_out, *_defaults_of_topic(subject)]
     return subject.with_values(left_out, without=[one.key for one in left_out]) if left_out else subject

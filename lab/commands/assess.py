@@ -43,6 +43,7 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
         asked["topic"],
         cluster=asked["cluster"],
         replicas=asked["replicas"],
+        mode=asked["mode"],
         for_run=for_run,
     )
     only, accepted = event_names(asked["only"]), event_names(asked["accept"])
@@ -72,6 +73,7 @@ def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
 @click.argument("sources", nargs=-1, type=click.Path(path_type=Path), metavar="[CANDIDATE]...")
 @click.option("--system", help=f"Without a candidate, or if its files do not tell: {names_text()}.")
 @click.option("--version", metavar="VERSION,…", help="A release or the path of your own server; or one for each.")
+@click.option("--mode", metavar="MODE,…", help="Another topology than the files show; several stand side by side.")
 @click.option("--upgrade-to", metavar="VERSION", help="Also try the events upgrade and rollback with this release.")
 @click.option(
     "--set",

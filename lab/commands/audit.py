@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 @click.option("--accept", multiple=True, metavar="ID[:TOPIC],…", help="These findings do not count; repeatable.")
 @click.option("--system", help="The system, if the files do not tell. With --prove, rocketmq runs Apache's release.")
 @click.option("--version", metavar="VERSION", help="The release that it runs, if the files do not tell.")
+@click.option("--mode", metavar="MODE", help="Another topology than the files show.")
 @click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Overrule a setting; repeatable.")
 @click.option("--cluster", metavar="NAME", help="The cluster or environment, if the files have several.")
 @click.option("--replicas", type=int, metavar="N", help="The number of nodes that hold messages; RocketMQ: per group.")

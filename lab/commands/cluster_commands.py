@@ -16,7 +16,7 @@ from lab.plans.system_names import names_text
 @click.argument("plan", required=False, type=click.Path(path_type=Path))
 @click.option("--system", help=f"The brokers: {names_text()}.")
 @click.option("--version", help="The system's release.")
-@click.option("--mode", help="How brokers replicate: dledger, or master-slave (the default).")
+@click.option("--mode", help="The system's topology, such as master-slave, dledger or zookeeper.")
 @click.option("--replicas", type=int, metavar="N", help="Nodes of each broker group, the master included.")
 @click.option("--groups", type=int, metavar="N", help="Broker groups.")
 @click.option("--namesrvs", type=int, metavar="N", help="Name servers.")

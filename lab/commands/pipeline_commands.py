@@ -53,7 +53,7 @@ times_option = click.option(
 @click.option("--plan", type=click.Path(path_type=Path), help="Take cluster and faults from this plan.")
 @click.option("--system", help=f"The brokers: {names_text()}.")
 @click.option("--version", help="The system's release.")
-@click.option("--mode", help="How brokers replicate: dledger (the default) or master-slave.")
+@click.option("--mode", help="The system's topology, such as master-slave, dledger or zookeeper.")
 @click.option(
     "--set", "settings", multiple=True, metavar="KEY=VALUE", help="A RocketMQ property, or a system file's setting."
 )

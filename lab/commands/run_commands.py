@@ -40,7 +40,7 @@ def _fetch(
 )
 @click.option("--version", metavar="VERSION|PATH", help="The system's release, or your own server or unpacked release.")
 @click.option("--upgrade-to", metavar="VERSION", help="Roll to this version, have a failover, and roll back.")
-@click.option("--mode", help="How brokers replicate: dledger, master-slave or (a 5.x release) controller.")
+@click.option("--mode", help="The system's topology, such as master-slave, dledger or zookeeper.")
 @click.option("--replicas", type=int, metavar="N", help="Nodes of each broker group, the master included.")
 @click.option("--groups", type=int, metavar="N", help="Broker groups.")
 @click.option("--namesrvs", type=int, metavar="N", help="Name servers.")

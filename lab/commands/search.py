@@ -32,7 +32,7 @@ def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "
 @click.argument("plan", required=False, type=click.Path(path_type=Path))
 @click.option("--system", help="System under test, as for `lab run`; all but python (our nodes) run on real servers.")
 @click.option("--version", metavar="VERSION|DIR", help="The system's release.")
-@click.option("--mode", help="How RocketMQ's brokers replicate: dledger, master-slave or controller.")
+@click.option("--mode", help="The system's topology, such as master-slave, dledger or zookeeper.")
 @click.option("--real-nodes", is_flag=True, help="Run our own nodes on real hosts instead of simulating them.")
 @click.option(
     "--within",

@@ -20,6 +20,7 @@ method is wrong; the output names it.
 @click.command("try-system", help=HELP)
 @click.argument("system", metavar="FILE.py|SYSTEM|PLAN")
 @click.option("--version", help="The system's release.")
+@click.option("--mode", help="The system's topology, such as master-slave, dledger or zookeeper.")
 @click.option("--replicas", type=int, metavar="N", help="Nodes (3 by default).")
 @click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="A setting of the system file.")
 @out_option

@@ -57,6 +57,9 @@ def default_tables(options: RunOptions) -> dict[str, Any]:
 def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, Any]:
     """Return new tables: those of the plan with the options laid over them. Raises PlanError."""
     merged = as_meant(tables)
+    if options.mode:
+        product = product_named(options.system) if options.system else _product_in(merged)
+        product.move_to_mode(merged, options.mode)
     for table, key, value in (
         ("cluster", "system", options.system),
         ("cluster", "version", options.version),

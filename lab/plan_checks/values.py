@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from lab.generator.faults import wanted_and_possible
 from lab.plan_checks.transactions import transaction_mistakes
-from lab.plans.mistakes import MODE, SYSTEM, Mistake
+from lab.plans.mistakes import SYSTEM, Mistake
 from lab.plans.plan import NOISE, PLAN_NAME, Plan
 from lab.plans.plan_keys import plan_keys
 from lab.plans.synonyms import nearest
@@ -38,7 +38,7 @@ def unknown_words(plan: Plan) -> Iterator[Mistake]:
     if not is_system(plan.cluster.system):
         yield from _unknown("cluster.system", plan.cluster.system, tuple(ENTRIES), SYSTEM)
     for key in plan_keys():
-        if key.words and (key.table, key.name) != MODE:  # each product knows its modes
+        if key.words:
             value = getattr(getattr(plan, key.table) if key.table else plan, key.name)
             yield from _unknown(key.path, value, key.words, (key.table, key.name))
     if plan.cluster.services and product_of(plan).survey is None:

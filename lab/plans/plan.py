@@ -46,7 +46,7 @@ SYSTEM_FILE_DEFAULTS: dict[str, dict[str, Any]] = {
     "cluster": {"mode": "", "replicas": 3},
     "load": {"queues": 1, "consumers": 0, "readers": 1},
 }
-"""The defaults for a system with a system file. How it replicates is not the plan's choice, so it has no mode."""
+"""The defaults for a system with a system file. An empty mode is the first one that it declares."""
 CONTROLLERS = 3  # unless the plan sets a number; the default of replicas, too
 TRANSACTIONS = "transactions"
 TIMERS = "timers"
@@ -116,10 +116,9 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     mode: Annotated[
         str,
         key_doc(
-            "how a group of RocketMQ replicates: master-slave (an operator promotes), dledger (it elects its leader) "
-            "or controller (a 5.x release's controllers appoint the master)",
+            "the topology, one of the system's modes (docs/modes.md); RocketMQ has master-slave, dledger and "
+            "controller",
             DLEDGER,
-            words=MODES,
         ),
     ] = MASTER_SLAVE
     groups: Annotated[int, Meta(ge=1, le=26), key_doc("groups of brokers, broker-a to broker-z", 2)] = 1

@@ -29,6 +29,7 @@ from lab.sources.versions import current_release, former_major_release, nearest_
 from lab.systems.configuration import Configuration, Location
 from lab.systems.fetching import obtain_server
 from lab.systems.file_reading import NODES_MAX
+from lab.systems.modes import mode_named
 from lab.systems.plan_settings import origins_in
 from lab.systems.registry import product_named
 from lab.systems.secret_settings import secret_keys
@@ -46,19 +47,21 @@ def configuration_of(
     topic: str | None = None,
     cluster: str | None = None,
     replicas: int | None = None,
+    mode: str | None = None,
     with_server: bool = True,
     for_run: bool = False,
 ) -> Configuration:
     """Return the cluster that ``source`` describes; without one, the default cluster of ``system``.
 
-    ``settings`` are texts KEY=VALUE that overrule the source, as ``version`` and ``replicas`` do. ``cluster`` picks one
-    of several. Without ``with_server``, nothing is checked that needs the server, and a compose file is read like any
+    ``settings`` are texts KEY=VALUE that overrule the source, as ``version``, ``mode`` and ``replicas`` do.
+    ``cluster`` picks one of several.
+    Without ``with_server``, nothing is checked that needs the server, and a compose file is read like any
     other. ``for_run`` replaces a version that cannot be had. Nothing is started and no file is changed. Raises
     PlanError with all mistakes.
     """
     if replicas is not None and not 1 <= replicas <= NODES_MAX:
         raise PlanError(f"--replicas {replicas}: the lab builds 1 to {NODES_MAX} nodes")
-    options = RunOptions(system=system, version=version, replicas=replicas, settings=tuple(settings))
+    options = RunOptions(system=system, version=version, mode=mode, replicas=replicas, settings=tuple(settings))
     if source is not None and _has_users_files(source, runs_containers=with_server):
         if (users := users_cluster(source, Choice(system, cluster), builds=with_server)) is not None:
             return _of_users_cluster(users, options, topic, for_run=for_run)
@@ -227,8 +230,10 @@ def _with_version(tables: dict[str, Any], *, is_plan: bool) -> list[str]:
     cluster = tables.get("cluster")
     if not isinstance(cluster, dict) or cluster.get("version"):
         return []
-    download = product_named(str(cluster.get("system"))).download()
-    if download is None:
+    product = product_named(str(cluster.get("system")))
+    if (download := product.download()) is None:
         return []
-    cluster["version"] = download.default_version if is_plan else current_release(cluster["system"])
+    mode = mode_named(product.modes(), str(cluster.get("mode", "")))
+    usual = download.default_version if is_plan else current_release(cluster["system"])
+    cluster["version"] = (mode and mode.default_version) or usual
     return [f"The version is {cluster['version']}; --version names another."]

@@ -25,6 +25,7 @@ from lab.sources.unread_forms import SCRIPT
 from lab.sources.versions import current_release, version_in_names
 from lab.systems.configuration import Configuration
 from lab.systems.file_reading import NODES_MAX, Reading, printable
+from lab.systems.modes import mode_refusal
 from lab.systems.registry import product_named, readers
 from lab.systems.unwrapping import Form, Gap, Lack
 
@@ -106,6 +107,8 @@ class UsersCluster:
             builds=self.builds,
             replicas=options.replicas,
             scaled_to=scaled_to,
+            modes=product_named(system).modes(),
+            wanted_mode=options.mode or "",
         )
         reading.tables["cluster"]["system"] = system
         reading.assumed += unwrapped.assumed
@@ -114,9 +117,15 @@ class UsersCluster:
             f"{file.name} mounts these files, and its options are not applied; name its folder to apply them."
             for file in self._mounting
         ]
+        if options.mode:
+            if words := mode_refusal(product_named(system).modes(), options.mode, "", system):
+                raise PlanError(printable(words))
+            reading.enter_mode(options.mode)
         if version := reading.deployment.version:
             reading.take_version(version, reader.signs.releases)
         reader.read(reading)
+        if options.mode and options.mode != reading.mode:
+            reading.refuse("--mode", f"the files are those of mode {reading.mode}, and cannot run in another one")
         apply_storage(reading)
         if scripts := [str(place) for nodes in reading.deployment.nodes for place in nodes.start_scripts]:
             reading.conditions.append(

@@ -66,7 +66,7 @@ def fetch_missing(plan: Plan, further_versions: Sequence[str] = ()) -> None:
     if not may_fetch():
         return
     rolled = [change.version for _, change in changes_of(plan) if change.version]
-    for version in (plan.cluster.version, *rolled, *further_versions):
+    for version in (product_of(plan).with_needs(plan).cluster.version, *rolled, *further_versions):
         for needed in product_of(plan).needed_downloads(plan, version):
             _obtain(needed)
     if plan.load.client == "java" and not java_program("javac") and (fetches := _fetches.get()):

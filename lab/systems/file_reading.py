@@ -32,6 +32,7 @@ from lab.settings.formats.entries import Part as Part
 from lab.settings.formats.text_files import TextFile, places_text, text_file
 from lab.settings.resolved import Context, Resolved
 from lab.systems.inventory import Inventory, Location, TopicId, TopicReading
+from lab.systems.modes import Mode, mode_named, name_in_force
 from lab.systems.signs import Signs
 from lab.systems.versions import release_for, version_numbers
 
@@ -103,7 +104,10 @@ class Reading:
         builds: bool = True,
         replicas: int | None = None,
         scaled_to: int | None = None,
+        modes: Sequence[Mode] = (),
+        wanted_mode: str = "",
     ) -> None:
+        self._modes, self.wanted_mode = modes, wanted_mode  # the latter is what --mode says
         self.replicas, self._scaled_to = replicas, scaled_to  # what --replicas says, and the size for a large cluster
         self.builds = builds  # False for an audit, which also judges what the lab cannot build
         places = (place for file in files for place in (file.place(), *file.places))
@@ -192,7 +196,7 @@ class Reading:
         cluster = self.tables["cluster"]
         context = Context(
             version=version_numbers(self.version),
-            mode=cluster.get("mode", ""),
+            mode=self.mode,
             roles=self.roles or {"broker": cluster.get("replicas", 1), **cluster.get("roles", {})},
             library=self.tables.get("load", {}).get("client", Context().library),
         )
@@ -389,6 +393,28 @@ class Reading:
         else:
             why = f"as {named.place} says"
         self.assumed.append(f"The version is {self.version}, {why}.")
+
+    @property
+    def mode(self) -> str:
+        """The name of the mode in force."""
+        return name_in_force(self._modes, self.tables["cluster"].get("mode", ""))
+
+    def choose_mode(self, name: str, where: str) -> str:
+        """Note the mode that the files show at a place, and return the one in force, since --mode overrules them."""
+        if self.wanted_mode in ("", name):
+            self.enter_mode(name)
+            title = next(mode.title for mode in self._modes if mode.name == name)
+            self.assumed.append(f"The mode is {name} ({title}), as {where} shows; --mode names another.")
+        else:
+            self.conditions.append(f"Your settings run in mode {self.wanted_mode}, while {where} shows mode {name}.")
+        return self.mode
+
+    def enter_mode(self, name: str) -> None:
+        """Give the plan a mode, and the mode's version if none is named."""
+        self.tables["cluster"]["mode"] = name
+        mode = mode_named(self._modes, name)
+        if mode is not None and mode.default_version and not self.has_version:
+            self.version = mode.default_version
 
     def node_count(self, count: int, why: str, *, is_guess: bool = False) -> tuple[int, str]:
         """Return how many nodes hold messages, and a clause that says why. The arguments are what the native files

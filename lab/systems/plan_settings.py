@@ -1,6 +1,6 @@
 """Connects the resolver of `lab.settings` with plans."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +10,7 @@ from lab.plans.mistakes import Source, value_at
 from lab.plans.plan import Plan
 from lab.settings.assignments import SETTING_TABLES, Layer, Origin, Slot, slots_in
 from lab.settings.resolved import Context, Resolved
+from lab.systems.modes import Mode, name_in_force
 from lab.systems.versions import version_numbers
 
 
@@ -18,11 +19,11 @@ def setting_tables(plan: Plan) -> dict[str, dict[str, Any]]:
     return {name: dict(getattr(plan, name)) for name in SETTING_TABLES}
 
 
-def context_of(plan: Plan, version: str, roles: Mapping[str, int]) -> Context:
+def context_of(plan: Plan, version: str, roles: Mapping[str, int], modes: Sequence[Mode] = ()) -> Context:
     """Return what defaults depend on, for servers of this version with so many nodes in each role."""
     return Context(
         version=version_numbers(version),
-        mode=plan.cluster.mode,
+        mode=name_in_force(modes, plan.cluster.mode),
         roles=roles,
         library=plan.load.client,
         workload=plan.load.workload,

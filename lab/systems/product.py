@@ -5,6 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from lab.systems.modes import Mode, mode_chosen_by, mode_named
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
@@ -93,6 +95,22 @@ class Servers(Protocol):
     def needed_downloads(self, plan: Plan, version: str) -> list[Needed]:
         """Return what must be in the cache for a plan whose servers have this version."""
         return []
+
+
+class Modes(Protocol):
+    """The topologies in which the system runs. Only the product itself acts on their names."""
+
+    def modes(self) -> Sequence[Mode]:
+        """Return the modes, the default one first, as far as they are known without executing a user's file."""
+        return ()
+
+    def mode(self, plan: Plan) -> Mode | None:
+        """Return the mode of a checked plan; None if the system has no modes."""
+        return mode_named(self.modes(), plan.cluster.mode)
+
+    def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
+        """Remove from the tables of a plan what they must not have in the mode that an option gives them."""
+        return
 
 
 class PlanMaking(Protocol):
@@ -244,12 +262,12 @@ class Rolling(PlanMaking, Servers, Protocol):
         return changed_plan(plan, change, self.resolved_settings(plan).declared, self.table_of_setting)
 
 
-class BackgroundClusters(Protocol):
+class BackgroundClusters(Modes, Protocol):
     """What differs in a cluster for a user's own programs (`lab.background`)."""
 
     def background_mode(self, setting_keys: Collection[str]) -> str | None:
-        """Return the mode of a test's cluster that names none; None if the system has no modes."""
-        return None
+        """Return the mode of a test's cluster that names none; None leaves it to the defaults of a plan."""
+        return mode_chosen_by(self.modes(), setting_keys) or None
 
     def default_proxies(self) -> int:
         """Return how many proxies such a cluster gets unless its plan says so."""
@@ -268,7 +286,7 @@ class BackgroundClusters(Protocol):
         return True
 
 
-class Assessing(Protocol):
+class Assessing(Modes, Protocol):
     """What an assessment needs beside its runs (`lab.assessment`)."""
 
     has_costly_start: bool = False
@@ -304,7 +322,8 @@ class Assessing(Protocol):
 
     def is_deprecated(self, plan: Plan) -> bool:
         """Return whether the vendor has given up the mode of a checked plan, so that nobody is told to move to it."""
-        return False
+        mode = self.mode(plan)
+        return mode is not None and mode.is_deprecated
 
     def idle_features(self, plan: Plan) -> Sequence[IdleFeature]:
         """Return what an assessment of a checked plan may switch off, unless the user's settings name it."""

@@ -72,6 +72,7 @@ class ComposeFile(SystemFile):
     """The constructor raises PlanError, and SetupError if the driver lacks its client library."""
 
     checks_role_names = False  # those of a driver may be words of RocketMQ's, such as namesrv
+    has_modes = False  # the services are what they are
 
     def __init__(self, project: Project, findings: Findings) -> None:
         self.project = project

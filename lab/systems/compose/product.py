@@ -12,6 +12,7 @@ from lab.errors import SetupError
 from lab.plans.plan import BROKER, DIGEST_KEY, PLAN_NAME
 from lab.plans.system_names import ENTRIES
 from lab.systems.compose.plan_checks import IMAGE_KEY, service_mistakes, with_services
+from lab.systems.files.mode_plans import mode_mistakes
 from lab.systems.files.product import FileProduct
 from lab.systems.product import RELEASE_TIME_LIMIT, Choices
 
@@ -71,6 +72,7 @@ class ComposeProduct(FileProduct):
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         yield from service_mistakes(plan)
+        yield from mode_mistakes(plan, ())
         yield from super().mistakes(plan)
 
     def server_system(self, plan: Plan) -> str:

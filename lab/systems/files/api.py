@@ -17,6 +17,7 @@ from lab.container_spec import Container
 from lab.settings.assignments import Assignment, Layer, Origin
 from lab.settings.declared import Declarations
 from lab.settings.resolved import Context, Resolved
+from lab.systems.modes import Mode as Mode
 from lab.systems.versions import version_numbers
 from lab.systems.words import Words as Words
 
@@ -35,6 +36,7 @@ class Settings(dict[str, str]):
     "false"."""
 
     version: str = ""  # the plan's cluster.version
+    mode: str = ""  # the name of the `Mode` in force; empty if the system declares none
     roles: Mapping[str, int] = MappingProxyType({})  # how many nodes each role has
     partitions: int = 1  # the plan's load.queues
     given: frozenset[str] = frozenset()  # the names that the plan has set
@@ -60,6 +62,7 @@ class Settings(dict[str, str]):
         assignments = [Assignment(key, text, Origin(layers[key])) for key, text in self.items()]
         context = Context(
             version=version_numbers(self.version),
+            mode=self.mode,
             roles=self.roles,
             library=self.library,
             workload=self.workload,

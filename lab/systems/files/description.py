@@ -38,7 +38,7 @@ def description(
     library = "Java " if plan.load.client == "java" else ""
     longest_stall_s = stall_s(file, promise) or 0.0
     return {
-        "mode": "",
+        "mode": plan.cluster.mode,
         "client": f"the {library}client of {file.name}",
         "groups": groups,
         "topics": {plan.load.topic: dict.fromkeys(groups, 1)},

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
 from lab.settings.declared import Declarations
-from lab.systems.files.api import Consumer, Node, Role, Settings, Stored, Transactor, Words
+from lab.systems.files.api import Consumer, MessageSystem, Mode, Node, Role, Settings, Stored, Transactor, Words
 from lab.systems.programs import Habit, ProgramGuide
 
 
@@ -30,6 +30,8 @@ class OptionalAttributes(Protocol):
     """The seconds that a node may need until it serves; 30 by default."""
     roles: Sequence[Role]
     """The kinds of nodes, if there are several. The first role holds the messages, and its nodes are the brokers."""
+    modes: Sequence[Mode]
+    """The topologies that --mode chooses from, the default one first. `Settings.mode` names the chosen one."""
     partitioned: bool
     """True if a topic may have several partitions. `create` then makes `Node.partitions` of them, `status` returns a
     list with a `Status` for each, and `send`, `ends`, `read` and `replica` take the partition's number, from 0 on, as
@@ -57,6 +59,11 @@ class OptionalAttributes(Protocol):
 
 class OptionalMethods(Protocol):
     """Methods that the class ``System`` may have. A fault that needs a missing one is refused by name."""
+
+    def in_mode(self, mode: str) -> MessageSystem:
+        """Return the system for one of its `modes`: ``self``, or an instance of a subclass with other attributes and
+        methods."""
+        ...
 
     def replica(self, node: Node, topic: str) -> Iterable[tuple[int, bytes]]:
         """Return position and body of all messages that this node itself holds. This enables the check replicas-agree,

@@ -10,12 +10,13 @@ from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import SYSTEM, Mistake, Place, Source, value_at
-from lab.plans.plan import DIGEST_KEY, DLEDGER, OWN_MONITOR, PIPELINE, POP, SYSTEM_FILE_DEFAULTS, TRANSACTIONAL, Plan
+from lab.plans.plan import DIGEST_KEY, OWN_MONITOR, PIPELINE, POP, SYSTEM_FILE_DEFAULTS, TRANSACTIONAL, Plan
 from lab.plans.planfile import plan_tables, value_text, with_located_system
 from lab.plans.synonyms import nearest
 from lab.plans.topology import Topology, topology_of
 from lab.settings.assignments import ROLE_TABLES, key_of, role_and_key, slots_in
 from lab.settings.declared import Scope
+from lab.systems.files.mode_plans import mode_mistakes, named_mode, with_mode_defaults
 from lab.systems.plan_settings import setting_tables
 from lab.systems.product import NEEDS_OWN_NODES
 from lab.systems.secret_settings import with_masked_settings
@@ -51,7 +52,7 @@ def with_declared_roles(plan: Plan, source: Source) -> Plan:
     except (PlanError, SetupError):
         return replace(plan, versions={})
     (broker_role, _), *others = file.role_counts(plan).items()
-    mode = "" if plan.cluster.mode == DLEDGER else plan.cluster.mode
+    plan, mode = with_mode_defaults(plan, file.mode), named_mode(plan)
     cluster = replace(plan.cluster, mode=mode, broker_role=broker_role, roles=plan.cluster.roles | dict(others))
     return with_masked_settings(replace(plan, cluster=cluster, versions={DIGEST_KEY: file.digest}), file.declared)
 
@@ -72,9 +73,6 @@ def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
     if plan.load.consumers and plan.load.handling is None:
         words = f'load.consumers = {plan.load.consumers} needs load.handling, such as "5ms", with the system {name}'
         yield Mistake(words, ("load", "consumers"), (SYSTEM,))
-    if plan.cluster.mode not in ("", DLEDGER):  # earlier releases have written that into stored plans
-        words = f"cluster.mode = {value_text(plan.cluster.mode)} is for RocketMQ; leave it out with the system {name}"
-        yield Mistake(words, ("cluster", "mode"), (SYSTEM,))
     if plan.load.workload not in ("queue", "log", *TRANSACTIONAL):
         words = f"load.workload = {value_text(plan.load.workload)} is for RocketMQ; {name} has queue and log"
         yield Mistake(words, ("load", "workload"), (SYSTEM,))
@@ -108,7 +106,7 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
     from lab.systems.files.system_file import system_file_of
 
     file, is_known = system_file_of(plan), True
-    for mistake in _setting_mistakes(plan, file):
+    for mistake in (*mode_mistakes(plan, file.modes), *_setting_mistakes(plan, file)):
         is_known = False
         yield mistake
     others = [role.name for role in file.roles[1:]]

@@ -12,6 +12,8 @@ from lab.plans.duration import NS_PER_S
 from lab.plans.plan import BROKER, DIGEST_KEY
 from lab.settings.assignments import assignments_in
 from lab.settings.resolved import Resolved
+from lab.systems.files.mode_plans import mode_mistakes, remove_other_modes, with_mode_defaults
+from lab.systems.modes import Mode, mode_chosen_by
 from lab.systems.plan_settings import context_of, setting_tables
 from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Product, Review
 
@@ -45,7 +47,10 @@ class FileProduct(Product):
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         faults = {} if choices.faults else {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}
-        return {"time_limit": RELEASE_TIME_LIMIT, "nemesis": faults}
+        tables: dict[str, Any] = {"time_limit": RELEASE_TIME_LIMIT, "nemesis": faults}
+        if mode := choices.mode or mode_chosen_by(self.modes(), choices.settings):
+            tables["cluster"] = {"mode": mode}
+        return tables
 
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
         return self.system_file(plan).resolved(plan, origins)
@@ -81,7 +86,9 @@ class FileProduct(Product):
     def change_refusal(self, plan: Plan, change: Change) -> str:
         from lab.systems.files.programs import change_refusal
 
-        return change_refusal(self.system_file(plan), plan, change)
+        mode = self.mode(plan)
+        lacks_mode = mode.version_refusal(change.version) if mode else ""
+        return lacks_mode or change_refusal(self.system_file(plan), plan, change)
 
     def system_file(self, plan: Plan) -> SystemFile:
         from lab.systems.files.system_file import system_file_of
@@ -125,7 +132,7 @@ class FileProduct(Product):
 class ShippedProduct(FileProduct):
     """A system whose folder lab/systems/NAME has its file ``system.py``, a module ``download`` with an instance SERVER,
     and perhaps ``settings`` with DECLARED, ``compose`` with DRIVER, ``configuration`` with READER, ``dump_commands``
-    with DUMP_COMMANDS and ``known_losses`` with KNOWN_LOSSES."""
+    with DUMP_COMMANDS, ``modes`` with MODES and ``known_losses`` with KNOWN_LOSSES."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -140,13 +147,28 @@ class ShippedProduct(FileProduct):
 
         return [Needed(self._name, version)]
 
+    def modes(self) -> Sequence[Mode]:
+        module = f"lab.systems.{self._name}.modes"
+        return import_module(module).MODES if find_spec(module) else ()
+
+    def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
+        remove_other_modes(tables, name, self.modes(), self.declared_settings())
+
+    def with_needs(self, plan: Plan) -> Plan:
+        return with_mode_defaults(plan, self.mode(plan))
+
+    def mistakes(self, plan: Plan) -> Iterator[Mistake]:
+        yield from mode_mistakes(plan, self.modes())
+        yield from super().mistakes(plan)
+
     def declared_settings(self) -> Declarations:
         module = f"lab.systems.{self._name}.settings"
         return import_module(module).DECLARED if find_spec(module) else super().declared_settings()
 
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
         """The declarations alone decide, so a dry run needs no client library."""
-        context = context_of(plan, plan.cluster.version, {BROKER: plan.cluster.replicas, **plan.cluster.roles})
+        cluster = with_mode_defaults(plan, self.mode(plan)).cluster
+        context = context_of(plan, cluster.version, {BROKER: cluster.replicas, **cluster.roles}, self.modes())
         return Resolved(self.declared_settings(), assignments_in(setting_tables(plan), origins), context)
 
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
@@ -192,6 +214,9 @@ class ShippedProduct(FileProduct):
 
 class UsersFile(FileProduct):
     """A system file that a plan names by its path."""
+
+    def mode(self, plan: Plan) -> Mode | None:
+        return self.system_file(plan).mode
 
     def foreign_programs(self, plan: Plan) -> list[str]:
         return [f"the code in the system file {plan.cluster.system}"]

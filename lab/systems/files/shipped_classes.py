@@ -23,3 +23,13 @@ def shipped_system(name: str) -> Any:
     if not has_client_library(name):
         raise SetupError(missing_text(name, ""))
     return import_module(f"lab.systems.{name}.system").System
+
+
+def system_in_mode(system: Any, mode: str) -> Any:
+    """Return the object with the methods of a system in one of its modes. If the system only inherits ``in_mode``, what
+    its class overrides also holds in that mode."""
+    own_class = type(system)
+    of_mode = system.in_mode(mode) if hasattr(system, "in_mode") else system
+    if isinstance(of_mode, own_class) or "in_mode" in vars(own_class):
+        return of_mode
+    return type(own_class.__name__, (own_class, type(of_mode)), {})()

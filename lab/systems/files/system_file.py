@@ -2,6 +2,7 @@
 
 import ast
 import contextlib
+import copy
 import dataclasses
 import graphlib
 import hashlib
@@ -28,7 +29,10 @@ from lab.settings.resolved import Resolved
 from lab.systems.changes import changed_plan, rolled_plans, with_features
 from lab.systems.files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
 from lab.systems.files.call_thread import NoReturnError
+from lab.systems.files.mode_plans import named_mode, roles_in
+from lab.systems.files.shipped_classes import system_in_mode
 from lab.systems.files.weakest_promise import weakest_promise
+from lab.systems.modes import Mode, mode_named
 from lab.systems.plan_settings import context_of, setting_tables
 from lab.systems.words import Words
 from nemesis.effects import Need
@@ -66,6 +70,7 @@ OPTIONAL_METHODS: Final = {
     "habits": ("settings", "sent", "received"),
     "consumer": ("nodes", "topic", "group", "name"),
     "transactor": ("nodes", "name", "timeout_s"),
+    "in_mode": ("mode",),
 }
 CLIENT_METHODS: Final = {
     "send": ("topic", "body", "timeout_s"),
@@ -82,7 +87,7 @@ PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
 LATER_NAMES: Final = (
     "step_down", "why_unsupported", "features", "finalize",
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
-    "habits", "transactor",
+    "habits", "transactor", "in_mode",
 )  # fmt: skip
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""
 SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}
@@ -129,14 +134,14 @@ def system_file_of(plan: Plan) -> "SystemFile":
     """
     path = path_of(plan)
     if (file := loaded.get((path, plan.versions.get(DIGEST_KEY, "")))) is not None:
-        return file
+        return file.in_mode(named_mode(plan))
     if plan.cluster.names_compose_file:
         raise SetupError(f"{path.name} has not been read yet: only a checked plan knows its services")
     try:
         source = source_of(path)
         if (key := (path, digest_of(source))) not in loaded:
             loaded[key] = SystemFile(path, source)
-        return loaded[key]
+        return loaded[key].in_mode(named_mode(plan))
     except PlanError as error:
         if plan.cluster.system in SHIPPED_SYSTEMS and isinstance(error.__cause__, ImportError):
             from lab.systems.servers import missing_text
@@ -169,6 +174,7 @@ class SystemFile:
     """An executed system file: ``system`` is the instance of its class ``System``. The constructor raises PlanError."""
 
     needs_program = True
+    has_modes = True
     checks_role_names = True
 
     def __init__(self, path: Path, source: bytes) -> None:
@@ -179,6 +185,24 @@ class SystemFile:
         self.digest = digest_of(source)
         self._secrets: set[str] = set()  # in the settings that the file has got
         self.system: MessageSystem = self.new_system()
+        self.modes = self._listed("modes", Mode) if self.has_modes else []
+        self._declaring_system = self.system
+        self._by_mode: dict[str, SystemFile] = {}
+        self._describe(mode_named(self.modes, ""))
+
+    def in_mode(self, name: str) -> "SystemFile":
+        """Return the file with the roles and methods of a mode. The checks of a plan report an unknown name."""
+        if (mode := mode_named(self.modes, name)) is None:
+            return self
+        if mode.name not in self._by_mode:
+            copy.copy(self)._describe(mode)
+        return self._by_mode[mode.name]
+
+    def _describe(self, mode: Mode | None) -> None:
+        """Check the system of a mode, and take over its attributes."""
+        self.mode = mode
+        if mode is not None:
+            self.system = self.call_now("in_mode", partial(system_in_mode, self._declaring_system, mode.name))
         self._unusable: set[str] = set()
         self.is_partitioned = self._attribute("partitioned", False) is True
         methods = {name: arguments for name, arguments in METHODS.items() if self.needs_program or name != "program"}
@@ -198,6 +222,8 @@ class SystemFile:
         words, title = self._attribute("words", None), self._attribute("name", None)
         self.words = words if isinstance(words, Words) else Words()
         self.title = title if isinstance(title, str) else ""
+        if mode is not None:
+            self._by_mode[mode.name] = self
 
     def new_system(self) -> Any:
         """Execute the file, and return an instance of its class ``System``. Raises PlanError."""
@@ -242,7 +268,7 @@ class SystemFile:
         """Return the values in force: the file's own settings, overruled by those of the plan."""
         roles = self.role_counts(plan)
         assignments = [*self.own_assignments(), *assignments_in(setting_tables(plan), origins, roles)]
-        return Resolved(self.declared, assignments, context_of(plan, self.server_version(plan), roles))
+        return Resolved(self.declared, assignments, context_of(plan, self.server_version(plan), roles, self.modes))
 
     def own_assignments(self) -> list[Assignment]:
         """Return the values that hold unless the plan has others."""
@@ -272,6 +298,7 @@ class SystemFile:
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
         settings.partitions, settings.given = plan.load.queues, frozenset(settings.keys() & given)
         settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""
+        settings.mode = resolved.context.mode
         settings.library, settings.workload = plan.load.client, plan.load.workload
         settings.members_change = plan.cluster.spares > 0 or has_effect(plan, Need.MEMBERSHIP, Need.SPARE_NODE)
         return settings
@@ -439,10 +466,14 @@ class SystemFile:
         ] or [one.lineno for one in classes]
         return f"{self.name}:{max(lines)}" if lines else self.name
 
+    def _listed(self, name: str, kind: type[Result]) -> list[Result]:
+        """Return the file's roles or modes; none if the attribute is something else, as it may be in an older file."""
+        values = self._attribute(name, ())
+        return [one for one in values if isinstance(one, kind)] if isinstance(values, list | tuple) else []
+
     def _declared_roles(self) -> list[Role]:
-        """Return the file's roles; none if the attribute is something else, as it may be in an older file."""
-        roles = self._attribute("roles", ())
-        return [role for role in roles if isinstance(role, Role)] if isinstance(roles, list | tuple) else []
+        roles, mode = self._listed("roles", Role), self.mode
+        return roles if mode is None else self.call_now("modes", lambda: roles_in(mode, self.modes, roles))
 
     def _attribute_mistakes(self) -> list[str]:
         needs = [(name, f"True or False as {name}") for name in SWITCHES if type(self._switch(name)) is not bool]

@@ -7,7 +7,10 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE, ROCKETMQ, names_folder
+from lab.systems.modes import Mode, mode_chosen_by
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
+from lab.systems.rocketmq.modes import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR
+from lab.systems.rocketmq.modes import MASTER_SLAVE_KEYS as MASTER_SLAVE_KEYS
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
@@ -24,23 +27,20 @@ if TYPE_CHECKING:
     from lab.systems.downloading import Needed
     from nemesis.catalogue import FaultSpec
 
-MASTER_SLAVE_KEYS: Final = ("brokerRole", "inSyncReplicas")
-"""RocketMQ properties that only mode master-slave has. One of them in `--set` selects that mode."""
-
 SPARES: Final = 2
 
 
 class RocketMQProduct(Product):
     """Name servers and brokers that speak RocketMQ's protocol and take its properties."""
 
-    default_mode = DLEDGER
+    def modes(self) -> Sequence[Mode]:
+        return (BY_ELECTION, BY_OPERATOR, BY_CONTROLLERS)
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         """A property of masters and slaves, or a promotion, selects their mode. A leader that is elected or appointed
         by controllers is first cut off and later killed."""
         is_promoted = any(spec.startswith("promote") for spec in choices.faults)
-        has_masters = is_promoted or any(key in MASTER_SLAVE_KEYS for key in choices.settings)
-        mode = choices.mode or (MASTER_SLAVE if has_masters else self.default_mode)
+        mode = choices.mode or (MASTER_SLAVE if is_promoted else self.background_mode(choices.settings))
         if mode not in (DLEDGER, CONTROLLER):
             return {"cluster": {"mode": mode}}
         tables: dict[str, Any] = {"cluster": {"mode": mode, "namesrvs": 3}}
@@ -108,7 +108,7 @@ class RocketMQProduct(Product):
         return {}
 
     def background_mode(self, setting_keys: Collection[str]) -> str:
-        return MASTER_SLAVE if any(key in setting_keys for key in MASTER_SLAVE_KEYS) else self.default_mode
+        return mode_chosen_by(self.modes(), setting_keys) or self.modes()[0].name
 
     def proxy_advice(self) -> str:
         return "set proxies=1"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -10,14 +11,16 @@ from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
+from lab.plans.plan import ROCKETMQ, Plan
 from lab.settings.declared import Declarations
 from lab.systems.known_losses import KnownLoss
+from lab.systems.modes import Mode
 from lab.systems.product import ARCHIVED_START, RELEASE_TIME_LIMIT, Choices, IdleFeature, Review
 from lab.systems.rocketmq.apache.download import ReleaseDownload
 from lab.systems.rocketmq.apache.jvm_programs import TIMER_WHEEL
 from lab.systems.rocketmq.apache.known_losses import KNOWN_LOSSES
 from lab.systems.rocketmq.apache.release import java, release_of
+from lab.systems.rocketmq.modes import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR
 from lab.systems.rocketmq.product import RocketMQProduct
 from lab.systems.rocketmq.settings import DECLARED
 
@@ -42,7 +45,6 @@ METRICS_WAIT: Final = IdleFeature(
 class ApacheRocketMQ(RocketMQProduct):
     """A downloaded or unpacked release, whose classes tell which settings it has."""
 
-    default_mode = MASTER_SLAVE  # as most users run releases
     has_costly_start = True
     start_note = ARCHIVED_START
 
@@ -67,8 +69,9 @@ class ApacheRocketMQ(RocketMQProduct):
     def light_load_suffices(self, plan: Plan) -> bool:
         return True
 
-    def is_deprecated(self, plan: Plan) -> bool:
-        return plan.cluster.mode == DLEDGER
+    def modes(self) -> Sequence[Mode]:
+        """Most users run releases with masters and slaves."""
+        return (BY_OPERATOR, dataclasses.replace(BY_ELECTION, is_deprecated=True), BY_CONTROLLERS)
 
     def unwrappers(self) -> Sequence[Unwrapper]:
         from lab.systems.unwrapping import unwrappers_in
