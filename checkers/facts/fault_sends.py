@@ -119,7 +119,8 @@ class _Counter:
         wherever a later attempt ends."""
         facts, rows = self._facts, self._rows[part]
         queues = [queue for queue in range(len(facts.history.queues)) if facts.group_of(queue) in groups]
-        is_free = facts.history.sends.requested_queue[rows] < 0
+        sends = facts.history.sends
+        is_free = (sends.requested_queue[rows] < 0) & ((facts.send_queue[rows] < 0) | (sends.attempts[rows] > 1))
         may_go: Mask = np.isin(facts.send_queue[rows], queues) | (is_free & ~is_acknowledged)
         return may_go
 

@@ -9,6 +9,9 @@ from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import Any, Final, Literal
 
+import msgspec
+
+from checkers.facts.group_outages import GroupOutage
 from checkers.remedy import ChangeKind, Remedy, topology_phrase
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
 from lab.assessment.row_evidence import Evidence
@@ -201,6 +204,8 @@ class Row:
     is_skipped: bool = False  # of a row with the advice: it has no run, since only --thorough tries every event again
     shared_with: tuple[str, ...] = ()  # the other events of its run, if they had one cluster
     is_resumed: bool = False  # its run is from an earlier, interrupted call
+    groups_down: tuple[GroupOutage, ...] = ()  # while other groups acknowledged; empty if the whole cluster was down
+    lost_by_promotion: int = 0  # those of `lost` that the old leader would have kept without the lab's promotion
     gates_only_loss: bool = False  # no other result of it counts for the exit code, since --only has not named it
 
     @property
@@ -268,6 +273,8 @@ class Row:
             "producers_down_s": _bounds(self.producers_down_s),
             "consumers_down_s": _bounds(self.consumers_down_s),
             "waited_for_healing": list(self.waited_for_healing),
+            "groups_down": [msgspec.to_builtins(outage) for outage in self.groups_down],
+            "lost_by_promotion": self.lost_by_promotion,
             "processor_wait_s": self.processor_wait_s or None,
             "overload": self.overload or None,
             "never_recovered": self.never_recovered,

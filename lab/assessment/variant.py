@@ -166,6 +166,7 @@ def users_variant(
         tables["cluster"] = {**OWN_CLUSTER, **tables["cluster"]}
     variant, no_consumers = Variant(tables, origins=origins), ""
     assumed, conditions = [*configuration.assumed], [*configuration.conditions]
+    tables["load"] = {**product_of(variant.plan).usual_load(variant.plan), **tables["load"]}
     if variant.target.needs_operator:
         tables["cluster"] = {**BY_HAND, **tables["cluster"]}
     consumers = CONSUMERS | {"consumers": consumers_for(variant.plan.load.rate)}

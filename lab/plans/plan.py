@@ -65,6 +65,7 @@ POP = "pop"
 CONSUMES = ("pull", "push", POP)
 CLIENTS = ("python", "java", GRPC)
 MESSAGE_TYPES = ("NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED")
+PINNED, LIBRARY, AS_JAVA = ROUTINGS = ("pinned", "library", "as-java")
 JAVA_CLIENT = "5.3.3"  # unless the plan sets a version
 FARTHEST = Duration.seconds(2)
 LONGEST_WAIT = Duration.seconds(600)
@@ -382,6 +383,9 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         Meta(ge=0, le=16),
         key_doc("how often the client library repeats a failed send; each attempt is in the history", 2),
     ] = 0
+    routing: Annotated[
+        str, key_doc("[who chooses the queue of a send](../rocketmq.md#producers)", AS_JAVA, words=ROUTINGS)
+    ] = PINNED
     hosts: Annotated[Small, key_doc("client hosts, with one process on each", 4)] = 2
     poll_pause: Annotated[Duration, key_doc("how long a pull consumer waits after an empty answer", "100ms")] = (
         Duration.seconds(0.02)
@@ -411,6 +415,11 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     def handling_s(self) -> float:
         """How long a consumer works on each message."""
         return 0.0 if self.handling is None else self.handling.s
+
+    @property
+    def only_polls_routes(self) -> bool:
+        """Whether RocketMQ's producers learn of a new master only with their next poll."""
+        return self.client == "java" or self.routing == AS_JAVA
 
     @property
     def pops(self) -> bool:
@@ -527,7 +536,7 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         ),
     ] = {}
     topic: Annotated[dict[str, Setting], key_doc("a system file's settings of the topic", {"retention.ms": -1})] = {}
-    client: Annotated[dict[str, Setting], key_doc("a system file's settings of the clients", {"linger.ms": 5})] = {}
+    client: Annotated[dict[str, Setting], key_doc("settings of the clients", {"linger.ms": 5})] = {}
     role: Annotated[
         dict[str, Setting],
         key_doc("a system file's settings for the nodes of one role", {"controller.min.insync.replicas": 2}),

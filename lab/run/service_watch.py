@@ -9,6 +9,7 @@ from typing import Final
 
 from checkers.facts.outages import HOLD_NS
 from lab.plans.fault_tables import FAILOVER, SERVING
+from lab.plans.plan import AS_JAVA, PINNED
 from lab.plans.topology import Queue
 from lab.run.overtime import COUNT_LAG_S, LONGEST_S
 from lab.run.present_state import PresentState
@@ -104,7 +105,15 @@ class ServiceWatch:
         if not all(seen.values()):
             return seen
         sends, deliveries = self._sends(clock), self._deliveries(clock)
-        if await _await(clock, lambda: [sends(), deliveries()][0], deadline_ns):
+        detours = self._detours(clock)
+
+        def serves() -> bool:
+            deliveries()  # takes in the counts
+            return any([sends(), detours()])
+
+        if await _await(clock, serves, deadline_ns):
+            if not sends():  # a group without new messages shows nothing about its consumers
+                return seen | {"producers": True}
             if until == FAILOVER:
                 deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
             # A healing may fail sends, too. If it came sooner, the checks would count them to the same outage.
@@ -126,6 +135,8 @@ class ServiceWatch:
         all replicas are level. Return whether that came in time."""
         cluster = self._cluster
         longest_s = min(max(cluster.system.declaration.recover_s, cluster.plan.drain.recover_within.s), LONGEST_S)
+        if cluster.plan.load.routing == AS_JAVA:
+            longest_s += cluster.plan.load.route_poll.s
         sends, deliveries = self._sends(clock), self._deliveries(clock)
         if await _await(clock, lambda: [sends(), deliveries()][0], clock.now() + int(longest_s * 1e9)):
             routes_ns = cluster.plan.load.route_poll.ns if cluster.topology.namesrvs else 0
@@ -134,7 +145,20 @@ class ServiceWatch:
             return await _await(clock, lambda: all([test() for test in tests]), deadline_ns)  # noqa: C419 - each takes in counts
         return False
 
-    def _no_failures(self, clock: LoadClock) -> Callable[[], bool]:
+    def _detours(self, clock: LoadClock) -> Callable[[], bool]:
+        """Return a test of whether all sends have succeeded for long enough, at whichever group. It never holds for
+        producers that cannot turn to another group."""
+        if self._cluster.plan.load.routing == PINNED or len(self._cluster.topology.groups) == 1:
+            return lambda: False
+        counts = SteadyCounts(
+            lambda: {"": sum(worker.ok - worker.weak for worker in self._progress())},
+            clock.now() + int(COUNT_LAG_S * 1e9),
+            self._longest_round_ns,
+        )
+        no_failures = self._no_failures(clock, HOLD_NS)
+        return lambda: all([counts.have_grown_for(HOLD_NS, clock.now()), no_failures()])
+
+    def _no_failures(self, clock: LoadClock, length_ns: int = SERVING.ns) -> Callable[[], bool]:
         """Return a test of whether no send has failed for long enough. Some producers may still ask the old leader
         while the others have found the new one."""
         failures, since_ns = -1, 0
@@ -143,7 +167,7 @@ class ServiceWatch:
             nonlocal failures, since_ns
             if (count := sum(worker.fail + worker.info + worker.weak for worker in self._progress())) != failures:
                 failures, since_ns = count, clock.now()
-            return clock.now() - since_ns >= SERVING.ns
+            return clock.now() - since_ns >= length_ns
 
         return holds
 

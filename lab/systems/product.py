@@ -298,6 +298,10 @@ class Assessing(Modes, Protocol):
         """Return whether a few producers are known to put messages at risk in every event. This needs no server."""
         return False
 
+    def usual_load(self, plan: Plan) -> dict[str, Any]:
+        """Return the keys of [load] with which the lab's clients behave as applications do by default."""
+        return {}
+
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
         """Return the claims with their `Outlook`, for a plan whose `resolved_settings` are ``values``. The plan may be
         one that the lab cannot run, and no server is needed. Raises ValueError and PlanError for wrong settings."""

@@ -89,8 +89,12 @@ class ClientProcess(ABC):
 
     guard_s: float = 2.0
     """How long after its timeout an operation is given up, in case the library does not end it."""
-    roams: ClassVar[bool] = False
-    """Whether the library chooses the queue of each attempt if it may retry."""
+    roams: bool = False
+    """Whether the library chooses the queue of each attempt."""
+    hides_attempts: ClassVar[bool] = False
+    """Whether it may then make more attempts than it reports."""
+    keeps_client: ClassVar[bool] = False
+    """Whether the client outlives an unknown outcome with what it knows of the cluster, as in an application."""
 
     def __init__(self, context: WorkerContext, thread: int) -> None:
         self.context = context
@@ -143,7 +147,8 @@ class ClientProcess(ABC):
             self.retire()
 
     def retire(self) -> None:
-        """Drop the client; the thread's next operation belongs to its next process number."""
+        """Drop the client, unless it is kept; the thread's next operation belongs to its next process number."""
         self.number += self.context.threads
         self.retired += 1
-        self.drop_client()
+        if not self.keeps_client:
+            self.drop_client()

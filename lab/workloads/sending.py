@@ -36,12 +36,12 @@ async def send_late(process: ClientProcess, load_clock: LoadClock, queue: Queue)
 async def send_one(process: ClientProcess, f: str, queue: Queue, value: str, **extras: object) -> Completion:
     """Send one message, and record invocation and completion; the process is retired if the outcome is unknown.
 
-    If the library chooses the queue of each attempt (`roams`) and may retry, it gets no queue, and none is recorded: an
+    If the library chooses the queue of each attempt (`roams`), it gets no queue, and none is recorded: an
     attempt with unknown outcome may have gone to any queue. A sentinel always goes to its own queue, in one attempt.
     """
     context = process.context
     load = context.plan.load
-    roaming = process.roams and load.retries > 0 and not extras.get("sentinel")
+    roaming = process.roams and not extras.get("sentinel")
     queue_extras = {} if roaming else {"queue": str(queue)}
     process.invoke(f, value, **queue_extras, **extras)
     try:
@@ -54,7 +54,7 @@ async def send_one(process: ClientProcess, f: str, queue: Queue, value: str, **e
     except Exception as error:  # an unexpected error of the client proves nothing about the message
         completion = broken(error, "client")
     completion_extras: dict[str, object] = {"sentinel": True} if extras.get("sentinel") else {}
-    if roaming or "attempts" not in completion.extras:
+    if (roaming and process.hides_attempts) or "attempts" not in completion.extras:
         completion.extras["attempts"] = (
             1 + load.retries
         )  # the largest possible number, because not all attempts may be known

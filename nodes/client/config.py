@@ -63,9 +63,13 @@ class ClientConfig:
     connect_timeout_s: float = 3.0
     route_query_after_s: float = 0.3
     """How long an answer may be outstanding before the client queries the route, once at a time per broker."""
+    only_polls_routes: bool = False
+    """As in RocketMQ's client: a failed or slow call causes no route query, and no retry waits for a new master."""
 
     send_timeout_s: float = 3.0
     """Budget of a send over all its attempts (RocketMQ sendMsgTimeout)."""
+    attempt_timeout_s: float | None = None
+    """Limit of each attempt but the last, which leaves time for a retry (RocketMQ sendMsgMaxTimeoutPerRequest)."""
     retries: int = 2
     """Further attempts after the first one fails (RocketMQ retryTimesWhenSendFailed)."""
     retry_async: int | None = None
@@ -100,6 +104,8 @@ class ClientConfig:
         ):
             if getattr(self, name) <= 0:
                 raise ClientConfigError(f"{name}: must be more than 0, is {getattr(self, name)}")
+        if self.attempt_timeout_s is not None and self.attempt_timeout_s <= 0:
+            raise ClientConfigError(f"attempt_timeout_s: must be more than 0, is {self.attempt_timeout_s}")
         for name in ("retries", "compress_over_bytes"):
             if getattr(self, name) < 0:
                 raise ClientConfigError(f"{name}: must not be negative, is {getattr(self, name)}")

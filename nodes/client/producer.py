@@ -297,7 +297,9 @@ class Producer:
         attempts: tuple[Attempt, ...] = ()
         weak_result: SendResult | None = None
         while True:
-            result = await self._attempt_send(prepared, queue, selector, deadline_s, attempts)
+            limit_s = self._config.attempt_timeout_s if len(attempts) < retries else None
+            until_s = deadline_s if limit_s is None else min(deadline_s, loop.time() + limit_s)
+            result = await self._attempt_send(prepared, queue, selector, until_s, attempts)
             if isinstance(result, SendResult):
                 if result.status is SendStatus.SEND_OK or not self._config.retry_another_broker_when_not_store_ok:
                     return result
@@ -309,7 +311,11 @@ class Producer:
                 attempts = (*attempts, result)
                 should_retry = result.code in retry_codes or self._lacks_masters(prepared.topic, result)
             attempts_left = retries + 1 - len(attempts)
-            if not should_retry or attempts_left <= 0 or loop.time() >= deadline_s:
+            if not should_retry or attempts_left <= 0:
+                break
+            if loop.time() >= deadline_s:
+                if selector is None:  # as in RocketMQ, the rotation moves on, so the next send tries another group
+                    self._known_target(prepared.topic, queue, None, attempts)
                 break
             if not isinstance(result, SendResult):
                 await wait_before_retry(self.client, prepared.topic, queue, result, attempts_left, deadline_s)

@@ -47,6 +47,8 @@ async def wait_before_retry(
     If the next attempt can go to another group, this returns at once. Otherwise it waits for the group's route query,
     and, if the group may have no master, for a new one.
     """
+    if client.config.only_polls_routes:
+        return
     if queue is None and failed.broker_name and has_other_group(client, topic, (failed.broker_name,)):
         return
     loop = client.loop

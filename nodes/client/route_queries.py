@@ -139,7 +139,7 @@ class RouteQueries:
         If the answer names the master, that address is used until the next route answer; otherwise the route is
         queried.
         """
-        if answer.code not in NOT_MASTER_CODES:
+        if answer.code not in NOT_MASTER_CODES or self._config.only_polls_routes:
             return
         version_before = self._routes.version
         move = self._routes.update_master(broker_name, answer.ext.get("leader", ""))
@@ -151,11 +151,12 @@ class RouteQueries:
     def refresh_broker(self, broker_name: str, topic: str = "") -> asyncio.Task[None] | None:
         """Query the addresses of a group's brokers at once, with one query per group at a time.
 
-        Returns the task of the query, or None if no topic of the group is known or the client was closed."""
+        Returns the task of the query, or None if no topic of the group is known, or the client is closed or only polls.
+        """
         running = self._broker_queries.get(broker_name)
         if running is not None:
             return running
-        if self._closed or not broker_name:
+        if self._closed or not broker_name or self._config.only_polls_routes:
             return None
         topic = topic or next(iter(self._routes.topics_of(broker_name)), "")
         if not topic:
@@ -187,7 +188,7 @@ class RouteQueries:
             if is_full_poll:
                 due_s = loop.time() + self._config.poll_name_server_interval_s
             for topic in list(self._topics):
-                if not is_full_poll and not self._lacks_master(topic):
+                if not is_full_poll and (self._config.only_polls_routes or not self._lacks_master(topic)):
                     continue
                 try:
                     await self.refresh(topic)

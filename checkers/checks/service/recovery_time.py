@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Any, Final
 
+import msgspec
 import numpy as np
 
 from checkers.check_names import CheckCode
@@ -23,6 +24,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
+from checkers.facts.group_outages import GroupOutage, group_outages, has_independent_groups
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.facts.outages import (
     HOLD_NS,
@@ -171,6 +173,8 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
     load, begin, end, answer = _load_sends(facts, send_answers(facts))
     groups = sorted({split_queue(queue)[1] for queue in queue_names} - {""})
     queues = [queue for queue in np.unique(facts.send_queue[load]).tolist() if queue >= 0]
+    if _retries_at_any_queue(facts, load):
+        queues = []
     parts = chain(
         ((group, sends_to(facts, group)) for group in groups),
         ((queue_names[queue], facts.send_queue == queue) for queue in queues),
@@ -179,6 +183,11 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
     result += [_scope_of_sends(facts, f"send {name}", load & sends, begin, end, answer) for name, sends in parts]
     result += [_deliveries(facts)] if reads_show_outages(facts) else waiting or waiting_scopes(facts)
     return [scope for scope in result if len(scope)]
+
+
+def _retries_at_any_queue(facts: Facts, load: Mask) -> bool:
+    """Tell whether no send of the load asked for a queue, so that producers do not depend on any single one."""
+    return facts.history.meta.abilities.has_name_servers and bool((facts.history.sends.requested_queue[load] < 0).all())
 
 
 def _deliveries(facts: Facts) -> Scope:
@@ -346,6 +355,7 @@ def check_recovery_time(facts: Facts) -> Record:
     deregistration = deregistrations(facts)
     findings.details["departures"] = [row.to_json() for row in deregistration]
     services = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
+    groups_down = _groups_down(facts, among, last_send)
     for window in facts.windows:
         rows = by_fault.get(window.id, [])
         service = services.get(window.id)
@@ -354,6 +364,8 @@ def check_recovery_time(facts: Facts) -> Record:
             findings.metrics[f"RTO {window.id} s"] = _metric(service)
             service_rows[window.id] = service.to_json() | {"shared_with": _sharing_faults(service, services.values())}
             service_rows[window.id] |= _processor_wait(facts, service)
+            if groups_down.get(window.id):
+                service_rows[window.id]["groups_down"] = msgspec.to_builtins(groups_down[window.id])
             if spread := _spread_of_queues(rows):
                 findings.details.setdefault("queues", {})[window.id] = spread
             _bounded(findings, service, bounds.rto_s, "service", pauses)
@@ -367,6 +379,19 @@ def check_recovery_time(facts: Facts) -> Record:
         if (listed := longest_listing(deregistration, window.id)) is not None:
             findings.metrics[f"listed after {window.id} s"] = (round(listed[0], 3), round(listed[1], 3))
     return replace(findings.record(), version=RECOVERY_VERSION)
+
+
+def _groups_down(facts: Facts, among: Sequence[Scope], last_send: int) -> dict[str, list[GroupOutage]]:
+    """Return by the id of each fault the groups of its targets that were down while others served."""
+    meta, named = facts.history.meta, {scope.name: scope for scope in among}
+    if not has_independent_groups(meta) or ALL_SENDS not in named:
+        return {}
+    by_group = {group: named[name] for group in meta.groups if (name := f"{ALL_SENDS} {group}") in named}
+    found = {}
+    for fault, period in zip(facts.windows, fault_periods(facts.windows, facts.span.load_end), strict=True):
+        silent = group_outages(named[ALL_SENDS], by_group, fault, period, last_send)
+        found[fault.id] = [one for one in silent if fault.touches({one.group, *meta.groups[one.group].nodes})]
+    return found
 
 
 def _recoveries_by_fault(measured: Iterable[Recovery]) -> dict[str, list[Recovery]]:

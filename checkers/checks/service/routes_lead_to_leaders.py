@@ -137,6 +137,7 @@ class _Judge:
             if group in self._meta.topics.get(route.topic, {}) and route.asked >= self._facts.span.load_begin
         ]  # fmt: skip
         self._index_terms(group, known)
+        mine = self._without_contested(group, mine)
         latest: dict[tuple[str, str, str], tuple[Route, Term]] = {}
         for route in mine:
             listing = route.groups.get(group)
@@ -155,6 +156,31 @@ class _Judge:
         self._registered(group, known, mine)
         self._flaps(group, known, mine)
         self._lags(group, known, mine)
+
+    def _without_contested(self, group: str, routes: list[Route]) -> list[Route]:
+        """Leave out the answers that follow the return of a running leader which an operator has replaced.
+
+        Until the operator stops it, two nodes register as the leader. A name server that knows no terms lists the last
+        of them, and is right again only with the new leader's next registration.
+        """
+        listings = filter(None, (route.groups.get(group) for route in routes))
+        if group not in self._meta.groups or any(listing.term for listing in listings):
+            return routes
+        faults = [window for window in self._facts.windows if window.touches(set(self._meta.groups[group].nodes))]
+        promotions = [window.inject_begin for window in faults if window.has_only(Effect.PROMOTES)]
+        returns = [
+            window
+            for window in faults
+            if window.heal_seen
+            and not window.has(Effect.ENDS_PROCESS, Effect.PROMOTES)
+            and any(window.inject_begin < promoted < window.heal_begin for promoted in promotions)
+        ]
+
+        def is_contested(route: Route) -> bool:
+            return any(one.heal_begin <= route.time <= one.heal_end + self._bound(route) for one in returns)
+
+        self.exempted += sum(map(is_contested, routes))
+        return [route for route in routes if not is_contested(route)]
 
     def _index_terms(self, group: str, known: Sequence[Term]) -> None:
         """Index the terms of a group, so that judging an answer takes no time with their number."""

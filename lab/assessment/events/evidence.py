@@ -12,7 +12,7 @@ from checkers.facts.fault_sends import WindowSends
 from checkers.facts.risk_windows import Stopped
 from checkers.reasons import SentenceKind
 from lab.assessment.events.faults import CONSUMER, DISK, LAG, LEADER, OPERATOR
-from lab.assessment.events.observed import NO_OUTAGE, Observed, observed_in
+from lab.assessment.events.observed import Observed, observed_in
 from lab.assessment.row_evidence import Evidence, EvidenceKind
 from lab.stored.outcome import Outcome
 
@@ -66,7 +66,7 @@ def leader_was_missed(_: Outcome, observed: Observed) -> NoRisk | None:
     """If the lab waited for a failover, there was one, or sends failed."""
     if (leader := observed.faults.get(LEADER)) is None:
         return NoRisk(Gap.LEADER_NOT_MISSED, "The leader was not hit, so nothing was at risk.")
-    if leader.reaction.failover is not False or leader.producers not in NO_OUTAGE:
+    if leader.reaction.failover is not False or leader.has_disturbed_sends:
         return None
     text = f"In {leader.lasted_s:.0f} s no other node took over and no send failed, so nothing was at risk."
     return NoRisk(Gap.LEADER_NOT_MISSED, text)
@@ -75,7 +75,7 @@ def leader_was_missed(_: Outcome, observed: Observed) -> NoRisk | None:
 def room_was_needed(_: Outcome, observed: Observed) -> NoRisk | None:
     """While the disk was full, sends failed or another node took over."""
     disk = observed.faults[DISK]
-    if disk.reaction.failover or disk.producers not in NO_OUTAGE:
+    if disk.reaction.failover or disk.has_disturbed_sends:
         return None
     text = (
         f"In {disk.lasted_s:.0f} s with a full disk no send failed and no other node took over, so the leader may "

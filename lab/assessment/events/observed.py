@@ -8,6 +8,7 @@ import msgspec
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.facts.fault_sends import FaultSends
+from checkers.facts.group_outages import GroupOutage
 from checkers.history.older_verdicts import handover_in
 from checkers.risk import RiskGap
 from checkers.summary import Interval, RecoveryState
@@ -53,6 +54,12 @@ class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
     consumers_span: tuple[float, float] | None = None
     earlier_standstill_s: Interval | None = None  # the rest of one of the consumers that began before it
     processor_wait: dict[str, Any] | None = None
+    groups_down: tuple[GroupOutage, ...] = ()  # while other groups served
+
+    @property
+    def has_disturbed_sends(self) -> bool:
+        """Whether sends failed, waited, or had to go to another group."""
+        return self.producers not in NO_OUTAGE or bool(self.groups_down)
 
     @property
     def producers_waited(self) -> bool:
@@ -115,5 +122,6 @@ def _fault(stored: Mapping[str, Any]) -> ObservedFault:
         producers_span=of_producers.get("certain"),
         consumers_span=of_consumers.get("certain"),
         earlier_standstill_s=tuple(of_consumers["rto"]) if of_consumers.get("began_before") else None,
+        groups_down=msgspec.convert(of_producers.get("groups_down", ()), tuple[GroupOutage, ...]),
         processor_wait=of_producers.get("processor_wait"),
     )

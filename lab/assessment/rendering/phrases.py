@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final, Literal
 
 from checkers.explanation.formatting import listed, many, sentence
+from checkers.facts.group_outages import GroupOutage
 from checkers.summary import Interval
 from lab.assessment.conclusions.downtime import downtime_of
 from lab.assessment.conclusions.table import Result, Table, excludes_loss, result_of
@@ -33,6 +34,9 @@ FIGURES: Final = ("lost", "oldest lost", "duplicates", "producers down", "consum
 NAMED: Final = 3
 """The most events or settings that one sentence names."""
 PROMISE: Final = "What the settings promise:"
+BY_PROMOTION: Final = (
+    "the loss needs the lab's own promotion of a follower, which gives up the old leader's intact store"
+)
 LEGEND: Final = (
     "Lost messages had been acknowledged to their producer; the age of the oldest is the time from its "
     "acknowledgement to the event. Duplicates are messages that are stored twice. Consumers are down only while "
@@ -95,15 +99,31 @@ def shown_row(row: Row) -> ShownRow:
         _lost(row),
         NOTHING if not row.lost else "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s"),
         count(row.second_copies),
-        standstill(row.producers_down_s, until_healed="producers" in row.waited_for_healing),
+        standstill(row.producers_down_s, until_healed="producers" in row.waited_for_healing) + _extent(row),
         standstill(row.consumers_down_s, until_healed="consumers" in row.waited_for_healing),
     )
     remarks = [row.reason, row.evidence.text if row.evidence else "", row.promise, row.operator, *row.notes]
+    remarks += map(_group_text, row.groups_down)
     if row.exceeds_downtime:
         remarks.append("Producers or consumers stood still for longer than --downtime allows.")
     if row.redelivered:
         remarks.append(f"{many(row.redelivered, 'delivery')} to consumers repeated an earlier one.")
     return ShownRow(row, tone, result, figures, tuple(dict.fromkeys(sentence(text) for text in remarks if text)))
+
+
+def _extent(row: Row) -> str:
+    """Return what follows the producers' downtime if the cluster as a whole was not down."""
+    groups = listed(f"{outage.group} for {outage.seconds:.0f} s" for outage in row.groups_down)
+    return groups and f" (one group down: {groups})"
+
+
+def _group_text(outage: GroupOutage) -> str:
+    end = ", until the fault was over" if outage.until_healed else ""
+    return (
+        f"The group {outage.group} acknowledged nothing for {outage.seconds:.1f} s{end}. The cluster was not down: "
+        f"other groups acknowledged {many(outage.acknowledged_by_others, 'send')} meanwhile. Sends that need a queue "
+        f"of {outage.group}, such as ordered ones, cannot go elsewhere."
+    )
 
 
 def leading_remark(row: Row) -> str:
@@ -113,7 +133,8 @@ def leading_remark(row: Row) -> str:
         return sentence(row.reason)
     if row.contradicted_by and row.promise:
         return sentence(row.promise)
-    return row.evidence.text if row.evidence else ""
+    evidence = row.evidence.text if row.evidence else ""
+    return f"{evidence} {sentence(BY_PROMOTION)}".strip() if row.lost_by_promotion else evidence
 
 
 def forecast_text(forecast: Forecast) -> str:

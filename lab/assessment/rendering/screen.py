@@ -18,6 +18,7 @@ from lab.stored.formatting import NOTHING, cell
 
 HEAD: Final = ("event", "result", "producers down", "consumers down")
 UNTIL_HEALED: Final = "*"
+ONE_GROUP: Final = "†"
 FILES_NAMED: Final = 6
 
 Block = list[str]
@@ -54,7 +55,9 @@ def row_cells(row: Row) -> tuple[str, str, str]:
 def _downtime(row: Row, who: str) -> str:
     if (interval := row.down_s(who)) is None:
         return NOTHING
-    return cell(interval, " s") + (f" {UNTIL_HEALED}" if who in row.waited_for_healing else "")
+    marks = UNTIL_HEALED if who in row.waited_for_healing else ""
+    marks += ONE_GROUP if who == PRODUCERS and row.groups_down else ""
+    return f"{cell(interval, ' s')} {marks}".strip()
 
 
 def _heading(candidate: Candidate, width: int) -> Block:
@@ -68,6 +71,10 @@ def _table(rows: Sequence[Row], width: int) -> Block:
     lines = table_lines(HEAD, [(row.event, *row_cells(row)) for row in first_screen.worst_first(rows)], width)
     if any(row.waited_for_healing for row in rows):
         lines.append(f"{UNTIL_HEALED} until the lab ended the fault")
+    if any(row.groups_down for row in rows):
+        lines.append(f"{ONE_GROUP} one group was down, and another went on acknowledging")
+    if promoted := [row.event for row in rows if row.lost_by_promotion]:
+        lines += wrapped(f"{', '.join(promoted)}: {phrases.BY_PROMOTION}.", width, INDENT, first="")
     events_by_reason: dict[str, list[str]] = {}
     for row in Table(rows).applicable:
         if row.reason and not row.lost:

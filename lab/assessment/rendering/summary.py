@@ -209,7 +209,8 @@ def _failures_without_loss(table: Table) -> str:
 def _damage(row: Row) -> str:
     if row.lost:
         missed = " that consumers missed" if harm_of(row) is Harm.MISSED_BY_CONSUMERS else ""
-        return f" ({many(row.lost, 'message')}{missed})"
+        promotion = ", by the lab's promotion" if row.lost_by_promotion == row.lost else ""
+        return f" ({many(row.lost, 'message')}{missed}{promotion})"
     return f" ({row.findings[0]})" if row.findings and not row.never_recovered else ""
 
 
@@ -217,6 +218,8 @@ def _standstills(rows: Sequence[Row]) -> str:
     producers = _longest(PRODUCERS, rows)
     consumers = _longest(CONSUMERS, rows)
     texts = [*producers, *consumers] or ["how long the service stands still was not measured"]
+    if partial := [row for row in rows if row.groups_down]:
+        texts.append(f"{named_events(partial)}, one group was down and the cluster went on acknowledging")
     if exceeding := len(Table(rows).too_slow):
         texts.append(f"{many(exceeding, 'event')} exceeded the allowed downtime")
     if delayed := [row for row in rows if row.processor_wait_s]:

@@ -31,7 +31,8 @@ from lab.assessment.result import (
     Row,
     RowVerdict,
 )
-from lab.assessment.trials.standstills import consumers_standstill, producers_standstill, standstill_notes
+from lab.assessment.trials.operator_steps import lost_by_promotion, operator_text, promoted_in
+from lab.assessment.trials.standstills import consumers_standstill, groups_down, producers_standstill, standstill_notes
 from lab.assessment.trials.timeline import timeline_of
 from lab.stored.outcome import Outcome
 from nemesis.restarting import Handover
@@ -144,6 +145,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
     verdict = INVALID if lost else cast(RowVerdict, outcome.verdict)
     is_valid = verdict == VALID
     ages = [cause.age_s[1] for cause in outcome.causes if cause.age_s]
+    by_promotion = min(lost, lost_by_promotion(outcome, faults, claims))
     row = Row(
         event.name,
         event.title,
@@ -159,7 +161,9 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         waited_for_healing=waited,
         is_promised=promised.holds if is_valid else None,
         promise=promised.why if is_valid else "",
-        operator=_operator_text(faults, claims),
+        operator=operator_text(faults, claims, by_promotion),
+        lost_by_promotion=by_promotion,
+        groups_down=groups_down(event, observed),
         notes=tuple(_notes(event, outcome, observed, claims)),
         report=None if outcome.report is None else Path(outcome.report),
         command=command,
@@ -169,7 +173,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         never_handled=outcome.never_handled or 0,
         removed_by_limit=removed_by_limit(outcome),
         is_decided=_is_decided(outcome),
-        needs_promotion=bool(_promoted(faults)),
+        needs_promotion=bool(promoted_in(faults)),
         reaches_back=_reaches_back(outcome, faults),
         stalls=PRODUCERS in waited and event.victim is not Victim.ALL_BROKERS,
         handover=_handover(faults),
@@ -251,24 +255,10 @@ def _handover(faults: Faults) -> Handover | None:
     return next((each for each in order if each in of_steps), None)
 
 
-def _promoted(faults: Faults) -> tuple[str, ...]:
-    return faults[OPERATOR].targets if OPERATOR in faults else ()
-
-
 def _lasting(event: Event, faults: Faults) -> list[ObservedFault]:
     """Return the faults of an event without those that only prepare it, and without the steps of rolls, which end by
     themselves."""
     return [fault for name, fault in faults.items() if name not in (*event.preparations, OPERATOR) and not fault.roll]
-
-
-def _operator_text(faults: Faults, claims: Claims) -> str:
-    if not (promoted := _promoted(faults)):
-        kinds = [fault.kind for fault in faults.values() if fault.targets]
-        return " ".join(text for kind, text in claims.operated_faults.items() if kind in kinds)
-    return (
-        f"No node takes over by itself, so the lab promoted {promoted[0]} after a few seconds, as an operator would. "
-        "Add your operator's time to the standstill."
-    )
 
 
 def _notes(event: Event, outcome: Outcome, observed: Observed, claims: Claims) -> Iterator[str]:

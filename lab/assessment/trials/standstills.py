@@ -3,10 +3,12 @@
 from collections.abc import Iterator
 from typing import Final
 
+from checkers.facts.group_outages import GroupOutage
 from checkers.reasons import SentenceKind, texts_of
 from checkers.summary import Interval
 from lab.assessment.events import Event, Victim
-from lab.assessment.events.observed import Observed
+from lab.assessment.events.faults import OPERATOR
+from lab.assessment.events.observed import Observed, ObservedFault
 from lab.stored.outcome import RECOVERY, Outcome
 
 SAME_OUTAGE_S: Final = 1.0
@@ -26,6 +28,22 @@ def consumers_standstill(outcome: Outcome, observed: Observed) -> Interval | Non
         unrelated = None
     earlier = (fault.earlier_standstill_s for fault in observed.faults.values())
     return _longest(outcome.consumer_rto_s, unrelated, *earlier)
+
+
+def groups_down(event: Event, observed: Observed) -> tuple[GroupOutage, ...]:
+    """Return the longest outage of each group that was down while others served. There are none if the longest
+    standstill of the producers was one of the whole cluster, as in a step of a roll."""
+    faults = [fault for name, fault in observed.faults.items() if name not in (*event.preparations, OPERATOR)]
+    longest = max(faults, key=_producers_down_s, default=None)
+    if longest is None or (_producers_down_s(longest) > SAME_OUTAGE_S and not longest.groups_down):
+        return ()
+    outages = sorted((one for fault in faults for one in fault.groups_down), key=lambda one: (one.group, one.seconds))
+    return tuple({outage.group: outage for outage in outages}.values())
+
+
+def _producers_down_s(fault: ObservedFault) -> float:
+    begin, end = fault.producers_span or (0.0, 0.0)
+    return end - begin
 
 
 def standstill_notes(event: Event, outcome: Outcome) -> Iterator[str]:

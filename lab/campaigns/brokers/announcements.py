@@ -33,8 +33,8 @@ _ROCKETMQ: Final = {
 }
 MASTER_AND_SLAVE: Final = _ROCKETMQ | dict.fromkeys(
     _FAILOVERS,
-    "RocketMQ's manual announces that asynchronous replication loses messages when the master fails (*Deployment "
-    "Method*).",
+    "RocketMQ's manual announces that asynchronous replication loses messages if the master's disk is damaged "
+    "(*Deployment Method*). With an intact disk the loss needs the lab's promotion, which the manual omits.",
 )
 DLEDGER: Final = _ROCKETMQ | {
     "power-all": f"{_ROCKETMQ['power-all']} Its guides to DLedger do not say that `SYNC_FLUSH` has no effect there.",

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 ROCKETMQ_KEYS: Final[tuple[Place, ...]] = (
     *(("cluster", key) for key in ("groups", "sizes", "more_topics", "proxies", "topic_types", "ordered_groups")),
-    *(("load", key) for key in ("client", "retries", "wait_store_msg_ok")),
+    *(("load", key) for key in ("client", "retries", "routing", "wait_store_msg_ok")),
     *((table,) for table in (*ROLE_TABLES, "flaws")),
 )
 """Keys that must keep their defaults, because only RocketMQ's nodes or clients have what they set."""

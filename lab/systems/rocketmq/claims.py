@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
-from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
+from lab.plans.plan import CONTROLLER, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.topology import majority
 from lab.systems.rocketmq.description import failover_s, lag_s, recovery_s
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
@@ -17,6 +17,10 @@ from lab.systems.rocketmq.setting_values import resolved, settings_of, values_of
 VENDOR_ADVICE: Final = {
     "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and relies on replication for safety."
 }
+EMPTIED: Final = (
+    "The lab emptied the old master's store before it returned as a slave, since the end of its log may differ from "
+    "the new master's."
+)
 
 
 def claims_of(plan: Plan) -> Claims:
@@ -49,6 +53,7 @@ def claims_of(plan: Plan) -> Claims:
         vendor_advice=dict(VENDOR_ADVICE),
         retention_setting="fileReservedTime",
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
+        operated_faults={"promote": EMPTIED} if plan.cluster.returns == EMPTY else {},
         to_copy=to_copy,
         to_copy_after_promotion=_after_promotion(plan, to_copy),
         to_copy_despite_lag=Remedy(despite_lag),

@@ -112,7 +112,7 @@ def recovery_s(plan: Plan, settings: Mapping[str, str]) -> float:
     if plan.cluster.mode == DLEDGER:
         return float(progress(plan, settings)["grace_s"])
     reconnect_s = RELEASE_RECONNECT_S if _is_release(plan) else GRACE_S
-    client_s = plan.load.route_poll.s + JAVA_CONNECT_S if plan.load.client == "java" else 0.0
+    client_s = plan.load.route_poll.s + JAVA_CONNECT_S if plan.load.only_polls_routes else 0.0
     return (failover_s(plan, settings) if plan.cluster.mode == CONTROLLER else reconnect_s) + client_s
 
 
@@ -120,6 +120,8 @@ def render_client(plan: Plan) -> str:
     """Return which client library the plan uses, and what decides how soon it learns a new route."""
     load = plan.load
     library = "brokerlab's own client" if load.client == "python" else f"RocketMQ's Java client {load.client_version}"
+    if load.client == "python" and load.only_polls_routes:
+        library += " with the routing of the Java producer"
     return f"{library}, routes asked for every {load.route_poll}" + (
         f", {load.retries} retries" if load.retries else ""
     )
@@ -196,11 +198,11 @@ def progress(plan: Plan, settings: Mapping[str, str]) -> dict[str, Any]:
     release = _is_release(plan)
     expected: dict[str, Any] = {"grace_s": GRACE_S, "window_s": WINDOW_S} if not release else dict(RELEASE_PROGRESS)
     reasons = [expected["because"]] if release else []
-    if plan.load.client == "java":
+    if plan.load.only_polls_routes:
         # The client asks for routes only at fixed intervals, and may just have asked when the leader changes.
         expected["grace_s"] += plan.load.route_poll.s + JAVA_CONNECT_S
         reasons.append(f"the Java client asks for routes every {plan.load.route_poll}")
-        if plan.load.pushes:
+        if plan.load.pushes and plan.load.client == "java":
             expected["grace_s"] += JAVA_PUSH_S
             reasons.append("its push consumer waits 30 s for the answer to a pull, and pauses before the next one")
     election_timeout = OUR_SILENCE_S if release else _election_timeout(settings)

@@ -8,6 +8,7 @@ from lab.plans.plan import DLEDGER, MASTER_SLAVE
 from lab.plans.topology import NAMESRV
 from lab.settings.declared import Declarations, Setting
 from lab.systems.rocketmq.settings import DECLARED as OF_APACHE
+from lab.systems.rocketmq.settings import OF_PRODUCERS
 from nodes.config import BrokerConfig, NamesrvConfig, load_broker, properties_of
 
 ELECTION_KEYS: Final = (
@@ -51,4 +52,6 @@ _SETTINGS: Final = (
     OF_APACHE["fileReservedTime"],
     OF_APACHE["autoCreateTopicEnable"],
 )
-DECLARED: Final = Declarations(*map(_from_loader, _SETTINGS), usual_key=lambda key: _USUAL_KEYS.get(key, key))
+DECLARED: Final = Declarations(
+    *map(_from_loader, _SETTINGS), *OF_PRODUCERS, usual_key=lambda key: _USUAL_KEYS.get(key, key)
+)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE, ROCKETMQ, names_folder
+from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, LIBRARY, MASTER_SLAVE, ROCKETMQ, names_folder
 from lab.systems.modes import Mode, mode_chosen_by
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 from lab.systems.rocketmq.modes import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR
@@ -32,6 +32,9 @@ SPARES: Final = 2
 
 class RocketMQProduct(Product):
     """Name servers and brokers that speak RocketMQ's protocol and take its properties."""
+
+    usual_routing = LIBRARY
+    """How the client that comes with these servers routes its sends."""
 
     def modes(self) -> Sequence[Mode]:
         return (BY_ELECTION, BY_OPERATOR, BY_CONTROLLERS)
@@ -134,6 +137,11 @@ class RocketMQProduct(Product):
         from lab.systems.rocketmq.claims import claims_of
 
         return claims_of(weakest_plan(plan))
+
+    def usual_load(self, plan: Plan) -> dict[str, Any]:
+        from lab.systems.rocketmq.producer_settings import usual_producers
+
+        return usual_producers(plan, self.usual_routing)
 
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
         from lab.systems.rocketmq.outlook import outlook_of

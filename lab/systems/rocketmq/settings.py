@@ -16,6 +16,16 @@ NAMES_IN_4: Final = {"haMaxGapNotInSync": "haSlaveFallbehindMax"}
 _USUAL_KEYS: Final = {old: new for new, old in NAMES_IN_4.items()} | {"preferredLeaderIds": "preferredLeaderId"}
 _WITH_SLAVES: Final = (MASTER_SLAVE, CONTROLLER)
 
+RETRIES_WEAK: Final = "client.retryAnotherBrokerWhenNotStoreOK"
+AVOIDS_FAILED: Final = "client.sendLatencyFaultEnable"
+ATTEMPT_TIMEOUT: Final = "client.sendMsgMaxTimeoutPerRequest"
+OF_PRODUCERS: Final = (
+    Setting(RETRIES_WEAK, "false", deciding=False),
+    Setting(AVOIDS_FAILED, "false", deciding=False),
+    Setting(ATTEMPT_TIMEOUT, "-1", deciding=False, meaning=int),
+)
+"""With the defaults of the class DefaultMQProducer."""
+
 
 def _since_5(default: str) -> ByVersion:
     return ByVersion({(5,): default})
@@ -56,6 +66,7 @@ DECLARED: Final = Declarations(
     ),
     Setting("timerWheelEnable", _since_5("true"), deciding=False),
     Setting("metricsGrpcExporterHeader", secret=True, deciding=False, meaning=str),  # it carries the collector's token
+    *OF_PRODUCERS,
     version=version_numbers(DEFAULT_VERSION),
     usual_key=lambda key: _USUAL_KEYS.get(key, key),
 )

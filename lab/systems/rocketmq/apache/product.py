@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import ROCKETMQ, Plan
+from lab.plans.plan import AS_JAVA, ROCKETMQ, Plan
 from lab.settings.declared import Declarations
 from lab.systems.known_losses import KnownLoss
 from lab.systems.modes import Mode
@@ -36,6 +36,11 @@ OWN_CLIENT: Final = (
     "The standstills are those of the lab's own client, which asks for routes as soon as a request fails. RocketMQ's "
     "Java client asks every 30 s by default, and may stand still so much longer after a failover."
 )
+AS_JAVA_CLIENT: Final = (
+    "Like RocketMQ's Java client, the producers retry at another broker group, and ask for routes every {poll}. So a "
+    "downtime includes up to {poll} in which they do not know the new master. The lab's consumers ask as soon as a "
+    "request fails; Java's may need so much longer."
+)
 METRICS_WAIT: Final = IdleFeature(
     "most of the busy wait for the first flush of transaction metrics", "transactionMetricFlushInterval", "300", "3000"
 )
@@ -45,6 +50,7 @@ METRICS_WAIT: Final = IdleFeature(
 class ApacheRocketMQ(RocketMQProduct):
     """A downloaded or unpacked release, whose classes tell which settings it has."""
 
+    usual_routing = AS_JAVA
     has_costly_start = True
     start_note = ARCHIVED_START
 
@@ -63,7 +69,10 @@ class ApacheRocketMQ(RocketMQProduct):
         return KNOWN_LOSSES
 
     def assessment_notes(self, plan: Plan) -> Sequence[str]:
-        applies = {DEPRECATED: self.is_deprecated(plan), OWN_CLIENT: plan.load.client == "python"}
+        of_client = (
+            AS_JAVA_CLIENT.format(poll=f"{plan.load.route_poll.s:g} s") if plan.load.only_polls_routes else OWN_CLIENT
+        )
+        applies = {DEPRECATED: self.is_deprecated(plan), of_client: plan.load.client == "python"}
         return [note for note in applies if applies[note]]
 
     def light_load_suffices(self, plan: Plan) -> bool:

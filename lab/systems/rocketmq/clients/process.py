@@ -5,7 +5,7 @@ A retired process keeps only the cached route, as an application that is restart
 
 import asyncio
 import contextlib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
@@ -13,11 +13,12 @@ from lab.plans.topology import Queue
 from lab.recording.randomness import random_stream
 from lab.systems.rocketmq.clients.classify import not_sent, refused, sent
 from lab.systems.rocketmq.clients.library import Reader, Sender
+from lab.systems.rocketmq.producer_settings import producer_settings
 from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
 from lab.workloads.outcomes import Completion
 from lab.workloads.reading import attempt, value_text
 from nodes.client.client import Client
-from nodes.client.config import ClientConfig
+from nodes.client.config import ClientConfig, LatencyProfile
 from nodes.client.messages import Message
 from nodes.client.producer import Producer
 from nodes.client.pull_consumer import BrokerChoice, PullConsumer
@@ -96,12 +97,15 @@ class RocketMQProcess(ClientProcess):
         if self._client is None:
             context = self.context
             routes, routes_at_s = (context.routes, context.routes_at_s) if inherit else (None, None)
-            config = context.config()
+            config = self._config()
             rng = random_stream(context.seed, "client", context.address, config.instance)
             client = Client(config, routes=routes, routes_at_s=routes_at_s, clock=context.clock, rng=rng)
             await client.start()
             self._client = client
         return self._client
+
+    def _config(self) -> ClientConfig:
+        return self.context.config()
 
     async def producer(self, *, inherit: bool = True) -> Sender:
         """Return the producer of the present client."""
@@ -231,6 +235,25 @@ class RocketMQProcess(ClientProcess):
         consumer = await self.puller(inherit=False)
         return await consumer.pull(
             message_queue(queue), offset, DRAIN_BATCH, group=DRAIN_GROUP, timeout_s=timeout_s, broker="master"
+        )
+
+
+class RoamingProducer(RocketMQProcess):
+    """A producer that leaves the choice of the queue to its library, and so retries at another broker group."""
+
+    roams = True
+    keeps_client = True
+
+    def _config(self) -> ClientConfig:
+        settings = producer_settings(self.context.plan)
+        timeout_ms = settings.attempt_timeout_ms
+        return replace(
+            super()._config(),
+            only_polls_routes=self.context.plan.load.only_polls_routes,
+            retry_another_broker_when_not_store_ok=settings.retries_weak_answers,
+            latency_fault_enable=settings.avoids_failed_groups,
+            latency_profile=LatencyProfile.V5_3,
+            attempt_timeout_s=None if timeout_ms is None else timeout_ms / 1000,
         )
 
 

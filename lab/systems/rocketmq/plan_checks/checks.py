@@ -8,6 +8,7 @@ from lab.plans.plan import BROKER, Plan
 from lab.systems.rocketmq.plan_checks.groups import forgotten_brokers, impossible_groups, unknown_mode
 from lab.systems.rocketmq.plan_checks.grpc_load import grpc_load_mistakes
 from lab.systems.rocketmq.plan_checks.proxies import proxy_mistakes
+from lab.systems.rocketmq.producer_settings import producer_mistakes
 
 
 def system_file_keys(plan: Plan) -> Iterator[Mistake]:
@@ -16,7 +17,6 @@ def system_file_keys(plan: Plan) -> Iterator[Mistake]:
         ("cluster", "roles"): plan.cluster.roles,
         ("cluster", "broker_role"): plan.cluster.broker_role != BROKER,
         ("topic",): plan.topic,
-        ("client",): plan.client,
         ("role",): plan.role,
     }
     for place in (place for place, value in given.items() if value):
@@ -28,6 +28,7 @@ CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "keys of system files": system_file_keys,
     "registrations": forgotten_brokers,
     "groups": impossible_groups,
+    "producers": producer_mistakes,
     "proxies": proxy_mistakes,
     "gRPC load": grpc_load_mistakes,
 }

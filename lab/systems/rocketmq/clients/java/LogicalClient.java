@@ -27,11 +27,25 @@ final class LogicalClient {
         producer = new DefaultMQProducer(settings.text("producer"), Operation.HOOK);
         settings.configure(producer, instance);
         producer.setRetryTimesWhenSendFailed(settings.number("retries"));
+        producer.setRetryAnotherBrokerWhenNotStoreOK(settings.number("retriesWeak") > 0);
+        producer.setSendLatencyFaultEnable(settings.number("avoidsFailed") > 0);
+        if (settings.number("attemptTimeout") > 0) {
+            limitAttempts(settings.number("attemptTimeout"));
+        }
         producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
         producer.getDefaultMQProducerImpl().getTopicPublishInfoTable()
             .putIfAbsent(settings.text("topic"), new TopicPublishInfo()); // from now on the client polls its route
         producer.start();
         factory().getMQAdminImpl().setTimeoutMillis(settings.number("timeout"));
+    }
+
+    /** Uses reflection, since this class is also compiled against clients that lack the setting. */
+    private void limitAttempts(int timeoutMs) throws MQClientException {
+        try {
+            DefaultMQProducer.class.getMethod("setSendMsgMaxTimeoutPerRequest", int.class).invoke(producer, timeoutMs);
+        } catch (ReflectiveOperationException error) {
+            throw new MQClientException("this client lacks sendMsgMaxTimeoutPerRequest", error);
+        }
     }
 
     private MQClientInstance factory() {

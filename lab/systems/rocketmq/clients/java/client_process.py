@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from lab.plans.plan import PINNED
 from lab.systems.rocketmq.clients.java.client import JavaClient, JavaClients
 from lab.systems.rocketmq.clients.process import RocketMQContext, RocketMQProcess
 from lab.workloads.outcomes import Completion
@@ -17,10 +18,12 @@ class JavaClientProcess(RocketMQProcess):
     """
 
     guard_s = 6.0  # the Java client takes 3 s to give up a connection attempt, whatever its timeout is
-    roams = True
+    hides_attempts = True
+    keeps_client = True
 
     def __init__(self, context: RocketMQContext, thread: int, clients: JavaClients, *, fresh: bool = False) -> None:
         super().__init__(context, thread)
+        self.roams = context.plan.load.retries > 0 or context.plan.load.routing != PINNED
         self._clients = clients
         self._fresh = fresh
         self._java: JavaClient | None = None
@@ -41,11 +44,6 @@ class JavaClientProcess(RocketMQProcess):
         super().complete(f, value, completion, **extras)
         if self._fresh and completion.kind != "ok":
             self.drop_client()
-
-    def retire(self) -> None:
-        """Go on with the next process number, and keep the client."""
-        self.number += self.context.threads
-        self.retired += 1
 
     def drop_client(self) -> None:
         """Close the client in the background."""

@@ -13,6 +13,7 @@ from lab.plans.plan import JAVA_CLIENT, Plan
 from lab.systems.rocketmq.apache.java_compilation import compiled
 from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, java, release
 from lab.systems.rocketmq.clients.process import PRODUCER_GROUP
+from lab.systems.rocketmq.producer_settings import producer_settings
 
 SOURCE: Final = Path(__file__).with_name("Worker.java")
 PARTS: Final = tuple(sorted(path for path in SOURCE.parent.glob("*.java") if path != SOURCE))
@@ -33,6 +34,7 @@ class JavaWorker:
     def argv(self, plan: Plan, name_servers: tuple[str, ...], address: str, home: Path) -> list[str]:
         """Return the command line for one client host; the client's own log is written below ``home``."""
         load = plan.load
+        producer = producer_settings(plan)
         return [
             self.java,
             f"-Xmx{HEAP_MB}m",
@@ -51,6 +53,9 @@ class JavaWorker:
             f"topic={load.topic}",
             f"producer={PRODUCER_GROUP}",
             f"retries={load.retries}",
+            f"retriesWeak={int(producer.retries_weak_answers)}",
+            f"avoidsFailed={int(producer.avoids_failed_groups)}",
+            f"attemptTimeout={producer.attempt_timeout_ms or 0}",
             f"poll={load.route_poll.ns // 1_000_000}",
             f"timeout={load.operation_timeout.ns // 1_000_000}",
         ]

@@ -1,0 +1,57 @@
+"""Tells a group that is down from a cluster that is down, where groups have no node in common.
+
+Producers that retry at another group notice nothing of the first kind, while ordered sends to that group stop.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+import numpy as np
+
+from checkers.facts.fault_windows import Window
+from checkers.facts.outages import FaultPeriod, Scope
+from checkers.history.meta import Meta
+
+SHORTEST_NS: Final = 3_000_000_000
+SENDS_PER_GROUP: Final = 20
+"""A group is down if it is silent for `SHORTEST_NS`, and each other group on average acknowledges so many sends
+meanwhile. A shorter silence may be due to the producers' choice of queues."""
+CLUSTER_SHARE: Final = 0.5
+"""If no group at all acknowledges for this share of that time, the cluster was down."""
+
+
+class GroupOutage(msgspec.Struct, frozen=True):
+    """The longest time during a fault in which one group acknowledged nothing, while others did."""
+
+    group: str
+    seconds: float
+    acknowledged_by_others: int
+    until_healed: bool
+
+
+def has_independent_groups(meta: Meta) -> bool:
+    """Return whether there are several groups, and no node belongs to two of them."""
+    nodes = [node for group in meta.groups.values() for node in group.nodes]
+    return len(meta.groups) > 1 and len(nodes) == len(set(nodes))
+
+
+def group_outages(
+    all_sends: Scope, by_group: Mapping[str, Scope], fault: Window, period: FaultPeriod, last_send: int
+) -> list[GroupOutage]:
+    """Return the groups that were down during a fault while the cluster was not. `by_group` has the sends to each
+    group, and `last_send` is when the load's last send ended."""
+    found = []
+    for group, sends in by_group.items():
+        begin, end = sends.longest_gap(period.begin, period.end, last_send)
+        by_others = int(np.searchsorted(all_sends.done, end) - np.searchsorted(all_sends.done, begin, side="right"))
+        if end - begin < SHORTEST_NS or by_others < SENDS_PER_GROUP * max(1, len(by_group) - 1):
+            continue
+        fault_end = min(end, max(period.end, begin + SHORTEST_NS))
+        silent_from, silent_until = all_sends.longest_gap(begin, fault_end, last_send, is_cut=True)
+        if silent_until - silent_from < CLUSTER_SHARE * (fault_end - begin):
+            until_healed = fault.heal_seen and begin < fault.heal_begin < end
+            found.append(GroupOutage(group, round((end - begin) / 1e9, 3), by_others, until_healed))
+    return found
