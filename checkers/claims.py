@@ -198,6 +198,11 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         return self.fails_over and (self.successor == "majority" or is_stated)
 
     @property
+    def has_comparable_followers(self) -> bool:
+        """Whether several followers copy one log in order, so that the longest has all that any of them has."""
+        return self.replicas > 2 and self.abilities.dumps_logs
+
+    @property
     def successor_has_all(self) -> bool:
         """Whether a new leader has every acknowledged message, as long as no copy is destroyed."""
         if self.successor == "in-sync":

@@ -42,12 +42,14 @@ class TargetWord:
 PRODUCER, CONSUMER = "producer", "consumer"
 THAT_NODE = "that-node"
 CLUSTER = "cluster"
+LONGEST_LOG = "longest-log"
 
 TARGETS = (
     TargetWord("leader", "the leader of a group that elects, or the master", "kill:leader", Role.MASTER),
     TargetWord("follower", "one who follows it, by chance", "pause:follower", Role.SLAVE),
     TargetWord("master", "another word for leader", "kill:broker-a/master", Role.MASTER),
     TargetWord("slave", "another word for follower", "destroy:broker-a/slave", Role.SLAVE),
+    TargetWord(LONGEST_LOG, "the follower that has copied the most", "promote:longest-log"),
     TargetWord("broker", "one of the brokers, by chance", "kill:broker"),
     TargetWord("namesrv", "one of the name servers, by chance", "kill:namesrv", Role.NAME_SERVER),
     TargetWord("proxy", "one of the proxies for gRPC clients, by chance", "kill:proxy", Role.PROXY),
@@ -207,6 +209,8 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
         return _share(word, brokers, rng)
     if word in LED_WORDS:
         return _led_share(word, in_each_group(brokers), rng)
+    if word == LONGEST_LOG:
+        return _with_longest_log(brokers)
     singular = PLURALS.get(word, word)
     if members := [report for report in reports if _is_own_role(word, report)]:
         living = [report for report in members if report.alive] or members
@@ -228,6 +232,17 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
     else:
         raise UnknownTargetError(word)
     return members if word.endswith("s") else rng.sample(members, min(1, len(members)))
+
+
+def _with_longest_log(brokers: Sequence[RoleReport]) -> Sequence[RoleReport]:
+    """Raises TargetError if the running followers cannot be compared."""
+    followers = [report for report in brokers if report.role is Role.SLAVE and report.running]
+    if len({report.group for report in followers}) > 1:
+        raise TargetError(f"{LONGEST_LOG} needs a group in front, as in {followers[0].group}/{LONGEST_LOG}")
+    silent = [report.node for report in followers if report.end is None]
+    if 0 < len(silent) < len(followers):
+        raise TargetError(f"the end of the log of {', '.join(silent)} is not known")
+    return sorted(followers, key=lambda report: report.end or 0, reverse=True)[:1]
 
 
 def _is_own_role(word: str, report: RoleReport) -> bool:

@@ -167,7 +167,7 @@ def users_variant(
     variant, no_consumers = Variant(tables, origins=origins), ""
     assumed, conditions = [*configuration.assumed], [*configuration.conditions]
     tables["load"] = {**product_of(variant.plan).usual_load(variant.plan), **tables["load"]}
-    if variant.target.needs_operator:
+    if variant.claims.successor == "by-hand":  # also without a follower, since the advice may add one
         tables["cluster"] = {**BY_HAND, **tables["cluster"]}
     consumers = CONSUMERS | {"consumers": consumers_for(variant.plan.load.rate)}
     try:

@@ -148,6 +148,7 @@ class Roles:
                 site=topology.site_of(node),
                 kind=kind,
                 parts=parts,
+                end=own.end if (own := answers.get(node, {}).get(group)) else None,
             )  # fmt: skip
         for client in client_reports(self._cluster.plan, topology):
             state = self.client_state(client.node)

@@ -173,7 +173,7 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
     load, begin, end, answer = _load_sends(facts, send_answers(facts))
     groups = sorted({split_queue(queue)[1] for queue in queue_names} - {""})
     queues = [queue for queue in np.unique(facts.send_queue[load]).tolist() if queue >= 0]
-    if _retries_at_any_queue(facts, load):
+    if _retries_at_any_queue(facts):
         queues = []
     parts = chain(
         ((group, sends_to(facts, group)) for group in groups),
@@ -185,9 +185,12 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
     return [scope for scope in result if len(scope)]
 
 
-def _retries_at_any_queue(facts: Facts, load: Mask) -> bool:
+def _retries_at_any_queue(facts: Facts) -> bool:
     """Tell whether no send of the load asked for a queue, so that producers do not depend on any single one."""
-    return facts.history.meta.abilities.has_name_servers and bool((facts.history.sends.requested_queue[load] < 0).all())
+    sends = facts.history.sends
+    return facts.history.meta.abilities.has_name_servers and bool(
+        (sends.requested_queue[sends.sentinel == 0] < 0).all()
+    )
 
 
 def _deliveries(facts: Facts) -> Scope:
@@ -341,6 +344,8 @@ def check_recovery_time(facts: Facts) -> Record:
             scope, facts.windows, load, last_send, standstills if scope.name.startswith(DELIVERY) else None
         )
     ]
+    if _retries_at_any_queue(facts):
+        measured = [_without_idle_time(row, load[1]) for row in measured]
     by_fault = _recoveries_by_fault(measured)
     of_sends = [row for row in measured if not row.scope.startswith(DELIVERY)]
     of_consumers = [row for rows in by_fault.values() for row in rows if row.scope == DELIVERY]
@@ -379,6 +384,15 @@ def check_recovery_time(facts: Facts) -> Record:
         if (listed := longest_listing(deregistration, window.id)) is not None:
             findings.metrics[f"listed after {window.id} s"] = (round(listed[0], 3), round(listed[1], 3))
     return replace(findings.record(), version=RECOVERY_VERSION)
+
+
+def _without_idle_time(row: Recovery, load_end: int) -> Recovery:
+    """Limit the row of one queue's consumers to the time in which messages waited. A queue that producers avoid has no
+    deliveries, although its consumers work."""
+    begin, end = row.possible
+    if not _queues_of([row], DELIVERY) or row.began_before or end > load_end:
+        return row
+    return replace(row, possible=row.certain if row.has_outage else (begin, min(end, begin + WAIT_NS)))
 
 
 def _groups_down(facts: Facts, among: Sequence[Scope], last_send: int) -> dict[str, list[GroupOutage]]:

@@ -12,6 +12,7 @@ from lab.plans.fault_tables import FAILOVER, SERVICE
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 from nemesis.risk_window import LONGEST_S, Stopped
+from nemesis.targets import LONGEST_LOG
 
 Step = dict[str, Any]
 """One table [[fault]] of a plan."""
@@ -213,5 +214,6 @@ def upgrade(version: str, back_to: str, target: Target) -> list[Step]:
 
 def promotion(target: Target) -> Step:
     """An operator promotes a follower while the fault `LEADER` lasts."""
-    kind = f"promote:{target.of_group('follower')}"
+    follower = LONGEST_LOG if target.claims.has_comparable_followers else "follower"
+    kind = f"promote:{target.of_group(follower)}"
     return {"id": OPERATOR, "kind": kind, "during": LEADER, "at": _duration(OPERATOR_S)}

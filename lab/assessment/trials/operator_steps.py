@@ -45,6 +45,8 @@ def operator_text(faults: Mapping[str, ObservedFault], claims: Claims, lost: int
             "would. Add your operator's time to the standstill."
         )
         sentences.insert(0, promotion)
+        if claims.has_comparable_followers:
+            sentences.insert(1, "The lab chose the follower with the longest log; another one may lack messages.")
     if lost:
         sentences.append(
             f"The loss of {many(lost, 'message')} needs this promotion: the old leader's store was intact. An operator "

@@ -6,13 +6,21 @@ The rules are those of DefaultMessageStore.calcNeedAckNums and CommitLog in 5.x,
 from collections.abc import Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
+from checkers.remedy import REPLICAS
+from lab.plans.fault_tables import spec_of
 from lab.plans.plan import CONTROLLER, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.topology import majority
 from lab.systems.rocketmq.description import failover_s, lag_s, recovery_s
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
-from lab.systems.rocketmq.send_ok import may_shrink, send_ok_guarantee
+from lab.systems.rocketmq.migration import brokers_after_move
+from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE, copies_of, may_shrink, send_ok_guarantee
 from lab.systems.rocketmq.setting_values import resolved, settings_of, values_of
+from nemesis.catalogue import effects_of
+from nemesis.effects import Effect
+from nemesis.targets import LONGEST_LOG
 
 VENDOR_ADVICE: Final = {
     "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and relies on replication for safety."
@@ -54,7 +62,7 @@ def claims_of(plan: Plan) -> Claims:
         retention_setting="fileReservedTime",
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
         operated_faults={"promote": EMPTIED} if plan.cluster.returns == EMPTY else {},
-        to_copy=to_copy,
+        to_copy=_with_second_broker(plan, to_copy),
         to_copy_after_promotion=_after_promotion(plan, to_copy),
         to_copy_despite_lag=Remedy(despite_lag),
         to_sync=_to_sync(plan),
@@ -115,11 +123,11 @@ def _to_copy(plan: Plan, settings: Mapping[str, str], copies: int) -> Remedy | N
     if mode != MASTER_SLAVE:
         return _to_copy_with_controllers(plan, settings) if mode == CONTROLLER else None
     if role != "SYNC_MASTER":
-        return Remedy(_every_copy(plan, settings, {"brokerRole": "SYNC_MASTER"}), f" because brokerRole={role}", 1)
+        return Remedy(_enough_copies(plan, settings, {"brokerRole": "SYNC_MASTER"}), f" because brokerRole={role}", 1)
     if may_shrink(settings):
         because = " because enableAutoInSyncReplicas=true counts only the slaves that are there"
-        return Remedy(_every_copy(plan, settings, {"enableAutoInSyncReplicas": "false"}), because)
-    return Remedy(_every_copy(plan, settings, {}), f" because inSyncReplicas={send_ok_guarantee(plan, settings)[0]}")
+        return Remedy(_enough_copies(plan, settings, {"enableAutoInSyncReplicas": "false"}), because)
+    return Remedy(_enough_copies(plan, settings, {}), f" because inSyncReplicas={send_ok_guarantee(plan, settings)[0]}")
 
 
 def _to_copy_with_controllers(plan: Plan, settings: Mapping[str, str]) -> Remedy | None:
@@ -130,14 +138,31 @@ def _to_copy_with_controllers(plan: Plan, settings: Mapping[str, str]) -> Remedy
     return Remedy({"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"}, because)
 
 
-def _every_copy(plan: Plan, settings: Mapping[str, str], change: dict[str, str]) -> dict[str, str]:
-    """Return the properties with which every replica must confirm a message, so that any of them may be promoted.
+def _enough_copies(plan: Plan, settings: Mapping[str, str], change: dict[str, str]) -> dict[str, str]:
+    """Return the properties with which the promoted slave has every acknowledged message. One slave's confirmation is
+    enough, unless the plan promotes a slave without regard to its log.
 
     RocketMQ 4.9 always waits for one slave. RocketMQ 5.x waits for as many replicas as inSyncReplicas says, by default
     for no slave. Our own nodes wait for one slave by default.
     """
-    replicas, is_release = max(plan.cluster.nodes), plan.cluster.system == ROCKETMQ
+    copies = max(plan.cluster.nodes) if _promotes_any_slave(plan) else MASTER_AND_ONE_SLAVE
+    is_release = plan.cluster.system == ROCKETMQ
     if is_release and resolved(plan).default("inSyncReplicas") is None:
-        return change if replicas == 2 else {}
-    waits_for_one = not is_release and "inSyncReplicas" not in settings
-    return change if replicas == 2 and change and waits_for_one else {**change, "inSyncReplicas": str(replicas)}
+        return change if copies == MASTER_AND_ONE_SLAVE else {}
+    if not change and copies_of(settings) >= copies:
+        return {}
+    waits_for_enough = copies == MASTER_AND_ONE_SLAVE and "inSyncReplicas" not in settings
+    return change if waits_for_enough else {**change, "inSyncReplicas": str(copies)}
+
+
+def _promotes_any_slave(plan: Plan) -> bool:
+    faults = (*map(spec_of, plan.fault), *plan.nemesis.faults)
+    return any(effects_of(fault).has(Effect.PROMOTES) and LONGEST_LOG not in fault for fault in faults)
+
+
+def _with_second_broker(plan: Plan, to_copy: Remedy | None) -> Remedy | None:
+    """Add the brokers that a group with a lone master lacks."""
+    if min(plan.cluster.nodes) > 1:
+        return to_copy
+    brokers = brokers_after_move(plan.cluster.mode, max(plan.cluster.nodes))
+    return replace(Remedy() if to_copy is None else to_copy, topology={REPLICAS: str(brokers)})

@@ -9,6 +9,7 @@ from checkers.explanation.formatting import many
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.plan import Cluster as PlannedCluster
+from lab.settings.assignments import Layer, Origin
 from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import Place, TextFile, places_text
 from lab.systems.file_reading import (
@@ -33,6 +34,12 @@ from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, TRIMS_SINCE
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import broker_texts, cluster_of_files, refuse_examples
 from lab.systems.rocketmq.deployment.lab_clusters import NAME_SERVERS_MAX, LabCluster, lab_clusters, unbuildable_groups
+from lab.systems.rocketmq.migration import (
+    NO_SHARED_STORE,
+    OF_CONTROLLERS_SAMPLES,
+    brokers_after_move,
+    controllers_after_move,
+)
 from lab.systems.rocketmq.setting_values import roles_of
 from lab.systems.rocketmq.signs import SIGNS
 from nodes.config.properties import parse_properties
@@ -87,9 +94,34 @@ def _read(reading: Reading) -> None:
     _note_unread(reading, cluster)
     built = _built(reading, cluster)
     if built is not None:
-        _set_shape(reading, cluster, built)
+        moved = _in_wanted_mode(reading, built)
+        _set_shape(reading, cluster, moved, is_moved=moved is not built)
         _apply_brokers(reading, [broker for name in built.groups for broker in cluster.groups[name]], built)
-        _apply_name_servers(reading, built)
+        _apply_name_servers(reading, moved)
+        if moved is not built and moved.mode == CONTROLLER:
+            _add_settings_of_samples(reading)
+
+
+def _in_wanted_mode(reading: Reading, built: LabCluster) -> LabCluster:
+    """Return the cluster with the brokers that it needs in the mode of --mode; itself if the files have that mode."""
+    mode = reading.wanted_mode
+    if mode in ("", built.mode):
+        return built
+    settings = "your masters' settings" if built.mode == MASTER_SLAVE else "your settings"
+    move = (
+        f"Your files have {MODE_NAMES[built.mode]}; the lab built a new cluster with {MODE_NAMES[mode]} and {settings}."
+    )
+    reading.conditions.append(f"{move} {NO_SHARED_STORE}" if DLEDGER in (mode, built.mode) else move)
+    sizes = tuple(brokers_after_move(mode, size) for size in built.sizes)
+    return replace(built, mode=mode, sizes=sizes)
+
+
+def _add_settings_of_samples(reading: Reading) -> None:
+    of_brokers = reading.tables.setdefault("broker", {})
+    for key, value in OF_CONTROLLERS_SAMPLES.items():
+        if key not in of_brokers:
+            of_brokers[key], reading.value_origins["broker", key] = value, Origin(Layer.LAB)
+            reading.assumed.append(f"The brokers get {key}={value}, as in Apache's sample files for controllers.")
 
 
 def _note_unread(reading: Reading, cluster: Cluster) -> None:
@@ -125,7 +157,7 @@ def _mode(members: Sequence[Broker]) -> str:
     return MODE_NAMES[CONTROLLER if members[0].appointed else DLEDGER if members[0].members else MASTER_SLAVE]
 
 
-def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
+def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster, *, is_moved: bool) -> None:
     groups, size = min(len(built.groups), GROUPS_MAX), reading.replicas or built.sizes[0]
     deployed = reading.deployment.count("namesrv")
     name_servers = min(deployed.value, NAME_SERVERS_MAX) if deployed else built.name_servers
@@ -133,7 +165,8 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster) -> None:
     if built.mode == CONTROLLER:
         addresses = {one for broker in brokers for one in broker.settings.get("controllerAddr", "").split(";") if one}
         controllers = reading.deployment.count("controller")
-        name_servers = controllers.value if controllers else len(addresses) or built.name_servers
+        of_files = controllers.value if controllers else len(addresses) or built.name_servers
+        name_servers = controllers_after_move(name_servers) if is_moved else of_files
         reading.assumed.append("The lab runs each controller in a name server, so there are as many of both.")
     reading.tables["cluster"] |= {"mode": built.mode, "groups": groups, "namesrvs": name_servers}
     reading.roles = roles_of([size] * groups, name_servers)
@@ -170,7 +203,10 @@ def _apply_brokers(reading: Reading, brokers: Sequence[Broker], built: LabCluste
     for _, part in parts:
         if part.value("storeType", "default") != "default":
             reading.refuse(part.where("storeType"), "the lab cannot build a store with RocksDB")
-    if built.mode != MASTER_SLAVE:
+    if (built.mode, reading.mode) != (MASTER_SLAVE, MASTER_SLAVE):
+        if built.mode == MASTER_SLAVE:
+            reading.used |= {part.file.name for _, part in parts}
+            parts = [(broker, part) for broker, part in parts if broker.master]
         for _, part in parts:
             if "brokerRole" in part.entries:
                 reading.leave_out("brokerRole", part.where("brokerRole"), "the group chooses its master itself")

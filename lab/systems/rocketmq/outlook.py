@@ -6,9 +6,10 @@ from typing import Final
 from checkers.claims import Claims
 from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
 from checkers.remedy import Remedy
-from lab.plans.plan import CONTROLLER, DLEDGER, Plan
+from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, Plan
 from lab.plans.topology import NAMESRV, majority
 from lab.settings.resolved import Resolved
+from lab.systems.rocketmq import availability
 
 FLUSH_INTERVAL: Final = "flushCommitLogThoroughInterval"
 SOURCES: Final = {
@@ -27,6 +28,9 @@ def outlook_of(plan: Plan, values: Resolved, claims: Claims) -> Outlook:
     return Outlook(
         unsynced=Bound(0.0 if claims.leader_synced else flush_s, "flushDiskType"),
         quorums=tuple(_quorums(plan, claims)),
+        to_keep_serving=availability.to_keep_serving(plan, values, claims),
+        alternatives=availability.alternatives(plan, values),
+        limit=availability.limit(plan, values, claims),
         hazards=tuple(_hazards(values)),
         independent_groups=len(plan.cluster.nodes),
         rests_on=tuple(filter(values.applies, ("brokerRole", "flushDiskType", "enableElectUncleanMaster"))),
@@ -39,7 +43,9 @@ def _quorums(plan: Plan, claims: Claims) -> Iterator[Quorum]:
     setting = "" if mode == DLEDGER else "minInSyncReplicas" if claims.min_in_sync else "inSyncReplicas"
     yield Quorum(Purpose.SENDS, "broker", claims.replicas, claims.needed_replicas, setting)
     noun, needed = ("controller", majority(name_servers)) if mode == CONTROLLER else ("name server", 1)
-    yield Quorum(Purpose.FAILOVER, noun, name_servers, needed, role=NAMESRV)
+    enough = CONTROLLERS if mode == CONTROLLER else 2
+    remedy = Remedy(topology={"namesrvs": str(enough)} if name_servers < enough else {})
+    yield Quorum(Purpose.FAILOVER, noun, name_servers, needed, remedy=remedy, role=NAMESRV)
 
 
 def _hazards(values: Resolved) -> Iterator[Hazard]:

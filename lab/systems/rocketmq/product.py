@@ -39,6 +39,11 @@ class RocketMQProduct(Product):
     def modes(self) -> Sequence[Mode]:
         return (BY_ELECTION, BY_OPERATOR, BY_CONTROLLERS)
 
+    def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
+        from lab.systems.rocketmq.migration import move_tables
+
+        move_tables(tables, name)
+
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         """A property of masters and slaves, or a promotion, selects their mode. A leader that is elected or appointed
         by controllers is first cut off and later killed."""

@@ -212,3 +212,14 @@ def test_the_age_of_a_loss_says_if_the_run_had_no_older_messages(lost, reaches_b
 )
 def test_the_handover_of_a_run_that_an_earlier_release_stored_is_read_from_its_text(done, handover):
     assert row("roll.1", roll="roll", done=done).handover is handover
+
+
+@pytest.mark.parametrize(
+    ("kind", "is_written", "expected"),
+    [("kill", True, 7), ("partition", False, 7), ("kill", False, 0), ("power", True, 0), ("destroy", True, 0)],
+)
+def test_a_loss_is_due_to_the_promotion_only_if_the_old_leader_kept_the_messages(kind, is_written, expected):
+    faults = {"leader": FAULT | {"kind": kind}, OPERATOR: FAULT | {"kind": "promote"}}
+    causes = (Cause("taken-over", "lost", 7), Cause("unknown", "lost", 2))
+    outcome = replace(SURVIVED, verdict="invalid", lost=9, causes=causes, examined={"faults": faults})
+    assert row_of(EVENT["kill-leader"], Claims(written=is_written), outcome, "", None).lost_by_promotion == expected

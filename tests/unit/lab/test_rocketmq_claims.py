@@ -36,7 +36,7 @@ SETTINGS = [
 @pytest.mark.parametrize("cluster", CLUSTERS, ids=str)
 def test_the_claims_agree_with_the_translation_of_older_recordings(cluster):
     for tables in SETTINGS:
-        plan = build_plan({"cluster": cluster, **tables}, "test")
+        plan = build_plan({"cluster": cluster, "nemesis": {"faults": ["promote"]}, **tables}, "test")
         system = f"{plan.cluster.system} {plan.cluster.version}".strip()
         fields = description(plan, topology_of(plan), NODES) | {"system": system}
         older, newer = parse_meta(fields), parse_meta(fields | {"claims": msgspec.to_builtins(claims_of(plan))})

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import AS_JAVA, ROCKETMQ, Plan
+from lab.plans.plan import AS_JAVA, DLEDGER, ROCKETMQ, Plan
 from lab.settings.declared import Declarations
 from lab.systems.known_losses import KnownLoss
 from lab.systems.modes import Mode
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from nemesis.restarting import Change
 
 DEPRECATED: Final = "Apache has deprecated DLedger for brokers in 5.5.1, and recommends controllers instead."
+NO_FSYNC: Final = "No setting makes DLedger sync before it acknowledges, so give its members separate power supplies."
 OWN_CLIENT: Final = (
     "The standstills are those of the lab's own client, which asks for routes as soon as a request fails. RocketMQ's "
     "Java client asks every 30 s by default, and may stand still so much longer after a failover."
@@ -72,7 +73,11 @@ class ApacheRocketMQ(RocketMQProduct):
         of_client = (
             AS_JAVA_CLIENT.format(poll=f"{plan.load.route_poll.s:g} s") if plan.load.only_polls_routes else OWN_CLIENT
         )
-        applies = {DEPRECATED: self.is_deprecated(plan), of_client: plan.load.client == "python"}
+        applies = {
+            DEPRECATED: self.is_deprecated(plan),
+            NO_FSYNC: plan.cluster.mode == DLEDGER,
+            of_client: plan.load.client == "python",
+        }
         return [note for note in applies if applies[note]]
 
     def light_load_suffices(self, plan: Plan) -> bool:

@@ -1,0 +1,49 @@
+"""What becomes of a cluster that moves to another replication mode. Pure."""
+
+from typing import Any, Final
+
+from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, DLEDGER_REPLICAS, DLEDGER_SIZES, MASTER_SLAVE
+from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
+
+OF_CONTROLLERS_SAMPLES: Final = {"allAckInSyncStateSet": "true"}
+"""What Apache's sample files for that mode set, although it is not the default."""
+NO_SHARED_STORE: Final = (
+    "DLedger has its own format of the commit log, so plan this move with new brokers, and let consumers drain the old."
+)
+
+
+def brokers_after_move(mode: str, brokers: int) -> int:
+    """Return the size of a group that can fail over in this mode, and that keeps its brokers if it can."""
+    if mode == DLEDGER:
+        return min(max(DLEDGER_REPLICAS, _odd(brokers)), max(DLEDGER_SIZES))
+    return max(MASTER_AND_ONE_SLAVE, brokers)
+
+
+def controllers_after_move(name_servers: int) -> int:
+    """Return the number of controllers, each of which runs in a name server."""
+    return max(CONTROLLERS, _odd(name_servers))
+
+
+def move_tables(tables: dict[str, Any], mode: str) -> None:
+    """Change in the unchecked tables of a plan just what this mode would refuse. All brokers get the settings of the
+    masters."""
+    cluster, common, of_masters = (tables.get(name, {}) for name in ("cluster", "broker", "master"))
+    if not all(isinstance(table, dict) for table in (cluster, common, of_masters)):
+        return
+    if mode not in (DLEDGER, CONTROLLER) or cluster.get("mode", MASTER_SLAVE) == mode:
+        return
+    tables.pop("slave", None)
+    if tables.pop("master", None):
+        tables["broker"] = common | {key: value for key, value in of_masters.items() if key != "brokerRole"}
+    if mode == DLEDGER and _is_even(cluster.get("replicas")):
+        cluster["replicas"] = brokers_after_move(mode, cluster["replicas"])
+    if mode == CONTROLLER and _is_even(cluster.get("namesrvs")):
+        cluster["namesrvs"] = controllers_after_move(cluster["namesrvs"])
+
+
+def _is_even(count: object) -> bool:
+    return isinstance(count, int) and count % 2 == 0
+
+
+def _odd(count: int) -> int:
+    return count + 1 if _is_even(count) else count
