@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from checkers.checks.service.routes_lead_to_leaders import check_routes
 from checkers.facts.facts import gather
 from checkers.verdict import Record, Severity, Validity
@@ -54,3 +56,14 @@ def test_masters_that_a_release_appoints_are_known_by_their_status() -> None:
     assert record.valid is Validity.VALID, record.reasons
     stale = c18(asked(appointed(20), *answers, (16.0, N1, A, None)))
     assert "stale-route" in types(stale)
+
+
+@pytest.mark.parametrize(
+    ("kind", "listed_at", "is_excused"), [("pause", 14.5, True), ("pause", 19.5, False), ("kill", 14.5, False)]
+)
+def test_a_replaced_master_that_wakes_up_may_be_listed_for_a_while(kind, listed_at, is_excused) -> None:
+    story = appointed(20)
+    story.at(8).fault("away", kind, targets=[A]).at(9.8).fault("operator", "promote", targets=[B])
+    story.at(14).fault("away", kind, "heal", targets=[A])
+    record = c18(asked(story, (13.0, N1, B, None), (listed_at, N1, A, None)))
+    assert ("route-regression" not in types(record)) is is_excused

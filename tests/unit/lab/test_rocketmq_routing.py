@@ -1,0 +1,47 @@
+"""Producers that retry at another broker group, in simulated runs with two groups."""
+
+import json
+
+import pytest
+
+from lab.assessment.events.observed import observed_from
+from tests.simulated import SMALL, simulate
+
+pytestmark = pytest.mark.slow
+
+ADVISED = {"retryAnotherBrokerWhenNotStoreOK": True, "sendLatencyFaultEnable": True, "sendMsgMaxTimeoutPerRequest": 400}
+
+
+def observed(folder, fault, routing="as-java", client=None):
+    tables = SMALL | {
+        "cluster": {"mode": "master-slave", "groups": 2},
+        "master": {"brokerRole": "SYNC_MASTER"},
+        "load": SMALL["load"] | {"routing": routing, "retries": 2},
+        "client": client or {},
+        "fault": [{"id": "hit", "kind": fault, "at": "2s", "for": "6s"}],
+    }
+    simulate(tables, folder)
+    verdict = json.loads(next(folder.rglob("verdict.json")).read_text())
+    assert verdict["verdict"] == "valid", verdict["why"]
+    return observed_from(verdict)
+
+
+@pytest.mark.parametrize(
+    ("fault", "keys", "sends_fail"),
+    [
+        ("kill:broker-a/master", {}, False),
+        ("kill:broker-a/master", {"routing": "pinned"}, True),
+        ("pause:broker-a/master", {}, True),
+        ("pause:broker-a/slave", {"client": ADVISED}, False),
+    ],
+)
+def test_one_group_is_down_and_sends_fail_only_if_they_cannot_turn_to_the_other(tmp_path, fault, keys, sends_fail):
+    seen = observed(tmp_path, fault, **keys)
+    assert [outage.group for outage in seen.faults["hit"].groups_down] == ["broker-a"]
+    assert bool(seen.failed_sends) is seen.faults["hit"].producers_waited is sends_fail
+
+
+def test_without_any_master_the_cluster_is_down(tmp_path):
+    fault = observed(tmp_path, "kill:masters").faults["hit"]
+    assert fault.producers_waited
+    assert not fault.groups_down
