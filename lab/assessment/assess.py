@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from lab.assessment.chosen_load import with_load
 from lab.assessment.event_choice import refuse_unknown_events
+from lab.assessment.patching import with_patches
 from lab.assessment.progress import OnProgress
 from lab.assessment.rendering import PAGE, render_row, write_page
 from lab.assessment.result import Assessment
@@ -254,7 +255,9 @@ def carry_out_assessment(
             else:
                 _take_latency(candidate, runs)
         runs.finish()
-    results = tuple(candidate.result(runs) for candidate in candidates)
+    results = tuple(
+        with_patches(each.result(runs), folder / each.name if candidates[1:] else folder) for each in candidates
+    )
     assessment = Assessment(
         results, _load_text(load), request.gate.downtime_s, request.command, runs.interrupted, folder, None, omitted
     )

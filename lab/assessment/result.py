@@ -17,6 +17,7 @@ from checkers.summary import VERDICT_EXIT, ExitCode, Interval
 from lab.assessment.row_evidence import Evidence
 from lab.audit.finding import Finding
 from lab.audit.forecast import Forecast
+from lab.patches.patch import Patch
 from lab.stored.spread import Spread
 from lab.systems.configuration import Configuration, Location
 from lab.systems.known_losses import KnownLoss
@@ -391,6 +392,7 @@ class Candidate:
     topic_choice: str = ""  # which of several groups of topics was tried, and which ones are worse
     roles: Mapping[str, int] = field(default_factory=dict)  # the nodes of each role, the brokers first
     steps: tuple[AdviceStep, ...] = ()  # `changes` has the settings of the first and the second one
+    patches: tuple[Patch, ...] = ()  # how to apply each step to the user's files
 
     @property
     def worse(self) -> dict[str, str]:
@@ -409,6 +411,7 @@ class Candidate:
             "system": self.system,
             "version": self.version or None,
             "shape": self.shape,
+            "patches": [patch.to_json() for patch in self.patches],
             "verdict": self.verdict,
             **self.configuration.to_json(),
             "notes": list(self.notes),

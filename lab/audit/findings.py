@@ -20,7 +20,7 @@ from lab.audit.dledger_findings import (
     members_that_do_not_start,
     reason_without_group,
 )
-from lab.audit.finding import Finding, Severity, is_unset, joined_places
+from lab.audit.finding import Finding, Fix, Severity, is_unset, joined_places
 from lab.audit.host_findings import shared_folders, shared_ports
 from lab.audit.promise_findings import copies_before_send_ok, on_5, weak_promises
 from lab.audit.replication_findings import replicas_that_copy_nothing
@@ -231,6 +231,7 @@ def _slaves_that_refuse_reads(cluster: Cluster) -> Iterator[Finding]:
                 slaves[0].place("slaveReadEnable"),
                 "while the master is away consumers get nothing, though the slave has the messages",
                 "slaveReadEnable=true on slaves",
+                fixes=(Fix("slaveReadEnable", "true"),),
                 subject=name,
             )
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from lab.audit.finding import Finding, Severity
+from lab.audit.finding import Finding, Fix, Severity
 from lab.systems.rocketmq.deployment.brokers import is_on
 from lab.systems.rocketmq.deployment.cluster import SLAVE, Broker, Cluster
 from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies
@@ -93,5 +93,6 @@ def _without_flush(name: str, master: Broker, *, is_alone: bool) -> Iterator[Fin
             master.place("transientStorePoolEnable"),
             "when its process ends, the last 200 ms are gone",
             "transientStorePoolEnable=false",
+            fixes=(Fix("transientStorePoolEnable", "false"),),
             subject=name,
         )

@@ -23,7 +23,7 @@ from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import EMPTY, shown_text
 from lab.systems.configuration import Configuration
-from lab.systems.inventory import Location, TopicId, Unbuilt
+from lab.systems.inventory import Holder, Location, TopicId, Unbuilt
 from lab.systems.registry import product_of
 
 
@@ -36,6 +36,7 @@ class Subject:
     assignments: Sequence[Assignment]  # of two in one slot, the later one counts
     origins: Mapping[str, Sequence[Location]]
     unbuilt: Unbuilt
+    holders: Mapping[str, Sequence[Holder]]
 
     @cached_property
     def plan(self) -> Plan:
@@ -161,7 +162,7 @@ def subject_of(configuration: Configuration, plan: Plan, topic: TopicId | None) 
     inventory = configuration.inventory
     if topic is None or inventory.read_topic is None:
         assignments = product_of(plan).resolved_settings(plan, configuration.value_origins).assignments
-        subject = Subject(configuration, plan, assignments, configuration.origins, inventory.unbuilt)
+        subject = Subject(configuration, plan, assignments, configuration.origins, inventory.unbuilt, inventory.holders)
     else:
         read = inventory.read_topic(topic)
         if read.mistakes:
@@ -170,7 +171,7 @@ def subject_of(configuration: Configuration, plan: Plan, topic: TopicId | None) 
             plan.cluster, replicas=read.cluster["replicas"], roles=read.cluster.get("roles", {})
         )
         shape = product_of(plan).with_needs(msgspec.structs.replace(plan, cluster=cluster))
-        subject = Subject(configuration, shape, read.assignments, read.origins, read.unbuilt)
+        subject = Subject(configuration, shape, read.assignments, read.origins, read.unbuilt, read.holders)
     left_out = [*subject.unbuilt.left_out, *_defaults_of_topic(subject)]
     return subject.with_values(left_out, without=[one.key for one in left_out]) if left_out else subject
 

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 @click.option("--markdown", "as_markdown", is_flag=True, help="Print the result as Markdown.")
 @click.option("--sarif", type=click.Path(path_type=Path), metavar="FILE", help="Also write the findings as SARIF.")
+@click.option("--patch", type=click.Path(path_type=Path), metavar="FILE", help="Also write the fixes as a patch.")
 @click.option("-n", "--namesrvAddr", "name_servers", metavar="ADDR[;ADDR…]", help="Read a running RocketMQ cluster.")
 @click.option("--save", type=click.Path(path_type=Path), metavar="FILE", help="Write RocketMQ's topology.")
 @click.option("--prove", is_flag=True, help="Rebuild RocketMQ in the lab, and let each failure domain fail once.")
@@ -71,7 +72,7 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
     rows, notes = _save_and_prove(cluster, result, asked) if asked["save"] or asked["prove"] else ([], [])
     result = replace(result, notes=(*result.notes, *notes))
     skipped = [f"{one.where}: {one.what}" for one in (cluster.unread if cluster else ()) if not one.advice]
-    further = {"proof": [row.to_json() for row in rows], "notes": [*skipped, *result.notes]}
+    further: dict[str, Any] = {"proof": [row.to_json() for row in rows], "notes": [*skipped, *result.notes]}
     if source is not None and baseline is not None:
         findings = _regressions(result, source, baseline, choices, accepted)
         code = ExitCode.VALID if all(finding.is_accepted for finding in findings) else ExitCode.INVALID
@@ -84,6 +85,9 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
         from lab.audit.rendering import proof_text
 
         text += f"\n\n{proof_text(rows, as_markdown=as_markdown)}"
+    if asked["patch"] is not None:
+        further["patch"], instructions = _write_patch(asked["patch"], result, as_markdown=as_markdown)
+        text += f"\n\n{instructions}"
     if asked["sarif"] is not None:
         _write_sarif(asked["sarif"], findings, source, result)
     end(code, json.dumps(result.to_json() | further, ensure_ascii=False) if as_json else text)
@@ -150,6 +154,17 @@ def _exit_code(result: "Audit", rows: "Sequence[Row]") -> ExitCode:
     if result.exit_code is ExitCode.INVALID or any(row.lost for row in rows):
         return ExitCode.INVALID
     return ExitCode.UNKNOWN if any(row.problem or row.verdict == "unknown" for row in rows) else result.exit_code
+
+
+def _write_patch(path: Path, result: "Audit", *, as_markdown: bool) -> tuple[dict[str, Any], str]:
+    """Return how to apply the patch, as JSON and as text."""
+    from lab.assessment.patching import patch_of_audit
+    from lab.assessment.rendering.markdown import patch_markdown
+    from lab.assessment.rendering.patches import patch_lines
+    from lab.assessment.rendering.terminal_text import screen_width
+
+    patch = patch_of_audit(result, path)
+    return patch.to_json(), patch_markdown(patch) if as_markdown else "\n".join(patch_lines(patch, screen_width()))
 
 
 def _write_sarif(path: Path, findings: "Sequence[Finding]", source: Path | None, result: "Audit") -> None:

@@ -7,7 +7,7 @@ import re
 import stat
 import sys
 import tempfile
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
@@ -61,6 +61,15 @@ class Listing:
         if is_stream(self.source):
             return "stdin"
         return self.source.resolve().name if self.source.is_dir() else self.source.stem
+
+    def lay_over(self, edited: Mapping[Path, bytes]) -> None:
+        """Give the files with these resolved paths another content. An included file outside the source is added."""
+        paths = [file.path.resolve() for file in self.files]
+        self.files = [
+            decoded_file(edited[path], file.name, file.path) if path in edited else file
+            for file, path in zip(self.files, paths, strict=True)
+        ]
+        self.files += [decoded_file(raw, path.name, path) for path, raw in edited.items() if path not in paths]
 
 
 def listing_of(source: Path) -> Listing:

@@ -26,7 +26,7 @@ from lab.sources.listing import is_stream
 from lab.sources.preview import configuration_text as configuration_text
 from lab.sources.user_files import UnappliedFiles, UsersCluster, compose_file_in, is_compose_file, users_cluster
 from lab.sources.versions import current_release, former_major_release, nearest_releases
-from lab.systems.configuration import Configuration, Location
+from lab.systems.configuration import Configuration, Location, Named
 from lab.systems.fetching import obtain_server
 from lab.systems.file_reading import NODES_MAX
 from lab.systems.modes import mode_named
@@ -61,9 +61,22 @@ def configuration_of(
     """
     if replicas is not None and not 1 <= replicas <= NODES_MAX:
         raise PlanError(f"--replicas {replicas}: the lab builds 1 to {NODES_MAX} nodes")
-    options = RunOptions(system=system, version=version, mode=mode, replicas=replicas, settings=tuple(settings))
+    named = Named(source, system, version, tuple(settings), topic, cluster, replicas, mode)
+    return replace(_of_named(named, {}, with_server=with_server, for_run=for_run), named=named)
+
+
+def edited_configuration(named: Named, edited: Mapping[Path, bytes]) -> Configuration:
+    """Return what an audit would read if the files with these resolved paths had this content. Raises PlanError."""
+    return replace(_of_named(named, edited, with_server=False, for_run=False), named=named)
+
+
+def _of_named(named: Named, edited: Mapping[Path, bytes], *, with_server: bool, for_run: bool) -> Configuration:
+    source, system, topic, cluster = named.source, named.system, named.topic, named.cluster
+    options = RunOptions(
+        system=system, version=named.version, mode=named.mode, replicas=named.replicas, settings=tuple(named.settings)
+    )
     if source is not None and _has_users_files(source, runs_containers=with_server):
-        if (users := users_cluster(source, Choice(system, cluster), builds=with_server)) is not None:
+        if (users := users_cluster(source, Choice(system, cluster), builds=with_server, edited=edited)) is not None:
             return _of_users_cluster(users, options, topic, for_run=for_run)
         source = compose_file_in(source, system, "lab assess" if with_server else "lab audit")
     if cluster:

@@ -2,7 +2,7 @@
 
 import fnmatch
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -191,10 +191,14 @@ class UsersCluster:
         return [f"Files that were not read: {listed}."] if names else []
 
 
-def users_cluster(source: Path, wanted: Choice, *, builds: bool = True) -> UsersCluster | None:
+def users_cluster(
+    source: Path, wanted: Choice, *, builds: bool = True, edited: Mapping[Path, bytes] | None = None
+) -> UsersCluster | None:
     """Return the cluster that the user means; None if no file is about a broker. Raises PlanError, which is a
     `NoSingleCluster` if there are several or one must be rendered first."""
     listing = listing_of(source)
+    if edited:
+        listing.lay_over(edited)
     wrong_spaces = {file.name: lines for file in listing.files if (lines := _lines_with_wrong_spaces(file))}
     listing.files = [
         replace(file, text=file.text.replace(NO_BREAK, " ")) if file.name in wrong_spaces else file

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Any
 
 from lab.settings.assignments import Layer, Origins
@@ -14,6 +15,20 @@ from lab.systems.inventory import Location as Location
 from lab.systems.unwrapping import Form
 
 Origin = Location  # its released name
+
+
+@dataclass(frozen=True, slots=True)
+class Named:
+    """The source and the options with which a user has named a cluster."""
+
+    source: Path | None = None
+    system: str | None = None
+    version: str | None = None
+    settings: Sequence[str] = ()
+    topic: str | None = None
+    cluster: str | None = None
+    replicas: int | None = None
+    mode: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +64,8 @@ class Configuration:
     """What manifests, compose files and dumps tell beside the settings, at the size that the owner runs."""
     inventory: Inventory = field(default_factory=Inventory, compare=False, repr=False)
     """What the audit needs beyond the cluster that the lab builds."""
+    named: Named = field(default=Named(), compare=False, repr=False)
+    """How to read it again, as a patch does to verify itself."""
 
     @property
     def deciding_settings(self) -> list[ShownSetting]:

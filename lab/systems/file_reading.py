@@ -7,7 +7,7 @@ refused, so that none is dropped without a word. Only values that were applied a
 import copy
 import difflib
 import re
-from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -31,7 +31,7 @@ from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
 from lab.settings.formats.text_files import TextFile, places_text, text_file
 from lab.settings.resolved import Context, Resolved
-from lab.systems.inventory import Inventory, Location, TopicId, TopicReading
+from lab.systems.inventory import Holder, Inventory, Location, TopicId, TopicReading
 from lab.systems.modes import Mode, mode_named, name_in_force
 from lab.systems.signs import Signs
 from lab.systems.versions import release_for, version_numbers
@@ -225,10 +225,12 @@ class Reading:
         places = (origin for origin in self.origins.get(name, ()) if origin.line)
         return next((f"{names.get(one.file, one.file)}:{one.line}" for one in places), str(self.source))
 
-    def belongs(self, name: str, parts: Iterable[Part], key: str = "", spelled: str = "") -> None:
+    def belongs(self, name: str, parts: Sequence[Part], key: str = "", spelled: str = "") -> None:
         """Note the place of a setting in each part, or the file to which it would be added. ``key`` is its name among
         the entries, and ``spelled`` its key in a file that lacks it, where these differ from ``name``."""
         key = key or name
+        holders = self.inventory.holders
+        holders[name] = (*holders.get(name, ()), *(Holder(part, key, spelled or key) for part in parts))
         for part in parts:
             entry = part.entries.get(key)
             if entry is None:
@@ -349,7 +351,8 @@ class Reading:
         apply(own, topic)
         settings = own.settings
         assignments = [one for one in settings.assignments if not (own.overruled and settings.is_replaced(one))]
-        return TopicReading(own.tables["cluster"], assignments, own.origins, own.inventory.unbuilt, own.mistakes)
+        unbuilt, holders = own.inventory.unbuilt, own.inventory.holders
+        return TopicReading(own.tables["cluster"], assignments, own.origins, unbuilt, own.mistakes, holders)
 
     def _copy(self) -> "Reading":
         """Return a reading that goes on from here without changing this one."""
@@ -360,7 +363,7 @@ class Reading:
                 setattr(other, name, value | inner)
             elif isinstance(value, list | set) and name != "files":
                 setattr(other, name, value.copy())
-        other.inventory = Inventory(unbuilt=self.inventory.unbuilt.copy())
+        other.inventory = Inventory(unbuilt=self.inventory.unbuilt.copy(), holders={**self.inventory.holders})
         return other
 
     def chosen(self, names: Sequence[str], noun: str) -> str | None:

@@ -19,6 +19,14 @@ class Location:
     key: str  # as that file spells it
 
 
+class Holder(NamedTuple):
+    """A node, topic or client whose file has a setting, or would have it."""
+
+    part: Part
+    key: str  # among the entries of the part
+    spelled: str  # in a file that lacks it
+
+
 class TopicId(NamedTuple):
     """A topic, stream or queue. One that has several consumers with their own settings has an id for each."""
 
@@ -59,6 +67,7 @@ class TopicReading(NamedTuple):
     origins: Mapping[str, Sequence[Location]]
     unbuilt: Unbuilt
     mistakes: Sequence[str]
+    holders: Mapping[str, Sequence[Holder]]
 
 
 @dataclass(slots=True)
@@ -75,6 +84,7 @@ class Inventory:
     addresses: dict[str, list[NodeValue]] = field(default_factory=dict)  # by role; HOST:PORT or NAME@HOST
     paths: dict[str, Path] = field(default_factory=dict)  # of the user's files, by their names in results
     unwrapped: dict[str, TextFile] = field(default_factory=dict)  # the files that were made of manifests and dumps
+    holders: dict[str, tuple[Holder, ...]] = field(default_factory=dict)  # by the name of a setting, for patches
     nodes: object = None  # each single node, in the product's own form, if its files tell them
 
     def name_of(self, path: Path) -> str:
@@ -83,7 +93,7 @@ class Inventory:
 
     def without_reader(self) -> "Inventory":
         """Return the inventory for a result, which must not keep the content of the files."""
-        return replace(self, read_topic=None, topics={}, unwrapped={}, nodes=None)
+        return replace(self, read_topic=None, topics={}, unwrapped={}, holders={}, nodes=None)
 
 
 def node_values(parts: Sequence[Part], *names: str, default: str = "") -> list[NodeValue]:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from lab.systems.contract import System
     from lab.systems.downloading import Download, Needed
     from lab.systems.dump_commands import DumpCommand
+    from lab.systems.editing import Editing
     from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
@@ -139,6 +140,10 @@ class PlanMaking(Protocol):
     def dump_commands(self) -> Sequence[DumpCommand]:
         """Return the commands whose output the `reader` takes in place of files, for the manual and for refusals."""
         return ()
+
+    def editing(self) -> Editing | None:
+        """Return how advice is written into the files that the `reader` takes, and applied to a running cluster."""
+        return None
 
     def unwrappers(self) -> Sequence[Unwrapper]:
         """Return what turns manifests, compose files and dumps into files for the `reader`."""

@@ -13,6 +13,7 @@ from lab.assessment.rendering.differences import differing_settings
 from lab.assessment.rendering.first_screen import worst_first
 from lab.assessment.rendering.known_losses import known_losses
 from lab.assessment.result import Assessment, Candidate, Row
+from lab.patches.patch import Patch
 from lab.stored.formatting import NOTHING
 
 Links = Mapping[Path | None, str]
@@ -75,6 +76,7 @@ def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
         tried = [row for row in candidate.advised_rows if not row.is_skipped]
         yield from (f"{level} With all the advice", *_rows(tried, links))
         yield from filter(None, [phrases.skipped_text(candidate.advised_rows)])
+    yield from (patch_markdown(patch, level) for patch in candidate.patches)
     for title, rows in phrases.CAUTIONS.items():
         if texts := [f"{event}: {text}" for event, text in rows(candidate)]:
             yield from (f"{level} {title}", _items(texts))
@@ -90,6 +92,15 @@ def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
         yield from (f"{level} Settings that decide", _items([*map(str, settings)]))
     for title, lines in phrases.differences_from_files(candidate).items():
         yield from (f"{level} {title}", _items(lines))
+
+
+def patch_markdown(patch: Patch, level: str = "##") -> str:
+    """Return the section that says how to apply a step of the advice."""
+    items = (
+        f"{number}. {_prose(step.text)} {step.command and _code(step.command)}".rstrip()
+        for number, step in enumerate(patch.instructions(), 1)
+    )
+    return "\n".join([f"{level} {patch.title}", "", *items])
 
 
 def _rows(rows: Sequence[Row], links: Links) -> Iterator[str]:

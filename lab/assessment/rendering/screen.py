@@ -12,6 +12,7 @@ from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import CHOICE, comparisons
 from lab.assessment.rendering.differences import differing_settings, hunks_of
 from lab.assessment.rendering.known_losses import known_losses
+from lab.assessment.rendering.patches import patch_lines
 from lab.assessment.rendering.terminal_text import INDENT, screen_width, table_lines, titled_items, wrapped
 from lab.assessment.result import CONSUMERS, PRODUCERS, Assessment, Candidate, Row
 from lab.stored.formatting import NOTHING, cell
@@ -41,6 +42,7 @@ def render_text(assessment: Assessment, width: int | None = None, *, verbose: bo
     blocks.append(titled_items("Note", first_screen.cautions(assessment), width))
     for candidate in candidates:
         blocks += [_heading(candidate, width), _table(candidate.rows, width), [*_advice(candidate, assessment, width)]]
+        blocks += [[*patch_lines(patch, width)] for patch in candidate.patches]
     blocks.append(titled_items(CHOICE, comparisons(assessment).get(CHOICE, ()), width))
     page = [f"page: {_near(assessment.page)}"] if assessment.page else []
     blocks.append([*wrapped(summary.verdict_text(assessment), width), *page])

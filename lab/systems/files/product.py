@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from lab.systems.contract import System
     from lab.systems.downloading import Download, Needed
     from lab.systems.dump_commands import DumpCommand
+    from lab.systems.editing import Editing
     from lab.systems.file_reading import Reader
     from lab.systems.files.system_file import SystemFile
     from lab.systems.known_losses import KnownLoss
@@ -185,6 +186,10 @@ class ShippedProduct(FileProduct):
     def driver(self) -> Driver | None:
         package = f"lab.systems.{self._name}.compose"
         return import_module(package).DRIVER if find_spec(package) else None
+
+    def editing(self) -> Editing | None:
+        module = f"lab.systems.{self._name}.editing"
+        return import_module(module).EDITING if find_spec(module) else None
 
     def unwrappers(self) -> Sequence[Unwrapper]:
         from lab.systems.unwrapping import unwrappers_in

@@ -144,7 +144,7 @@ def _read(reading: Reading) -> None:
     _set_nodes(reading, servers)
     parts = [reading.applicable(without(server, ("jetstream",)), SERVER) for server in servers]
     reading.apply("broker", parts, SERVER)
-    reading.belongs("sync_interval", parts, spelled="jetstream.sync_interval")
+    reading.belongs("sync_interval", servers, spelled="jetstream.sync_interval")
     _note_nodes(reading, servers)
     _read_streams(reading, streams, consumers)
 

@@ -106,7 +106,7 @@ def _read(reading: Reading) -> None:
         others = {name: entry for name, entry in node.entries.items() if name != "default_queue_type"}
         parts.append(reading.applicable(Part(node.file, others), rules))
     reading.apply("broker", parts, rules)
-    reading.belongs("cluster_partition_handling", parts)
+    reading.belongs("cluster_partition_handling", nodes)
     _note_nodes(reading, nodes)
     read_clients(reading, files)
     apply_queue(reading, definitions, nodes)

@@ -119,6 +119,7 @@ def _locate(reading: Reading, files: Mapping[str, Sequence[Part]]) -> None:
     for setting in DECLARED:
         if setting.role:
             reading.origins.pop(setting.name, None)
+            reading.inventory.holders.pop(setting.name, None)
             reading.belongs(setting.name, files[values.deciding_role(setting.name) or BROKER])
 
 

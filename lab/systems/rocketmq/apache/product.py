@@ -27,6 +27,7 @@ from lab.systems.rocketmq.settings import DECLARED
 if TYPE_CHECKING:
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.dump_commands import DumpCommand
+    from lab.systems.editing import Editing
     from lab.systems.file_reading import Reader
     from lab.systems.unwrapping import Unwrapper
     from nemesis.restarting import Change
@@ -86,6 +87,11 @@ class ApacheRocketMQ(RocketMQProduct):
     def modes(self) -> Sequence[Mode]:
         """Most users run releases with masters and slaves."""
         return (BY_OPERATOR, dataclasses.replace(BY_ELECTION, is_deprecated=True), BY_CONTROLLERS)
+
+    def editing(self) -> Editing:
+        from lab.systems.rocketmq.editing import EDITING
+
+        return EDITING
 
     def unwrappers(self) -> Sequence[Unwrapper]:
         from lab.systems.unwrapping import unwrappers_in

@@ -1,0 +1,79 @@
+"""Decides which lines of a user's file a patch may show.
+
+A password may stand under any name, in a comment, or alone in its line. So a line is shown only if it is recognized as
+harmless. A wrong "no" only makes the patch harder to read.
+"""
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from checkers.report.passwords import is_secret
+
+LINE_MAX: Final = 400
+_SUSPECT: Final = re.compile(
+    r"(?i)pass|pw|secret|token|auth|cred|(?<!val)(?<!all)key|seed|jwt|cookie|salt|hash|licen[cs]e|cert|sasl|jaas|user"
+    r"|login|acl|\bpin\b|rename-command|[:/][^\s,]*@|\?\w+="
+)
+_ORDINARY_WORDS: Final = frozenset(
+    """ack acks addr append appendfsync appendonly args bind brokers bytes command dbfilename deliver deserializer dir
+    dirs discard disk file flush handling host hostname hours id image interval ip kind limit listen listeners logfile
+    loglevel max maxmemory mode ms name names namespace nodes offset overflow path pattern policy port quorum replicaof
+    replicas restart retention role roles routes save serializer servers size slaveof storage store subjects sync
+    timeout type version vhost voters""".split()  # noqa: SIM905
+)
+"""A key with one of these words has a value that is no secret."""
+_BETWEEN_SETTINGS: Final = re.compile(r"""[{}]|,\s*(?=["']?[a-zA-Z][\w.-]*(?:["']:|: |=))|[\s"'](?=--)|\\n|;\s""")
+_SETTING: Final = re.compile(r"""([a-zA-Z][\w./-]*)["']?(?:\s*[=:]|,?\s)\s*(.*)""")
+_SIMPLE_VALUE: Final = re.compile(r"(?i)-?\d{1,3}|true|false|yes|no|on|off|null|enabled|always|everysec|[|>][-+]?")
+_OPENING: Final = re.compile(r"""[\w./"-]+\s*[:=]?\s*\{|[\w./"-]+:\s*\[?$""")
+_PROSE: Final = re.compile(r"(?:[A-Za-z][a-z']*[,.]?(?: +|$)){5,}")
+_PUNCTUATION: Final = " \t\r\n\ufeff\"'[],-#"
+
+
+def is_public(lines: Sequence[str], index: int) -> bool:
+    """Return whether the line with this index has no secret, and continues none."""
+    line = lines[index].rstrip()
+    if len(line) > LINE_MAX or _SUSPECT.search(line) or _continues_secret(lines, index):
+        return False
+    code, _, comment = line.partition("#")
+    is_prose = _PROSE.fullmatch(comment.strip(_PUNCTUATION)) is not None
+    return _has_only_settings(code) and (is_prose or _has_only_settings(comment))
+
+
+def _has_only_settings(text: str) -> bool:
+    pieces = (piece.strip(_PUNCTUATION) for piece in _BETWEEN_SETTINGS.split(_OPENING.sub("{", text)))
+    return all(_is_harmless(piece) for piece in pieces if piece)
+
+
+def _is_harmless(piece: str) -> bool:
+    if _SIMPLE_VALUE.fullmatch(piece) or piece in _ORDINARY_WORDS:
+        return True
+    if (setting := _SETTING.fullmatch(piece)) is None or is_secret(setting[1]):
+        return False
+    value = setting[2].strip(_PUNCTUATION)
+    words = {word.lower() for word in re.findall(r"[A-Z]?[a-z]+|[A-Z]+", setting[1])}
+    has_more = re.search(r"""=|[\s"']-\w""", value)  # further settings, or an option such as -a PASSWORD
+    return bool(_SIMPLE_VALUE.fullmatch(value)) or bool(value and not has_more and words & _ORDINARY_WORDS)
+
+
+def _continues_secret(lines: Sequence[str], index: int) -> bool:
+    """Return whether a line is the value or the rest of the one before, or is nested in a suspect one."""
+    line, before = lines[index], lines[index - 1].rstrip() if index else ""
+    if not line.strip(f"{_PUNCTUATION}{{}}"):
+        return False
+    is_value = re.match(r"""\W*value\b|\s*#|\W*\w+\W*$""", line) and not _OPENING.search(line.rstrip())
+    if before.endswith("\\") or (is_value and _SUSPECT.search(before)):
+        return True
+    depth = _depth(line)
+    while depth and index:
+        index -= 1
+        if lines[index].strip() and _depth(lines[index]) < depth:
+            depth = _depth(lines[index])
+            if _SUSPECT.search(lines[index][:LINE_MAX]) or "stringData" in lines[index]:
+                return True
+    return False
+
+
+def _depth(line: str) -> int:
+    return len(line) - len(line.lstrip())

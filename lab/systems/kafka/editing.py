@@ -1,0 +1,74 @@
+"""How Kafka's settings are changed in users' files and in a running cluster."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from lab.settings.declared import Scope
+from lab.systems.editing import RESTART, Changing, Editing, ManualStep, Member, StepKind, running
+from lab.systems.kafka.configuration.kinds import Kind, kind_of
+from lab.systems.kafka.configuration.topics import INTERNAL_FACTORS
+from lab.systems.kafka.settings import FACTOR, FLUSH, MIN_IN_SYNC, REPLICAS, has_eligible_replicas
+
+_SERVER: Final = ("--bootstrap-server", "HOST:9092")
+_IN_CODE: Final = {
+    "enable.auto.commit": "commit the offset of a message after they have handled it",
+    "enable.auto.offset.store": "store the offset of a message after they have handled it",
+}
+
+
+def _steps(change: Changing) -> Iterator[ManualStep]:
+    topic, assignment = change.topic.name if change.topic else "TOPIC", f"{change.key}={change.value}"
+    internal = {key: name for name, key in INTERNAL_FACTORS.items()}
+    if change.key in _IN_CODE:
+        yield ManualStep(StepKind.APPLICATION, f"Give consumers `{assignment}`, and let them {_IN_CODE[change.key]}.")
+    elif change.name in internal:
+        yield _reassignment(f"`{internal[change.name]}` keeps its replicas if it exists", change.value)
+    elif change.name in (FACTOR, REPLICAS):
+        unless = ", unless Strimzi has Cruise Control" if change.is_operated and change.name == REPLICAS else ""
+        yield _reassignment(f"Existing topics keep their replicas{unless}", change.value)
+    elif change.name == MIN_IN_SYNC and has_eligible_replicas(change.values):
+        text = f"A running cluster has stored its `{MIN_IN_SYNC}`, and ignores the files. Change the stored value:"
+        yield _altering(text, assignment, "brokers", "--entity-default")
+    elif change.name == "transaction.state.log.min.isr":
+        yield _of_topic("__transaction_state", f"{MIN_IN_SYNC}={change.value}")
+    elif change.scope is Scope.TOPIC and not change.is_operated:
+        yield _of_topic(topic, assignment)
+    elif change.scope is Scope.SERVER and not change.is_operated:
+        yield RESTART
+
+
+def _reassignment(reason: str, replicas: str) -> ManualStep:
+    """It comes first, since a partition with fewer replicas than min.insync.replicas may take no sends."""
+    text = f"{reason}. List {replicas} brokers for each partition in PLAN.json, and run:"
+    command = f"kafka-reassign-partitions.sh {' '.join(_SERVER)} --execute --reassignment-json-file PLAN.json"
+    return ManualStep(StepKind.PREREQUISITE, text, command)
+
+
+def _of_topic(topic: str, assignment: str) -> ManualStep:
+    return _altering("No file changes an existing topic. Run:", assignment, "topics", f"--entity-name={topic}")
+
+
+def _altering(text: str, assignment: str, *entity: str) -> ManualStep:
+    return running(text, "kafka-configs.sh", *_SERVER, "--alter", "--entity-type", *entity, "--add-config", assignment)
+
+
+def _members(kind: str, change: Changing) -> Iterator[Member]:
+    if kind == "Kafka":
+        yield Member(("spec", "kafka", "config", change.key), change.value)
+    elif kind == "KafkaTopic":
+        yield Member(("spec", "replicas") if change.name == REPLICAS else ("spec", "config", change.key), change.value)
+
+
+def _variable(key: str, others: Sequence[str]) -> str:
+    prefix = "KAFKA_CFG_" if any(name.startswith("KAFKA_CFG_") for name in others) else "KAFKA_"
+    return prefix + key.upper().replace(".", "_")
+
+
+EDITING: Final = Editing(
+    steps=_steps,
+    beside=lambda change: {Scope.SERVER: FLUSH, Scope.TOPIC: REPLICAS}.get(change.scope, ""),
+    members=_members,
+    variable=_variable,
+    options=lambda key, value: ("--override", f"{key}={value}"),
+    is_output=lambda file: kind_of(file) is Kind.DESCRIPTION,
+)

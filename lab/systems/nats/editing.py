@@ -1,0 +1,82 @@
+"""How the settings of NATS are changed in users' files and in a running cluster."""
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from lab.settings.declared import Scope
+from lab.systems.editing import JSON, RESTART, Changing, Editing, ManualStep, Member, StepKind, running
+from lab.systems.inventory import TopicId
+from lab.systems.nats.manifests.nack import DURATIONS, SPELLINGS
+from lab.systems.nats.settings import CONSUMER_FIELDS
+
+_OF_CONSUMERS: Final = (*CONSUMER_FIELDS, "inactive_threshold", "num_replicas", "mem_storage")
+_FIXED: Final = ("storage", "persist_mode", "retention", "ack_policy", "deliver_policy", "mem_storage")
+"""The servers refuse to update these."""
+_OPTIONS: Final = {
+    "num_replicas": "--replicas={}",
+    "discard": "--discard={}",
+    "discard_new_per_subject": "--discard-per-subject",
+    "max_age": "--max-age={}",
+    "no_ack": "--ack",
+    "max_deliver": "--max-deliver={}",
+}
+"""Of the program nats, for the values that the lab advises."""
+
+
+def _steps(change: Changing) -> Iterator[ManualStep]:
+    if change.scope is Scope.SERVER:
+        yield RESTART
+    elif change.scope is Scope.TOPIC:
+        yield from _of_existing(change, "stream", change.topic.name if change.topic else "STREAM")
+    elif change.key in _OF_CONSUMERS:
+        if change.key == "ack_policy":
+            text = "Let consumers acknowledge each message after they have handled it, or they will get it again."
+            yield ManualStep(StepKind.PREREQUISITE, text)
+        topic = change.topic or TopicId("STREAM")
+        yield from _of_existing(change, "consumer", topic.name, topic.consumer or "CONSUMER")
+
+
+def _of_existing(change: Changing, noun: str, *names: str) -> Iterator[ManualStep]:
+    assignment = f"`{change.key}={change.value}`"
+    if change.key in _FIXED:
+        yield running(
+            f"An existing {noun} cannot get {assignment}. Stop the producers, let all messages be consumed, and then "
+            f"delete the {noun} and create it again."
+        )
+    elif change.is_operated:
+        return
+    elif change.key in _OPTIONS and change.name != "client.num_replicas":
+        option = _OPTIONS[change.key].format(_with_unit(change))
+        yield running(f"No file changes an existing {noun}. Run:", "nats", noun, "edit", option, "--", *names)
+    else:
+        text = f"No file changes an existing {noun}. With {assignment} in FILE.json, run:"
+        yield running(text, "nats", noun, "edit", "--config=FILE.json", "--", *names)
+
+
+def _field_of(key: str) -> str:
+    """Return NACK's name for a key of the API."""
+    own = {api: field for field, api in SPELLINGS.items()}
+    return own.get(key) or re.sub("_([a-z])", lambda letter: letter[1].upper(), key)
+
+
+def _with_unit(change: Changing) -> str:
+    if _field_of(change.key) in DURATIONS and change.value.isdecimal():
+        return "0s" if change.value == "0" else f"{change.value}ns"
+    return change.value
+
+
+def _members(kind: str, change: Changing) -> Iterator[Member]:
+    if kind in ("Stream", "Consumer"):
+        yield Member(("spec", _field_of(change.key)), _with_unit(change))
+    elif kind == JSON:
+        yield Member((change.key,), change.value)
+
+
+def _beside(change: Changing) -> str:
+    if change.scope is Scope.CLIENT:
+        return "client.ack_policy" if change.key in _OF_CONSUMERS else ""
+    return "topic.storage" if change.scope is Scope.TOPIC else "sync_interval"
+
+
+EDITING: Final = Editing(steps=_steps, separator=": ", has_blocks=True, beside=_beside, members=_members)

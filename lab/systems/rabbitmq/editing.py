@@ -1,0 +1,74 @@
+"""How RabbitMQ's settings are changed in users' files and in a running cluster."""
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from lab.settings.declared import Scope
+from lab.systems.editing import JSON, RESTART, Changing, Editing, ManualStep, Member, Shape, StepKind, running
+from lab.systems.rabbitmq.policies import PREFIX, QUEUE_TYPE
+from lab.systems.rabbitmq.settings import GROUP_SIZE, PARTITION_HANDLING
+
+_IN_CODE: Final = {
+    "confirms": "Let producers wait for publisher confirms, and send again without one",
+    "mandatory": "Let producers publish with the flag mandatory, and handle returned messages",
+    "delivery_mode": "Let producers publish persistent messages",
+    "auto_ack": "Let consumers acknowledge a message after they have handled it",
+}
+_PROPERTIES: Final = {"durable": "durable", "auto_delete": "autoDelete"}
+"""What a queue has beside its arguments, with the topology operator's names."""
+
+
+def _steps(change: Changing) -> Iterator[ManualStep]:
+    assignment = f"`{change.key}={change.value}`"
+    if change.scope is Scope.CLIENT:
+        yield ManualStep(StepKind.APPLICATION, f"{_IN_CODE.get(change.key, 'Change the clients')} ({assignment}).")
+    elif change.name == GROUP_SIZE:
+        pattern = f"^{re.escape(change.topic.name.rpartition('/')[2]) if change.topic else 'QUEUE'}$"
+        text = f"An existing queue keeps its replicas. Run for further nodes, until it has {change.value}:"
+        yield running(text, "rabbitmq-queues", "grow", "rabbit@NODE", "all", "--queue-pattern", pattern)
+    elif change.scope is Scope.TOPIC and not _is_of_policy(change):
+        yield from _declared_again(change)
+    elif change.is_operated:
+        return
+    elif change.scope is Scope.TOPIC:
+        text = "Import the definitions with the changed policy:"
+        yield running(text, "rabbitmqctl", "import_definitions", "FILE.json")
+    else:
+        yield RESTART
+
+
+def _declared_again(change: Changing) -> Iterator[ManualStep]:
+    yield running(
+        "An existing queue keeps its type and its arguments. Stop its producers, let it be consumed, delete it, and "
+        "declare it again with its bindings."
+    )
+    text = f"An application that declares the new queue must give it `{change.key}={change.value}`, or is refused."
+    yield running(text)
+
+
+def _is_of_policy(change: Changing) -> bool:
+    return re.match(PREFIX, change.name) is not None
+
+
+def _members(kind: str, change: Changing) -> Iterator[Member]:
+    key, value = change.key, change.value
+    if kind == "RabbitmqCluster":
+        yield Member(("spec", "rabbitmq", "additionalConfig"), f"{key} = {value}", Shape.TEXT)
+    elif kind == JSON and not _is_of_policy(change):
+        yield Member((key,) if key in _PROPERTIES else ("arguments", key), value)
+        if change.name == QUEUE_TYPE:
+            yield Member(("type",), value, Shape.PRESENT_VALUE)
+    elif kind == "Queue" and change.name == QUEUE_TYPE:
+        yield Member(("spec", "type"), value)
+        yield Member(("spec", "arguments", key), value, Shape.PRESENT_VALUE)
+    elif kind == "Queue":
+        yield Member(("spec", _PROPERTIES[key]) if key in _PROPERTIES else ("spec", "arguments", key), value)
+
+
+EDITING: Final = Editing(
+    steps=_steps,
+    separator=" = ",
+    beside=lambda change: QUEUE_TYPE if change.scope is Scope.TOPIC else PARTITION_HANDLING,
+    members=_members,
+)

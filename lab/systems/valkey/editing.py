@@ -1,0 +1,54 @@
+"""How the settings of Valkey and Redis are changed in users' files and in a running cluster."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from lab.settings.declared import Scope
+from lab.systems.editing import Changing, Editing, ManualStep, Member, Shape, StepKind, running
+from lab.systems.valkey.settings import is_of_sentinel
+
+_IN_CODE: Final = {
+    "wait": "Let producers call `WAIT {0} TIMEOUT` after each send, and send again if it returns less than {0}.",
+    "client.noack": "Let consumers read without NOACK, and call XACK after they have handled a message.",
+}
+_CLIENT: Final = ("redis-cli", "-h", "HOST")  # Valkey installs it under this name, too
+
+
+def _steps(change: Changing) -> Iterator[ManualStep]:
+    if change.name in _IN_CODE:
+        yield ManualStep(StepKind.APPLICATION, _IN_CODE[change.name].format(change.value))
+    if change.scope is not Scope.SERVER or change.is_operated:
+        return
+    if is_of_sentinel(change.name):
+        words = ("SENTINEL", "SET", change.topic.name if change.topic else "MASTER", change.key, change.value)
+        yield running("Sentinels rewrite their files. Run for each:", *_CLIENT, "-p", "26379", *words)
+        return
+    step = running("Restart the servers, or run for each:", *_CLIENT, "CONFIG", "SET", change.key, change.value)
+    if change.name == "appendonly":
+        text = (
+            "A server that restarts with `appendonly yes` and has no such file yet starts empty. Run this for each, "
+            "and wait until `INFO persistence` shows that the rewrite has ended:"
+        )
+        step = replace(step, kind=StepKind.PREREQUISITE, text=text)
+    yield step
+
+
+def _members(kind: str, change: Changing) -> Iterator[Member]:
+    if kind == "RedisFailover" and not is_of_sentinel(change.name):
+        yield Member(("spec", "redis", "customConfig"), f"{change.key} {change.value}", Shape.LIST_OF_LINES)
+
+
+EDITING: Final = Editing(
+    steps=_steps,
+    separator=" ",
+    beside=lambda change: "appendonly" if change.scope is Scope.SERVER and not is_of_sentinel(change.name) else "",
+    members=_members,
+    options=lambda key, value: (f"--{key}", value),
+    programs={r"(.*library/|docker\.io/)?redis": "redis-server", r"(.*/)?valkey/valkey": "valkey-server"},
+    option_variables={
+        r".*bitnami\w*/redis": "REDIS_EXTRA_FLAGS",
+        r".*bitnami\w*/valkey": "VALKEY_EXTRA_FLAGS",
+        r".*redis-stack(-server)?": "REDIS_ARGS",
+    },
+)
