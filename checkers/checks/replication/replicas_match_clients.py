@@ -10,7 +10,7 @@ O(entries read + records) time.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
+from typing import Any, Final
 
 import numpy as np
 
@@ -21,6 +21,8 @@ from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import value_text
 from checkers.history.columns import NEVER, Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+
+_PLACES: Final = 2**40  # of one queue
 
 
 def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
@@ -98,6 +100,9 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
     place = np.full(len(facts.history.values), -1, dtype=np.int64)
     place[logs.value[read]] = _place(logs.queue[read], logs.offset[read])
     several = np.bincount(logs.value[read], minlength=len(place)) > 1  # copies, which C1 and C6 report
+    sends = facts.history.sends
+    is_rerouted = np.zeros(len(place), dtype=bool)  # an earlier attempt may have left a record in another queue
+    is_rerouted[sends.value] = (sends.requested_queue < 0) & (sends.attempts > 1)
     judged = _client_queues(facts)
     for group, dumps in facts.replicas.final.items():
         severity = Severity.VIOLATION if _had_become_equal(facts, group) else Severity.UNDECIDED
@@ -106,6 +111,8 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
             known = known[judged[dump.queue[known]] & (place[dump.value[known]] >= 0) & ~several[dump.value[known]]]
             # The drain did not read what was written after the last sentinel, such as a late copy.
             known = known[~_after_sentinel(facts, dump, known)]
+            is_elsewhere = place[dump.value[known]] // _PLACES != dump.queue[known]
+            known = known[~(is_rerouted[dump.value[known]] & is_elsewhere)]
             bad = known[place[dump.value[known]] != _place(dump.queue[known], dump.queue_offset[known])]
             for row in bad[:KEPT_PER_TYPE].tolist():
                 findings.found(_misplaced(facts, dump, row, read, severity))
@@ -122,8 +129,7 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
     read = _drained(facts)
     read = read[logs.offset[read] <= drain.sentinel[logs.queue[read]]]
     groups = np.array([facts.group_of(queue) for queue in range(len(history.queues))], dtype=object)
-    queue_of = np.full(len(history.values), -1, dtype=np.int64)
-    queue_of[logs.value[read]] = logs.queue[read]
+    in_queue = _place(logs.queue[read], logs.value[read])  # a send with retries may be stored in several queues
     for group, dumps in facts.replicas.final.items():
         meta = history.meta.groups.get(group)
         all_read = meta is not None and set(meta.nodes) - drain.excluded <= {dump.node for dump in dumps}
@@ -133,11 +139,11 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
             or not _had_become_equal(facts, group)
         ):
             continue
-        held = np.zeros(len(history.values), dtype=bool)
+        held = np.zeros(len(read), dtype=bool)
         for dump in dumps:
             known = np.flatnonzero(dump.value >= 0)
-            held[dump.value[known[queue_of[dump.value[known]] == dump.queue[known]]]] = True
-        bad = read[(groups[logs.queue[read]] == group) & ~held[logs.value[read]]]
+            held |= np.isin(in_queue, _place(dump.queue[known], dump.value[known]))
+        bad = read[(groups[logs.queue[read]] == group) & ~held]
         bad = bad[facts.retention.due[logs.value[bad]] > min(dump.time for dump in dumps)]
         if bool(logs.promised[logs.value[bad]].any()):
             nowhere = facts.replicas.holders(group, len(history.values)) == 0
@@ -228,8 +234,8 @@ def _after_sentinel(facts: Facts, dump: Dump, rows: Int) -> Mask:
 
 
 def _place(queue: Int, offset: Int) -> Int:
-    """Return one number for queue and offset."""
-    return queue.astype(np.int64) * 2**40 + offset
+    """Return one number for a queue and an offset or value in it."""
+    return queue.astype(np.int64) * _PLACES + offset
 
 
 def _misplaced(facts: Facts, dump: Dump, row: int, read: Int, severity: Severity) -> Anomaly:

@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping
 from lab.plans.topology import NAMESRV
 from lab.settings import read_back
 from lab.settings.assignments import assignments_in
+from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import difference_sentence
 
@@ -14,7 +15,9 @@ def declared_keys(settings: Resolved, role: str) -> list[str]:
     return [
         setting.name
         for setting in settings.declared
-        if settings.applies(setting.name) and (setting.role == NAMESRV) == (role == NAMESRV)
+        if settings.declared.scope_of(setting.name) is Scope.SERVER
+        and settings.applies(setting.name)
+        and (setting.role == NAMESRV) == (role == NAMESRV)
     ]
 
 

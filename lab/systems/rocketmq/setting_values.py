@@ -65,6 +65,7 @@ def seconds_of(values: Mapping[str, str], key: str) -> float:
 def _in_force(settings: Resolved) -> dict[str, str]:
     values = settings.table(Scope.SERVER)
     for setting in settings.declared:
-        if (value := settings.in_force(setting.name)) is not None:
+        is_of_servers = settings.declared.scope_of(setting.name) is Scope.SERVER
+        if is_of_servers and (value := settings.in_force(setting.name)) is not None:
             values[setting.name] = value.text
     return values

@@ -10,6 +10,8 @@ from lab.plans.planfile import build_plan
 from lab.sources.reading import configuration_of
 from lab.systems.registry import product_of
 from lab.systems.rocketmq.producer_settings import ProducerSettings, producer_mistakes, producer_settings
+from lab.systems.rocketmq.read_back import declared_keys
+from lab.systems.rocketmq.setting_values import resolved
 from nemesis.targets import TargetError, resolve
 from nemesis.world import Role, RoleReport
 
@@ -77,3 +79,9 @@ def test_files_of_master_and_slave_move_to_another_mode(tmp_path, mode, brokers,
     assert (plan.cluster.mode, plan.cluster.replicas, plan.cluster.namesrvs) == (mode, brokers, name_servers)
     assert plan.broker["flushDiskType"] == "SYNC_FLUSH"
     assert not [*product_of(plan).mistakes(plan)]
+
+
+def test_no_broker_is_asked_for_a_setting_of_the_producers():
+    keys = declared_keys(resolved(build_plan(apache(), "test")), "master")
+    assert "brokerRole" in keys
+    assert not [key for key in keys if key.startswith("client.")]

@@ -16,9 +16,10 @@ def observed(folder, fault, routing="as-java", client=None):
     tables = SMALL | {
         "cluster": {"mode": "master-slave", "groups": 2},
         "master": {"brokerRole": "SYNC_MASTER"},
-        "load": SMALL["load"] | {"routing": routing, "retries": 2},
+        "load": SMALL["load"] | {"routing": routing, "retries": 2, "queues": 4, "rate": 20, "poll_pause": "500ms"},
+        "time_limit": "20s",
         "client": client or {},
-        "fault": [{"id": "hit", "kind": fault, "at": "2s", "for": "6s"}],
+        "fault": [{"id": "hit", "kind": fault, "at": "3s", "for": "6s"}],
     }
     simulate(tables, folder)
     verdict = json.loads(next(folder.rglob("verdict.json")).read_text())
