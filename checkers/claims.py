@@ -173,8 +173,13 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     differences: list[str] = msgspec.field(default_factory=list)
     """Sentences that say why the tested cluster is not the one that the user described. With any, no run is valid."""
 
+    # --- What only assessments and audits read, and a history does not store.
+    leads_after_restart: bool | None = None
+    """Whether a leader that is restarted before a failover goes on leading, without an election; None if unknown."""
+    spreads_leaders: bool = False
+    """A follower of one partition may lead another."""
     outlook: Outlook = msgspec.field(default_factory=Outlook)
-    """What forecasts need beyond all this. No check reads it, so a history does not store it."""
+    """What forecasts need beyond all this."""
 
     @property
     def needed_replicas(self) -> int:
@@ -194,7 +199,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def restart_forces_election(self) -> bool:
         """Whether a leader loses its leadership by a crash, however soon it is back."""
-        is_stated = self.outlook.leads_after_restart is False or self.restarted_need_leader
+        is_stated = self.leads_after_restart is False or self.restarted_need_leader
         return self.fails_over and (self.successor == "majority" or is_stated)
 
     @property
@@ -214,7 +219,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         stored = msgspec.to_builtins(self)
         if not self.ephemeral:
             del stored["ephemeral"]
-        del stored["outlook"]
+        del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"]
         if not self.min_in_sync:
             del stored["min_in_sync"], stored["to_copy_despite_lag"]
         return {**stored, **{name: getattr(self, name).to_table() for name in _FLAT_REMEDIES}}

@@ -93,10 +93,6 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     hazards: tuple[Hazard, ...] = ()
     independent_groups: int = 1
     """How many groups of replicas take the sends of one topic in each other's place."""
-    leads_after_restart: bool | None = None
-    """Whether a leader that is restarted before a failover goes on leading, without an election."""
-    spreads_leaders: bool = False
-    """A follower of one partition may lead another."""
     store_has_host_name: bool = False
     """A node with another host name does not find its data."""
     rests_on: tuple[str, ...] = ()

@@ -21,6 +21,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.fault_windows import phases
+from checkers.facts.leaderships import failovers_s
 from checkers.history.columns import History
 from checkers.history.meta import ODD_SETTING
 from checkers.reasons import Sentence, SentenceKind, check_sentence, distinct_sentences
@@ -204,6 +205,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
     waiting = backlogs(facts) if facts.history.meta.claims.consuming_removes else {}
     met = fault_sends(facts)
     gaps = {fault: risk.gap.value for fault, risk in fault_risks(facts).items() if risk.gap}
+    failovers = failovers_s(facts)
     return [
         {
             "id": window.id,
@@ -225,6 +227,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
             "sends": msgspec.to_builtins(met[window.id]),
             **({"noticed": notices[window.id]} if window.id in notices else {}),
             **({"backlog": waiting[window.id]} if window.id in waiting else {}),
+            **({"failover_s": failovers[window.id]} if window.id in failovers else {}),
             **({"no_risk": gaps[window.id]} if window.id in gaps else {}),
         }
         for window in facts.windows

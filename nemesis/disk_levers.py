@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Protocol, runtime_checkable
+from typing import NamedTuple, Protocol, runtime_checkable
 
 
 class Tail(StrEnum):
@@ -138,6 +138,23 @@ class FailingDisks(Protocol):
 
     async def look(self, node: str, timeout_s: float) -> DiskProbe:
         """Write and sync a file beside those of the node."""
+        ...
+
+
+class DiskUse(NamedTuple):
+    """How many requests a disk has got."""
+
+    writes: int = 0
+    fsyncs: int = 0
+    no_space: int = 0  # those of any kind that it has refused for lack of room
+
+
+@runtime_checkable
+class CountingDisks(Protocol):
+    """`FailingDisks` that count their requests."""
+
+    async def use(self, node: str) -> DiskUse:
+        """Return the requests since the node's disk was mounted; none if it does not tell them."""
         ...
 
 

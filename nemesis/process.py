@@ -62,6 +62,8 @@ class ProcessFault(ABC):
         known = world.processes.nodes()
         if not seen:  # a node that was just elected serves already, and must be hit now
             await asyncio.gather(*(self._wait_until_serving(world, node) for node in nodes if node in known))
+        if coordinators := [node for node, report in roles.items() if report.coordinates]:
+            seen = {**seen, "coordinators": coordinators}
         if world.ledger.skips_missed:
             nodes = self._reachable(world, nodes)
         if self._window_request is None:

@@ -43,10 +43,16 @@ PRODUCER, CONSUMER = "producer", "consumer"
 THAT_NODE = "that-node"
 CLUSTER = "cluster"
 LONGEST_LOG = "longest-log"
+NON_LEADER = "non-leader"
 
 TARGETS = (
     TargetWord("leader", "the leader of a group that elects, or the master", "kill:leader", Role.MASTER),
     TargetWord("follower", "one who follows it, by chance", "pause:follower", Role.SLAVE),
+    TargetWord(
+        NON_LEADER,
+        "a broker that leads nothing, or else one that follows in some group; preferably the consumers' coordinator",
+        "pause:non-leader",
+    ),
     TargetWord("master", "another word for leader", "kill:broker-a/master", Role.MASTER),
     TargetWord("slave", "another word for follower", "destroy:broker-a/slave", Role.SLAVE),
     TargetWord(LONGEST_LOG, "the follower that has copied the most", "promote:longest-log"),
@@ -215,6 +221,8 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
     if members := [report for report in reports if _is_own_role(word, report)]:
         living = [report for report in members if report.alive] or members
         return rng.sample(living, 1) if word == members[0].kind else members
+    if word == NON_LEADER:
+        return _non_leader(brokers, rng)
     if word == CLUSTER:
         return [report for report in reports if report.role is not Role.CLIENT]
     if singular == "broker":
@@ -243,6 +251,17 @@ def _with_longest_log(brokers: Sequence[RoleReport]) -> Sequence[RoleReport]:
     if 0 < len(silent) < len(followers):
         raise TargetError(f"the end of the log of {', '.join(silent)} is not known")
     return sorted(followers, key=lambda report: report.end or 0, reverse=True)[:1]
+
+
+def _non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
+    """A broker without a replica matters to the load only as the coordinator."""
+    following = {report.node for report in in_each_group(brokers) if report.role is Role.SLAVE}
+    living = [report for report in brokers if report.alive]
+    followers = [report for report in living if report.node in following]
+    leading_nothing = [one for one in living if one.role is not Role.MASTER and (one in followers or one.coordinates)]
+    candidates = leading_nothing or followers
+    preferred = [report for report in candidates if report.coordinates] or candidates
+    return rng.sample(preferred, min(1, len(preferred)))
 
 
 def _is_own_role(word: str, report: RoleReport) -> bool:

@@ -111,6 +111,7 @@ class RoleReport:
     ] = ()  # if it has several, ``role`` and ``epoch`` are of one that it leads, or else the first
     clients: tuple[str, ...] = ()  # of a client host: "producer" and "consumer", if it runs any
     end: int | None = None  # of its log, if it has a single one and has just told that
+    coordinates: bool = False  # the consumer group of the load; known only if a fault needs it
 
 
 class Processes(Protocol):

@@ -380,7 +380,12 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
             f"; its {words.follower}s copied it" if have_shrunk(facts, loss.group, spared, fault.heal_begin) else ""
         )
         outcome = f"{returned}, {led}{copied}."
-    return LossExplanation("came-back-empty", (story, outcome), faults=(fault,))
+    meta = facts.history.meta
+    weakness = responsible_settings(meta, group).to_write
+    if weakness is None or not weakness.change or meta.claims.written or not fault.only_kills:
+        return LossExplanation("came-back-empty", (story, outcome), faults=(fault,))
+    reason = f"{words.acknowledged} without waiting for the disk{weakness.because}"
+    return LossExplanation("came-back-empty", (story, outcome), weakness.change, (fault,), reason)
 
 
 def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from dataclasses import dataclass, replace
 
 from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
 from checkers.history.columns import NEVER
 
 
@@ -42,3 +44,23 @@ def leaderships(facts: Facts, group: str) -> list[Leadership]:
                 found.append(Leadership(node, status.term or 0, status.time, status.time, last_asked.get(node, 0)))
         last_asked[node] = status.asked
     return found
+
+
+def failovers_s(facts: Facts) -> dict[str, float]:
+    """Return, by the id of a fault, how long after it another node first said that it led a group of its targets. A
+    fault is missing if that did not happen before the next one that began after its healing."""
+    of_groups = [leaderships(facts, group) for group in facts.history.meta.groups] if facts.windows else []
+    found = {}
+    for fault in facts.windows:
+        later = (other.inject_begin for other in facts.windows if other.inject_begin > fault.heal_end)
+        first = min((_replaced_at(leaders, fault) for leaders in of_groups), default=int(NEVER))
+        if first < min(later, default=int(NEVER)):
+            found[fault.id] = round(max(0, first - fault.inject_end) / 1e9, 3)
+    return found
+
+
+def _replaced_at(leaders: list[Leadership], fault: Window) -> int:
+    count = bisect_right(leaders, fault.inject_begin, key=lambda leader: leader.first)
+    if not count or leaders[count - 1].node not in fault.targets:
+        return int(NEVER)
+    return next((leader.first for leader in leaders[count:] if leader.node not in fault.targets), int(NEVER))

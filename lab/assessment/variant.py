@@ -129,6 +129,8 @@ class Variant:
         elif self.needs_backlog:
             load = {"handling": slow_handling(self.plan.load.consumers, self.plan.load.rate), **load}
             consume_within += BACKLOG_S
+        elif 0 < self.plan.load.rate < event.least_rate:
+            load = {**load, "rate": event.least_rate}
         drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
         return self._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain)
 

@@ -28,7 +28,9 @@ SENDS_SURVIVE: Final = f"{Purpose.SENDS} after one failure"
 
 
 def measures_of(subject: Subject, forecasts: Sequence[Forecast]) -> Measures:
-    """Return the possible loss of each event, and the margins that no single event uses up."""
+    """Return the possible loss of each event, and the margins that no single event uses up. These also cover the
+    events that `gates_only_loss`."""
+    forecasts = [one for one in forecasts if not one.gates_only_loss]
     of_events = {one.event: Measure(one.event, _safety(one), one.loss_text) for one in forecasts}
     return of_events | dict([*_of_copies(subject), *_of_quorums(subject), *_of_hazards(subject), *_of_places(subject)])
 

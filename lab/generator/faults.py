@@ -8,13 +8,13 @@ from typing import Final
 
 from lab.errors import PlanError
 from lab.plans.duration import Duration
-from lab.plans.fault_tables import REACTIONS
+from lab.plans.fault_tables import OF_DISKS, REACTIONS
 from lab.plans.fault_tables import spec_of as spec_of
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.synonyms import nearest
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import CatalogueError, effects_of, kind_of, parse
-from nemesis.effects import Effects
+from nemesis.effects import Effect, Effects
 
 QUIET_SHARE: Final = 0.2  # part of the load phase that stays without faults at its beginning, and again at its end
 QUIET_MIN: Final = Duration.seconds(2)
@@ -97,6 +97,8 @@ def _check_until(plan: Plan, number: int, fault: FaultPlan, *, is_repeated: bool
     written = f"until = {fault.until!r}"
     if is_repeated or _is_permanent_kind(fault.spec):
         raise PlanError(f"{written}: {fault.spec} is {'repeated' if is_repeated else 'never healed'}")
+    if fault.until in OF_DISKS and not fault.effects.has(Effect.FAILS_DISK, Effect.SLOWS_DISK):
+        raise PlanError(f"{written}: {fault.spec} is no fault of a disk")
     if fault.until in REACTIONS:
         if fault.heal_ns is None:
             raise PlanError(f"{written} needs for, which is how long the fault lasts if the cluster does not react")

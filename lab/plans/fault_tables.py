@@ -11,8 +11,12 @@ from nemesis.vocabulary import effects_of
 
 FAILOVER: Final = "failover"
 SERVICE: Final = "service"
-REACTIONS: Final = (FAILOVER, SERVICE)
+DISK_USE: Final = "disk-use"
+NO_SPACE: Final = "no-space"
+OF_DISKS: Final = (DISK_USE, NO_SPACE)
+REACTIONS: Final = (FAILOVER, SERVICE, *OF_DISKS)
 """What a fault can last until, apart from the beginning of another fault."""
+DISK_IN_USE: Final = Duration.seconds(10)
 SERVING: Final = Duration.seconds(3)
 """A cluster serves when every group has acknowledged sends for so long."""
 
@@ -55,8 +59,10 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         str,
         key_doc(
             f"ends it before for has passed: {SERVICE} (every group has acknowledged for {SERVING}, and consumers get "
-            f"messages), {FAILOVER} (the same, after other nodes have taken over what its targets led), or the id of "
-            "a later fault that begins during this one",
+            f"messages), {FAILOVER} (the same, after other nodes have taken over what its targets led), {DISK_USE} "
+            f"({DISK_IN_USE} after its targets have used their failing disks), {NO_SPACE} (they have needed room on "
+            "their full disks, and the cluster has had time to react), or the id of a later fault that begins during "
+            "this one",
             FAILOVER,
         ),
     ] = ""

@@ -251,7 +251,9 @@ class NodeRestarts:
         sizes = self._log_sizes.get((node, self._cluster.supervisor.incarnation(node)), {})
         _, change = self._untried.get(node, ("", Change()))
         secrets = secrets_in([plan_tables(self._cluster.plan), change.settings])
-        return masked_line(masked_text(cause_since(self._folder.node(node), self._log_files(), sizes), secrets))
+        has_exited = self._cluster.supervisor.state(node) is NodeState.DEAD
+        cause = cause_since(self._folder.node(node), self._log_files(), sizes, has_exited=has_exited)
+        return masked_line(masked_text(cause, secrets))
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
         """See `Restarts`."""

@@ -12,6 +12,7 @@ from lab.run.replica_progress import ReplicaProgress
 from lab.run.running_cluster import RunningCluster
 from lab.systems.contract import View, Views
 from nemesis.effects import Effect
+from nemesis.targets import NON_LEADER
 from nemesis.world import NodeState, Part, Role, RoleReport
 
 KNOWN_ROLES = {NAMESRV: Role.NAME_SERVER, PROXY: Role.PROXY}
@@ -131,6 +132,7 @@ class Roles:
         awake = [node for node in nodes if node in running and supervisor.state(node) is not NodeState.PAUSED]
         answers = await self._answers([node for node in awake if topology.role_of(node) in observed])
         controllers = controller_parts(topology, await self._leading_controller(awake))
+        coordinators = await self._coordinators([node for node in answers if node in brokers])
         running = supervisor.running_pids()
         reports: dict[str, RoleReport] = {}
         for node in nodes:
@@ -149,6 +151,7 @@ class Roles:
                 kind=kind,
                 parts=parts,
                 end=own.end if (own := answers.get(node, {}).get(group)) else None,
+                coordinates=node in coordinators,
             )  # fmt: skip
         for client in client_reports(self._cluster.plan, topology):
             state = self.client_state(client.node)
@@ -158,12 +161,23 @@ class Roles:
         return reports
 
     async def _leading_controller(self, awake: Sequence[str]) -> str | None:
-        """Ask who leads the controllers, unless the plan's faults do not need that: it delays each of them."""
-        plan, ask = self._cluster.plan, self._cluster.system.abilities.leading_controller
-        faults = [*(f"{step.kind}:{step.target}" for step in plan.fault), *plan.nemesis.faults]
-        if ask is None or ((faults or plan.nemesis.adaptive) and not re.search("(namesrv|controller)/", str(faults))):
+        ask = self._cluster.system.abilities.leading_controller
+        if ask is None or not self._may_be_target("(namesrv|controller)/"):
             return None
         return await ask([node for node in awake if node in self._cluster.topology.namesrvs])
+
+    async def _coordinators(self, brokers: Sequence[str]) -> list[str]:
+        ask = self._cluster.system.abilities.coordinates
+        if ask is None or not self._may_be_target(NON_LEADER):
+            return []
+        answers = await asyncio.gather(*map(ask, brokers))
+        return [node for node, coordinates in zip(brokers, answers, strict=True) if coordinates]
+
+    def _may_be_target(self, pattern: str) -> bool:
+        """Return whether a fault may have such a target. A question that none needs would only delay each of them."""
+        plan = self._cluster.plan
+        faults = [*(f"{step.kind}:{step.target}" for step in plan.fault), *plan.nemesis.faults]
+        return not (faults or plan.nemesis.adaptive) or re.search(pattern, str(faults)) is not None
 
     def _parts(self, node: str) -> tuple[Part, ...]:
         """Return what a node has last said of each group that it belongs to. Without leaders any broker takes

@@ -4,13 +4,16 @@ All of it follows from the counts that the client workers report and from the an
 only decide how long faults and load last; the checks judge the history without them.
 """
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final
 
+from checkers.claims import Claims
 from checkers.facts.outages import HOLD_NS
-from lab.plans.fault_tables import FAILOVER, SERVING
+from lab.plans.fault_tables import DISK_USE, FAILOVER, OF_DISKS, SERVING
 from lab.plans.plan import AS_JAVA, PINNED
 from lab.plans.topology import Queue
+from lab.run.disk_watch import DiskWatch
 from lab.run.overtime import COUNT_LAG_S, LONGEST_S
 from lab.run.present_state import PresentState
 from lab.run.testcluster import TestCluster
@@ -95,6 +98,8 @@ class ServiceWatch:
         """See `Service`. If the targets led nothing, no failover can be seen, and the fault lasts to its deadline."""
         if record.verified is not Verified.TRUE:
             return {}
+        if until in OF_DISKS:
+            return await self._reaction_to_disk(clock, until, record, leaders, deadline_ns)
         led = {name for name, node in leaders if node in record.targets}
 
         def has_failed_over() -> bool:
@@ -158,6 +163,40 @@ class ServiceWatch:
         no_failures = self._no_failures(clock, HOLD_NS)
         return lambda: all([counts.have_grown_for(HOLD_NS, clock.now()), no_failures()])
 
+    async def _reaction_to_disk(
+        self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
+    ) -> Mapping[str, object]:
+        """A node that lacks room notices that at once, so only an election can follow."""
+        disks = DiskWatch(self._cluster, record.targets, self._acknowledged)
+        await disks.begin()
+        seen: Mapping[str, object] = {}
+        if until == DISK_USE:
+            await disks.await_use(clock, deadline_ns)
+        elif await disks.await_lack_of_room(clock, self._disturbance(clock, leaders), deadline_ns):
+            claims, end_ns = self._claims(), clock.now() + 2 * SERVING.ns
+            if claims.fails_over:
+                end_ns += int(claims.election_s * 1e9)
+                seen = await self.reaction(clock, FAILOVER, record, leaders, min(end_ns, deadline_ns))
+            else:
+                await clock.until(min(end_ns, deadline_ns))
+        return {**seen, "disk": await disks.evidence()}
+
+    def _disturbance(self, clock: LoadClock, leaders: frozenset[tuple[str, str]]) -> Callable[[], bool]:
+        """Return a test of whether there is another leader, or a group has stopped acknowledging."""
+        marks, since_ns = self._by_group([self._acknowledged()]), clock.now()
+
+        def holds() -> bool:
+            nonlocal marks, since_ns
+            counts = self._by_group([self._acknowledged()])
+            if all(count > marks.get(group, 0) for group, count in counts.items()):
+                marks, since_ns = counts, clock.now()
+            return clock.now() - since_ns > self._longest_round_ns or bool(self.leaders() - leaders)
+
+        return holds
+
+    def _acknowledged(self) -> Counter[str]:
+        return sum((Counter(worker.acknowledged) for worker in self._progress()), Counter[str]())
+
     def _no_failures(self, clock: LoadClock, length_ns: int = SERVING.ns) -> Callable[[], bool]:
         """Return a test of whether no send has failed for long enough. Some producers may still ask the old leader
         while the others have found the new one."""
@@ -173,9 +212,11 @@ class ServiceWatch:
 
     def _redelivery_s(self) -> float:
         """Return for how long the group may wait for a consumer that a fault has hit; 0 if none was hit."""
+        return (self._claims().redelivery_s or 0.0) if self._has_hit_clients else 0.0
+
+    def _claims(self) -> Claims:
         cluster = self._cluster
-        replicas = {group.name: cluster.roles.replicas(group) for group in cluster.topology.groups}
-        return (cluster.system.claims(replicas).redelivery_s or 0.0) if self._has_hit_clients else 0.0
+        return cluster.system.claims({group.name: cluster.roles.replicas(group) for group in cluster.topology.groups})
 
     def _sends(self, clock: LoadClock) -> Callable[[], bool]:
         """Return a test of whether every group has acknowledged sends for long enough, counted from now."""

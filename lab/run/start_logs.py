@@ -3,12 +3,13 @@
 import contextlib
 import os
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
 from lab.cluster.privileges.permissions import open_below, regular_files
-from lab.cluster.processes.log_causes import cause_line
+from lab.cluster.processes.log_causes import cause_line, last_line
 
 READ_MOST: Final = 1 << 20  # bytes of one file before the start, and after it
 _NUMBER: Final = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
@@ -25,12 +26,13 @@ def log_sizes(folder: Path, patterns: Sequence[str]) -> dict[Path, int]:
     return sizes
 
 
-def cause_since(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int]) -> str:
+def cause_since(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int], *, has_exited: bool = False) -> str:
     """Return the line with a cause among those that were logged since the files had these sizes; empty if none has one.
 
-    Servers complain at every start. So lines count first whose kind the node had not logged before.
+    Servers complain at every start. So lines count first whose kind the node had not logged before. Of a node
+    that `has_exited`, the last line counts more than a complaint after which it went on at an earlier start.
     """
-    known: set[str] = set()
+    known: Counter[str] = Counter()
     fresh: list[str] = []
     for path, size in reversed(log_sizes(folder, patterns).items()):  # the last lines count most, as those of stderr do
         start = sizes.get(path, 0) if sizes.get(path, 0) <= size else 0  # a shorter file was begun anew
@@ -39,4 +41,15 @@ def cause_since(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int]
             file.seek(max(start, size - READ_MOST))
             fresh += file.read(READ_MOST).decode(errors="replace").splitlines()
     new = [line for line in fresh if _NUMBER.sub("", line) not in known]
-    return _PREFIX.sub("", cause_line("\n".join(new)) or cause_line("\n".join(fresh)))
+    cause = cause_line("\n".join(new))
+    if not cause:
+        cause = _cause_of_exit(fresh, known) if has_exited else cause_line("\n".join(fresh))
+    return _PREFIX.sub("", cause)
+
+
+def _cause_of_exit(fresh: Sequence[str], known: Counter[str]) -> str:
+    """Earlier starts may have failed in the same way. What was logged more often than their last line is harmless."""
+    last = last_line("\n".join(fresh))
+    counts = {line: known[_NUMBER.sub("", line)] for line in fresh if line.strip()}
+    failures = next((counts[line] for line in reversed(fresh) if line in counts), 0)
+    return cause_line("\n".join(line for line in fresh if counts.get(line, 0) <= failures)) or last

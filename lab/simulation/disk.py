@@ -129,6 +129,7 @@ class Volume:
         self.failures: dict[str, tuple[DiskFailure, float]] = {}  # by fault, with the delay of a slow disk
         self.holds_syncs = False  # before a power cut that must find unsynced bytes
         self.on_change: list[Callable[[], None]] = []  # each is called once, when failures have changed
+        self.writes = self.fsyncs = self.no_space = 0  # requests; fsyncs may go uncounted while it has no failure
         self.slow_share = 0.0  # of the asynchronous syncs
         self.observer: Callable[[DiskEvent, str, int], None] = lambda event, path, offset: None
         """Is called after each event, with its path and the first offset in the file that it may have changed."""
@@ -160,6 +161,7 @@ class Volume:
 
     def check_write(self, path: str, *, needs_space: bool) -> None:
         """Raise the OSError with which the disk refuses a change."""
+        self.writes += 1
         self._refuse(DiskFailure.FAIL_WRITES, errno.EIO, path)
         self._refuse(DiskFailure.READ_ONLY, errno.EROFS, path)
         if needs_space:
@@ -167,11 +169,13 @@ class Volume:
 
     def check_sync(self, path: str) -> None:
         """Raise the OSError with which the disk refuses a sync."""
+        self.fsyncs += 1
         self._refuse(DiskFailure.FAIL_SYNCS, errno.EIO, path)
         self._refuse(DiskFailure.READ_ONLY, errno.EROFS, path)
 
     def _refuse(self, failure: DiskFailure, code: int, path: str) -> None:
         if self.fails(failure):
+            self.no_space += failure is DiskFailure.FULL
             raise _error(code, path)
 
     def find(self, path: str) -> Inode | Folder | None:

@@ -13,6 +13,7 @@ from lab.cluster.storage.crash_states import Unsynced, damaged_tail, describe_cu
 from lab.simulation.disk import DiskEvent, Inode, Volume
 from lab.simulation.hosts import SimulatedHosts
 from lab.simulation.processes import SimulatedProcesses
+from nemesis.disk_levers import DiskUse
 from nemesis.world import Canaries, CrashState, DiskFailure, DiskProbe, NothingStoredError, Tail
 
 SYNCED: Final = ".power-synced"
@@ -116,6 +117,11 @@ class SimulatedFailingDisks:
         self._volumes[node].failures.pop(fault_id, None)
         self._volumes[node].changed()
         return f"the disk of {node} works again"
+
+    async def use(self, node: str) -> DiskUse:
+        """See ``nemesis.disk_levers.CountingDisks``."""
+        volume = self._volumes[node]
+        return DiskUse(volume.writes, volume.fsyncs, volume.no_space)
 
     async def look(self, node: str, timeout_s: float) -> DiskProbe:
         """See ``nemesis.world.FailingDisks``."""

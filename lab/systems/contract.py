@@ -395,6 +395,10 @@ class Abilities:
     start: Callable[[NodeProcesses], Awaitable[None]] | None = None
     """Starts all nodes and helpers in an order of the system's own, and returns when the nodes answer. Until `set_up`
     has ended, the system also deals with their exits. Raises NodeNotReadyError and SetupError."""
+    coordinates: Callable[[str], Awaitable[bool]] | None = None
+    """Returns whether a broker says that it coordinates the consumer group of the load."""
+    checkpoint: Callable[[str], Awaitable[str]] | None = None
+    """Has a broker begin a periodic write early; returns its name, or nothing if it has none. Raises LeverError."""
 
 
 class System(Protocol):

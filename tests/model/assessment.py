@@ -37,8 +37,10 @@ OF_ANY_CLUSTER = (
     "destroy-leader",
     "restart",
     "kill-consumer",
+    "bounce-leader",
+    "slow-disk",
 )
-OF_REPLICAS = ("isolate-leader", "lag-then-lose-leader")
+OF_REPLICAS = ("isolate-leader", "lag-then-lose-leader", "pause-follower")
 LASTING = {kind: Defect(kind, 0.0, inf) for kind in (LATE_SYNC, LATE_COPY, UNREADABLE)}
 
 

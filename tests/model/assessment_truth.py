@@ -22,6 +22,8 @@ def could_lose(scenario, event):
     lags = not is_alone and not scenario.copies_first
     by_event = {
         "kill-leader": lags or (is_alone and is_unsynced and not scenario.behaviour.is_written),
+        "bounce-leader": (lags or is_alone) and is_unsynced and not scenario.behaviour.is_written,
+        "pause-follower": lags and scenario.shape.partitions >= scenario.shape.replicas,
         "pause-leader": lags,
         "isolate-leader": lags,
         "power-leader": lags or (is_alone and is_unsynced),
@@ -104,6 +106,8 @@ def _wrong_green(row, scenario, truths):
         yield "green without a risk", "the queue was empty"
     if row.event == "late-requests" and not any(truth.record.late_sends for truth in truths):
         yield "green without a risk", "no send arrived late"
+    if row.event == "slow-disk" and not any(truth.record.slow_requests for truth in truths):
+        yield "green without a risk", "nothing has used the slow disk"
 
 
 def wrong_downtime_of_row(row, truths, allowed_s):

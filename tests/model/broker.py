@@ -77,6 +77,8 @@ class Broker:
         """Store a message; return its entry, or None if the producer gets no answer."""
         partition, number = self.partitions[message.partition], message.partition
         entry = partition.append(node, message, body)
+        if self.scenario.behaviour.is_written or self.scenario.syncs_first:
+            self._machine.use_disk(node)
         if self.acts(DROP, number):
             partition.drop(entry)
         elif self.acts(COPY, number):
@@ -146,6 +148,10 @@ class Broker:
         self.restore(hit)
         for carry_out in self.holds.pop(hit):
             carry_out()
+
+    def slow_disk(self, node):
+        """Return the fault for `restore`."""
+        return self._hit("slow", [node])
 
     def pause(self, host):
         self._hit("pause", [host])

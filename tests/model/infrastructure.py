@@ -2,7 +2,7 @@
 
 import asyncio
 
-from lab.simulation.disk_faults import SimulatedPower
+from lab.simulation.disk_faults import SimulatedFailingDisks, SimulatedPower
 from lab.simulation.infrastructure import SimulatedInfrastructure
 from lab.simulation.processes import SimulatedProcesses
 from lab.simulation.scheduler import BOOT_S
@@ -21,6 +21,7 @@ class ModelInfrastructure(SimulatedInfrastructure):
         self.broker = make_broker(scenario, topology.brokers, topology.clients, self)
         self.processes = ModelProcesses(self.hosts, checked.plan.simulation, self.broker)
         self.power = ModelPower(self.hosts, self.processes)
+        self.failing_disks = ModelSlowDisks(self.hosts, self.broker)
         self.network = ModelNetwork(self.network, self.broker)
         self.workers.processes = _ModelWorkers(self.broker)
         self._stores = {node: folder.node(node) / "store" for node in topology.nodes}
@@ -33,7 +34,14 @@ class ModelInfrastructure(SimulatedInfrastructure):
         self._lab.call_later(delay_s, function)
 
     def can_sync(self, node):
-        return not self.hosts.volumes[node].is_silent(sync=True)
+        """The model's producers give up before a slow fsync returns."""
+        volume = self.hosts.volumes[node]
+        return not volume.is_silent(sync=True) and not volume.delay_s
+
+    def use_disk(self, node):
+        volume = self.hosts.volumes[node]
+        volume.check_write("log", needs_space=True)
+        self.broker.record.slow_requests += volume.delay_s > 0
 
     def result_of(self, coroutine):
         """Let virtual time pass until a coroutine of the lab has ended."""
@@ -132,6 +140,21 @@ class ModelPower(SimulatedPower):
             return await super().lose_power(node, *arguments, **options)
         finally:
             processes.without_power.discard(node)
+
+
+class ModelSlowDisks(SimulatedFailingDisks):
+    def __init__(self, hosts, broker):
+        super().__init__(hosts)
+        self._broker, self._hits = broker, {}
+
+    async def trouble(self, node, fault_id, trouble, delay_s):
+        self._hits[node, fault_id] = self._broker.slow_disk(node)
+        return await super().trouble(node, fault_id, trouble, delay_s)
+
+    async def mend(self, node, fault_id):
+        description = await super().mend(node, fault_id)
+        self._broker.restore(self._hits.pop((node, fault_id)))
+        return description
 
 
 class ModelNetwork:

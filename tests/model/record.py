@@ -100,6 +100,7 @@ class Record:
     had_two_leaders: bool = False
     reads_under_load: int = 0
     handovers: int = 0
+    slow_requests: int = 0  # the writes to a slow disk
     late_sends: int = 0  # those that a hold delivered after their producers had given up
 
     @property

@@ -16,6 +16,7 @@ class Ground(Enum):
     FAILED_CHECK = auto()
     LONG_DOWNTIME = auto()
     INCOMPLETE = auto()
+    VALID_BUT_EXCUSED = auto()  # an event that counts only with a loss has failed otherwise, or has no result
     VALID_BUT_ACCEPTED = auto()
     VALID_BUT_INAPPLICABLE = auto()
     VALID = auto()
@@ -36,7 +37,7 @@ class Headline:
     """What the first line of an assessment says."""
 
     ground: Ground
-    excepted_events: int  # of a valid assessment: the accepted or inapplicable ones that its ground refers to
+    excepted_events: int  # of a valid assessment: the excused, accepted or inapplicable ones that its ground refers to
     risky_upgrades: tuple[str, ...]  # of a valid assessment: the versions that add a known loss
     safe_only_with_advice: tuple[str, ...]  # the names of those, if all of several candidates are unsafe as they are
 
@@ -63,11 +64,14 @@ def standing_of(candidate: Candidate) -> Standing:
 def _ground(assessment: Assessment) -> tuple[Ground, int]:
     table = Table(assessment.rows)
     if assessment.verdict == INVALID:
-        return _worst_failure(table.unaccepted), 0
+        return _worst_failure(Table(row for row in table.rows if row.gate == INVALID)), 0
     if assessment.verdict == UNKNOWN:
         return Ground.INCOMPLETE, 0
-    if excused := sum(row.verdict != VALID or row.exceeds_downtime for row in table.rows if row.is_accepted):
-        return Ground.VALID_BUT_ACCEPTED, excused
+    accepted = sum(row.verdict != VALID or row.exceeds_downtime for row in table.rows if row.is_accepted)
+    if excused := sum(row.is_excused for row in table.unaccepted.rows):
+        return Ground.VALID_BUT_EXCUSED, excused + accepted
+    if accepted:
+        return Ground.VALID_BUT_ACCEPTED, accepted
     return Ground.VALID_BUT_INAPPLICABLE if table.untried else Ground.VALID, len(table.untried)
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from lab.assessment.events import evidence, faults, promises
+from lab.assessment.events import evidence, faults, notes, promises
 from lab.assessment.events.event import Event, Operator, Victim
 from lab.assessment.events.target import Target
 from lab.audit.forecast import Failure
@@ -80,7 +80,8 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         help="the leader gets SIGKILL, and is started again before any failover",
         faults=faults.quick_restart,
         promise=promises.with_quick_restart,
-        evidence=(evidence.queue_had_messages,),
+        notes=notes.of_quick_restart,
+        evidence=(evidence.restart_came_first, evidence.queue_had_messages),
         operator=Operator.WAITS,
         may_share_cluster=True,
     ),
@@ -103,7 +104,8 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         help="a node that does not lead freezes, preferably the consumers' coordinator",
         faults=faults.frozen_follower,
         promise=promises.on_follower(faults.PAUSE),
-        evidence=(evidence.queue_had_messages,),
+        notes=notes.of_frozen_follower,
+        evidence=(evidence.follower_missed_sends, evidence.queue_had_messages),
         operator=Operator.WAITS,
         may_share_cluster=True,
     ),
@@ -157,7 +159,9 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         needs_root=True,
         failures=(Failure.BROKER_DOWN,),
         title="The leader's disk is full",
-        help="the leader's disk is full",
+        help="the leader's disk is full until it has needed room, under at least 50 sends a second",
+        least_rate=50,  # a small index must need a new block before the broker's periodic check finds the disk full
+        notes=notes.of_full_disk,
         faults=faults.full_disk,
         promise=promises.on_one_node(faults.FULL_DISK),
         evidence=(evidence.room_was_needed, evidence.queue_had_messages),
@@ -172,7 +176,8 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         help="each fsync of the leader takes a second, and the node stays alive",
         faults=faults.slow_disk,
         promise=promises.on_one_node(faults.SLOW_DISK),
-        evidence=(evidence.queue_had_messages,),
+        notes=notes.of_slow_disk,
+        evidence=(evidence.disk_was_used, evidence.queue_had_messages),
         operator=Operator.WAITS,
         may_share_cluster=True,
     ),

@@ -8,6 +8,7 @@ from typing import Any
 from checkers.claims import Claims
 from lab.assessment.events.evidence import Proof
 from lab.assessment.events.faults import Step, promotion
+from lab.assessment.events.notes import Notes
 from lab.assessment.events.promises import Promised, PromiseRule, with_promotion
 from lab.assessment.events.target import Target
 from lab.audit.forecast import Failure, Scope, scope_of
@@ -44,6 +45,8 @@ class Event:
     victim: Victim = Victim.PART_OF_CLUSTER
     preparations: tuple[str, ...] = ()  # the ids of faults that only prepare the main one
     load: Mapping[str, Any] = field(default_factory=dict)  # keys that overrule the common load
+    least_rate: int = 0  # sends a second
+    notes: Notes | None = None
     may_share_cluster: bool = False  # it needs no load of its own, and cluster and clients are soon as before
     needs_root: bool = False  # its faults need disks on loop devices
     repeats: int = 1  # how often a run without a result is repeated

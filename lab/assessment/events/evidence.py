@@ -11,7 +11,7 @@ from checkers.claims import Claims
 from checkers.facts.fault_sends import WindowSends
 from checkers.facts.risk_windows import Stopped
 from checkers.reasons import SentenceKind
-from lab.assessment.events.faults import CONSUMER, DISK, LAG, LEADER, OPERATOR
+from lab.assessment.events.faults import BOUNCE_WITH_ELECTION, CONSUMER, DISK, FOLLOWER, LAG, LEADER, OPERATOR
 from lab.assessment.events.observed import Observed, observed_in
 from lab.assessment.row_evidence import Evidence, EvidenceKind
 from lab.stored.outcome import Outcome
@@ -26,6 +26,9 @@ class Gap(Enum):
     NO_ROOM_NEEDED = auto()
     IDLE_CONSUMER = auto()
     EMPTY_QUEUE = auto()
+    FAILOVER_CAME_FIRST = auto()
+    NO_SEND_MET_FAULT = auto()
+    IDLE_DISK = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,10 +75,38 @@ def leader_was_missed(_: Outcome, observed: Observed) -> NoRisk | None:
     return NoRisk(Gap.LEADER_NOT_MISSED, text)
 
 
+def restart_came_first(_: Outcome, observed: Observed) -> NoRisk | None:
+    """No other node took over. Where a crash always causes an election, none had when the leader was started again."""
+    bounce = observed.faults.get(BOUNCE_WITH_ELECTION) or observed.faults[LEADER]
+    if bounce.failover_s is None or (BOUNCE_WITH_ELECTION in observed.faults and bounce.failover_s > bounce.lasted_s):
+        return None
+    text = (
+        f"The leader was started again after {bounce.lasted_s:.1f} s, but another node took over. What happens if it "
+        "is back before the failover was not seen."
+    )
+    return NoRisk(Gap.FAILOVER_CAME_FIRST, text)
+
+
+def follower_missed_sends(_: Outcome, observed: Observed) -> NoRisk | None:
+    """Sends were made while the follower was frozen."""
+    if (sends := observed.faults[FOLLOWER].sends) is not None and sends.begun:
+        return None
+    return NoRisk(Gap.NO_SEND_MET_FAULT, "No send was made while the follower was frozen, so nothing was at risk.")
+
+
+def disk_was_used(_: Outcome, observed: Observed) -> NoRisk | None:
+    """The leader wrote to its slow disk, or waited for it."""
+    fault = observed.faults[DISK]
+    if fault.reaction.disk.writes or fault.reaction.disk.fsyncs:
+        return None
+    text = f"In {fault.lasted_s:.0f} s the leader made no write and no fsync, so its slow disk put nothing at risk."
+    return NoRisk(Gap.IDLE_DISK, text)
+
+
 def room_was_needed(_: Outcome, observed: Observed) -> NoRisk | None:
-    """While the disk was full, sends failed or another node took over."""
+    """While the disk was full, sends failed, another node took over, or the node went on despite refused writes."""
     disk = observed.faults[DISK]
-    if disk.reaction.failover or disk.has_disturbed_sends:
+    if disk.reaction.disk.served_without_room or disk.reaction.failover or disk.has_disturbed_sends:
         return None
     text = (
         f"In {disk.lasted_s:.0f} s with a full disk no send failed and no other node took over, so the leader may "

@@ -8,16 +8,18 @@ from checkers.claims import Claims
 from lab.assessment.events.target import OPERATOR_S, RESUMING_S, NotApplicableError, Target
 from lab.errors import PlanError
 from lab.plan_checks.upgrade import upgrade_steps
-from lab.plans.fault_tables import FAILOVER, SERVICE
+from lab.plans.fault_tables import DISK_USE, FAILOVER, NO_SPACE, SERVICE
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 from nemesis.risk_window import LONGEST_S, Stopped
-from nemesis.targets import LONGEST_LOG
+from nemesis.targets import LONGEST_LOG, NON_LEADER
 
 Step = dict[str, Any]
 """One table [[fault]] of a plan."""
 LEADER: Final = "leader"
 """The id of the fault that takes a leader away."""
+BOUNCE_WITH_ELECTION: Final = "bounce"
+"""Its id for a quick restart in a system in which every crash of a leader causes an election."""
 LAG: Final = "lag"
 OPERATOR: Final = "operator"
 CONSUMER: Final = "consumer"
@@ -29,8 +31,9 @@ WARM_UP_S: Final = 60.0
 """The first fault waits at most so long for a cluster that serves."""
 BRIEF_S: Final = 5.0
 """How long a fault lasts to which nothing can react."""
-FULL_DISK_S: Final = 10.0
-SLOW_DISK_S: Final = 10.0
+FULL_DISK_S: Final = 90.0
+SLOW_DISK_S: Final = 20.0
+"""So long the lab waits at most for a node to need its disk."""
 RESTART_DELAY: Final = "100ms"
 """The default of systemd and of Docker."""
 HOLD_S: Final = 75.0
@@ -126,29 +129,33 @@ def quick_restart(target: Target) -> list[Step]:
     """The leader is killed and started again at once. A window before the kill would use up the failover timer."""
     if reason := _why_untried(target.claims, KILL):
         raise PlanError(f"{reason}.")
-    return [_first(LEADER, KILL.format(target.of_group("leader")), **{"for": RESTART_DELAY})]
+    fault_id = BOUNCE_WITH_ELECTION if target.claims.restart_forces_election else LEADER
+    return [_first(fault_id, KILL.format(target.of_group("leader")), **{"for": RESTART_DELAY})]
 
 
 def frozen_follower(target: Target) -> list[Step]:
     """A follower freezes until clients are served without it, or the cluster's timers say that they will not be."""
-    claims = target.claims
+    claims, step = target.claims, _first(FOLLOWER, PAUSE.format(NON_LEADER))
     if claims.replicas < 2 or claims.successor == "leaderless":
         raise NotApplicableError("No node follows a leader.")
-    lasting = {"for": _duration(max(claims.lag_s, claims.recovery_s, BRIEF_S) + RESUMING_S)}
-    return [_first(FOLLOWER, PAUSE.format(target.of_group("follower")), until=SERVICE, **lasting)]
+    lasting_s = max(claims.lag_s, BRIEF_S) + RESUMING_S
+    if claims.spreads_leaders or (claims.fails_over and not claims.lag_s and claims.needed_replicas < claims.replicas):
+        lasting_s = max(lasting_s, claims.election_s + RESUMING_S)  # it may lead a partition or a consumer group
+    step["for"] = _duration(lasting_s)
+    may_stop_later = claims.lag_s > 0 and not claims.all_in_sync  # when the follower counts as out of sync
+    return [step if may_stop_later else step | {"until": SERVICE}]
 
 
 def slow_disk(target: Target) -> list[Step]:
     """Each fsync of the leader takes a second."""
-    return [_first(DISK, SLOW_DISK.format(target.of_group("leader")), **{"for": _duration(SLOW_DISK_S)})]
+    fault = SLOW_DISK.format(target.of_group("leader"))
+    return [_first(DISK, fault, until=DISK_USE, **{"for": _duration(SLOW_DISK_S)})]
 
 
 def full_disk(target: Target) -> list[Step]:
-    """A node notices a full disk at once, so only an election can follow. An operator would only make room."""
-    step = _first(DISK, FULL_DISK.format(target.of_group("leader")))
-    if not target.claims.fails_over:
-        return [step | {"for": _duration(FULL_DISK_S)}]
-    return [step | {"until": FAILOVER, "for": _duration(max(FULL_DISK_S, target.claims.election_s + RESUMING_S))}]
+    """The disk stays full until the leader has needed room. An operator would only make some, and promote no node."""
+    lasting_s = FULL_DISK_S + (target.claims.election_s if target.claims.fails_over else 0.0)
+    return [_first(DISK, FULL_DISK.format(target.of_group("leader")), until=NO_SPACE, **{"for": _duration(lasting_s)})]
 
 
 def killed_consumer(target: Target) -> list[Step]:

@@ -2,12 +2,16 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from checkers.claims import Claims
 from checkers.outlook import Bound, Purpose
 from lab.assessment.events.event import Event, Operator
 from lab.audit.finding import Finding, Severity
 from lab.audit.forecast import Failure, Forecast, Loss, Service, duration_text
+
+FREQUENT_FSYNC_S: Final = 2.0
+"""With such an interval a slow fsync is nearly always under way, and writes to its file wait for it."""
 
 
 def forecast_of(event: Event, claims: Claims) -> Forecast:
@@ -67,7 +71,7 @@ def _service(event: Event, claims: Claims) -> Service:
         return Service.DEGRADED if _waits_for_disk(claims) else Service.CONTINUES
     if Failure.BROKER_DOWN not in event.failures:
         return Service.CONTINUES
-    if Failure.FOLLOWER_DOWN in event.failures and not claims.outlook.spreads_leaders:
+    if Failure.FOLLOWER_DOWN in event.failures and not claims.spreads_leaders:
         if claims.replicas == 1 or not any(quorum.purpose is Purpose.SENDS for quorum in fragile):
             return Service.CONTINUES
         of_group = Service.STOPS
@@ -85,4 +89,4 @@ def _service(event: Event, claims: Claims) -> Service:
 
 def _waits_for_disk(claims: Claims) -> bool:
     unsynced = claims.outlook.unsynced
-    return claims.synced or claims.leader_synced or (unsynced is not None and not unsynced.seconds)
+    return claims.synced or claims.leader_synced or (unsynced is not None and unsynced.seconds <= FREQUENT_FSYNC_S)

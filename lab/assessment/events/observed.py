@@ -27,12 +27,23 @@ class Service(msgspec.Struct, frozen=True):
     behind: tuple[str, ...] | None = None  # the followers that lagged
 
 
+class DiskRequests(msgspec.Struct, frozen=True):
+    """What the targets of a fault asked of their disks while it lasted."""
+
+    writes: int = 0
+    fsyncs: int = 0
+    no_space: int = 0  # the requests that were refused for lack of room
+    checkpoint: str = ""  # the periodic write that the lab began early, such as "a snapshot"
+    served_without_room: bool = False  # for so long that each file that grows with the messages has needed some
+
+
 class Reaction(msgspec.Struct, frozen=True):
     """What had happened when a fault was healed; None where the lab did not watch for it."""
 
     failover: bool | None = None
     producers: bool | None = None  # they were served again
     consumers: bool | None = None
+    disk: DiskRequests = DiskRequests()
 
 
 class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,6 +64,8 @@ class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
     producers_span: tuple[float, float] | None = None
     consumers_span: tuple[float, float] | None = None
     earlier_standstill_s: Interval | None = None  # the rest of one of the consumers that began before it
+    failover_s: float | None = None  # when another node was first seen to lead in place of a target, even if healed
+    coordinators: tuple[str, ...] = ()  # of the consumer group, if the lab has asked for them
     processor_wait: dict[str, Any] | None = None
     groups_down: tuple[GroupOutage, ...] = ()  # while other groups served
 
@@ -123,5 +136,7 @@ def _fault(stored: Mapping[str, Any]) -> ObservedFault:
         consumers_span=of_consumers.get("certain"),
         earlier_standstill_s=tuple(of_consumers["rto"]) if of_consumers.get("began_before") else None,
         groups_down=msgspec.convert(of_producers.get("groups_down", ()), tuple[GroupOutage, ...]),
+        failover_s=stored.get("failover_s"),
+        coordinators=tuple(injection.get("coordinators", ())),
         processor_wait=of_producers.get("processor_wait"),
     )

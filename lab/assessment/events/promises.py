@@ -40,7 +40,7 @@ def on_follower(kind: str) -> PromiseRule:
     """Return the rule for a fault of a node that follows, but that may lead other partitions."""
 
     def rule(claims: Claims) -> Promised:
-        if claims.outlook.spreads_leaders:
+        if claims.spreads_leaders:
             return on_one_node(kind)(claims)
         return Promised(True, "The leader has every acknowledged message, and does not fail.")
 
@@ -56,7 +56,7 @@ def with_quick_restart(claims: Claims) -> Promised:
         return Promised(
             False, "A restarted leader may go on leading without the messages that were only in its memory."
         )
-    if claims.outlook.leads_after_restart:
+    if claims.leads_after_restart:
         return Promised(True, "The leader writes a message before it acknowledges it, and leads again after a restart.")
     return of_kill
 

@@ -106,6 +106,8 @@ def shown_row(row: Row) -> ShownRow:
     remarks += map(_group_text, row.groups_down)
     if row.exceeds_downtime:
         remarks.append("Producers or consumers stood still for longer than --downtime allows.")
+    if row.is_excused:
+        remarks.append("This event changes the exit code only if it loses messages, or if --only names it.")
     if row.redelivered:
         remarks.append(f"{many(row.redelivered, 'delivery')} to consumers repeated an earlier one.")
     return ShownRow(row, tone, result, figures, tuple(dict.fromkeys(sentence(text) for text in remarks if text)))

@@ -9,6 +9,7 @@ from lab.assessment.conclusions.downtime import downtime_of
 from lab.assessment.conclusions.known_losses import avoided_by_advice
 from lab.assessment.conclusions.table import Harm, Table, harm_of
 from lab.assessment.conclusions.verdict import Ground, Headline, Standing, headline_of, standing_of
+from lab.assessment.events import untried
 from lab.assessment.rendering.known_losses import unavoidable_losses, upgrade_texts
 from lab.assessment.rendering.phrases import NAMED, named_events, quoted, when
 from lab.assessment.result import (
@@ -49,7 +50,8 @@ def verdict_text(assessment: Assessment) -> str:
     """Return the verdict with its reason in a few words."""
     found = headline_of(assessment)
     reason = _reason(assessment, found)
-    return reason if found.ground is Ground.VALID_BUT_ACCEPTED else f"{assessment.verdict}: {reason}"
+    has_verdict = found.ground in (Ground.VALID_BUT_ACCEPTED, Ground.VALID_BUT_EXCUSED)
+    return reason if has_verdict else f"{assessment.verdict}: {reason}"
 
 
 def headline(assessment: Assessment) -> str:
@@ -80,6 +82,7 @@ def _reason(assessment: Assessment, found: Headline) -> str:
         Ground.FAILED_CHECK: "a check failed",
         Ground.LONG_DOWNTIME: "the downtime is too long",
         Ground.INCOMPLETE: "not every event has a result",
+        Ground.VALID_BUT_EXCUSED: f"valid, apart from {many(excepted, 'event')} that the exit code ignores",
         Ground.VALID_BUT_ACCEPTED: f"valid, apart from {many(excepted, 'accepted event')}",
         Ground.VALID_BUT_INAPPLICABLE: f"no message was lost, and this cluster cannot have {many(excepted, 'event')}",
         Ground.VALID: f"no message was lost{limit}",
@@ -167,6 +170,7 @@ def closing_lists(assessment: Assessment) -> dict[str, list[str]]:
     lists = {
         "For all candidates": _shared_notes(assessment),
         "Known losses without a remedy, from other tests of the lab": unavoidable_losses(assessment),
+        untried.TITLE: [*untried.UNTRIED],
     }
     return {title: texts for title, texts in lists.items() if texts}
 

@@ -8,7 +8,7 @@ from lab.assessment.events import Event, Victim
 from lab.assessment.events.faults import CONSUMER, ROLL
 from lab.assessment.variant import Variant
 from lab.batch.admission import USABLE_SHARE, Demand
-from lab.plans.fault_tables import FAILOVER, SERVICE, FaultStep
+from lab.plans.fault_tables import DISK_IN_USE, DISK_USE, FAILOVER, NO_SPACE, SERVICE, FaultStep
 from lab.plans.plan import Plan
 from nemesis.catalogue import kind_of
 
@@ -60,6 +60,7 @@ def _fault_s(variant: Variant, step: FaultStep, start_s: float) -> float:
     election_s = variant.target.claims.election_s
     limit_s = 0.0 if step.lasting is None else step.lasting.s
     reactions_s = {FAILOVER: max(RESUMING_S, FAILOVER_SHARE * election_s), SERVICE: RESUMING_S}
+    reactions_s |= {DISK_USE: DISK_IN_USE.s, NO_SPACE: reactions_s[FAILOVER] + RESUMING_S}
     lasting_s = min(limit_s, reactions_s.get(step.until, limit_s))
     if step.during and step.await_service:  # during another fault, a reaction may come late or never
         return min(step.await_service.s + limit_s, variant.claims.lag_s + 2 * lasting_s)

@@ -34,6 +34,7 @@ from lab.assessment.result import (
 from lab.assessment.trials.operator_steps import lost_by_promotion, operator_text, promoted_in
 from lab.assessment.trials.standstills import consumers_standstill, groups_down, producers_standstill, standstill_notes
 from lab.assessment.trials.timeline import timeline_of
+from lab.audit.forecast import Failure
 from lab.stored.outcome import Outcome
 from nemesis.restarting import Handover
 
@@ -136,7 +137,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         return replace(untried_row(event, outcome.reason), command=command)
     observed = observed_in(outcome)
     faults, lasting = observed.faults, _lasting(event, observed.faults)
-    waited = _waited_for_healing(lasting)
+    waited = _waited_for_healing(event, lasting)
     promised = Promised(False, observed.unsupported) if observed.unsupported else event.promised(claims)
     evidence = evidence_of(outcome, observed, claims)
     if promised.holds and evidence is not None and evidence.is_risk:
@@ -239,8 +240,10 @@ def _longest_processor_wait(faults: Faults) -> Mapping[str, Any]:
     return max(waits, key=lambda wait: wait.get("s", 0.0), default={})
 
 
-def _waited_for_healing(faults: Sequence[ObservedFault]) -> tuple[str, ...]:
+def _waited_for_healing(event: Event, faults: Sequence[ObservedFault]) -> tuple[str, ...]:
     """Return those of producers and consumers that were not seen to be served again before a fault was healed."""
+    if Failure.QUICK_RESTART in event.failures:  # its healing is a part of the event, and gives no time for a failover
+        return ()
     waited = {
         PRODUCERS: any(fault.producers_waited for fault in faults),
         CONSUMERS: any(fault.consumers_waited for fault in faults),
@@ -271,6 +274,8 @@ def _notes(event: Event, outcome: Outcome, observed: Observed, claims: Claims) -
     yield from standstill_notes(event, outcome)
     if (handover := _handover(faults)) is not None:
         yield from _roll_notes(handover, observed.failed_sends)
+    if event.notes is not None and len(faults) == 1:  # a shared run with a finding has those of other events, too
+        yield from event.notes(next(iter(faults.values())), claims)
     for fault in _lasting(event, faults):
         yield from _fault_notes(event, fault)
         if event.victim is Victim.CONSUMER and outcome.redelivered and claims.redelivery_s:
@@ -294,7 +299,7 @@ def _fault_notes(event: Event, fault: ObservedFault) -> Iterator[str]:
     lasted = f"{fault.lasted_s:.0f} s"
     if fault.reaction.failover is False:
         yield f"No other node took over in the {lasted} that the fault lasted."
-    waiting = " and ".join(_waited_for_healing([fault])).capitalize()
+    waiting = " and ".join(_waited_for_healing(event, [fault])).capitalize()
     if waiting and event.victim is Victim.CONSUMER:
         yield f"The lab started the only consumer again after {lasted}. Add the time that yours needs to return."
     elif waiting:  # consumers may have stopped long after the fault began, so its length would mislead

@@ -46,8 +46,12 @@ def shared_clusters(variant: Variant, events: Sequence[Event]) -> list[SharedClu
         for event in events
         if event.may_share_cluster and event.is_promised(variant.claims) and len(event.steps(variant.target)) == 1
     ]
-    count = math.ceil(len(fitting) / MOST_EVENTS) if len(fitting) > 1 else 0
-    return [_shared(fitting[first::count], variant.target) for first in range(count)]
+    clusters = []
+    for gates_only_loss in (False, True):  # a finding may go to any row of its cluster, and must count alike in each
+        alike = [event for event in fitting if event.gates_only_loss is gates_only_loss]
+        count = math.ceil(len(alike) / MOST_EVENTS) if len(alike) > 1 else 0
+        clusters += [_shared(alike[first::count], variant.target) for first in range(count)]
+    return clusters
 
 
 def shared_cluster_named(name: str, events: Sequence[Event], target: Target) -> SharedCluster | None:

@@ -18,6 +18,11 @@ CHANGES: Final = frozenset(
 SYNCS: Final = frozenset({Op.FSYNC, Op.FSYNCDIR})
 FOR_EVER_S: Final = 3600.0
 """A sync with this delay is not meant to return."""
+COUNT_WRITES: Final = b"writes?"
+COUNT_FSYNCS: Final = b"fsyncs?"
+COUNT_NO_SPACE: Final = b"no space?"
+COUNTS: Final = (COUNT_WRITES, COUNT_FSYNCS, COUNT_NO_SPACE)
+"""The commands that ask for the figures of a `DiskUse`."""
 _CODED: Final = struct.Struct("<ii?d?")
 
 

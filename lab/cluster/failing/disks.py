@@ -22,6 +22,7 @@ from lab.cluster.failing.disk_faults import NO_NEW_SYNC, NO_SYNC, DiskFaults
 from lab.cluster.failing.fuse_mount import FuseMount
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.storage.disks import DiskError
+from nemesis.disk_levers import DiskUse
 from nemesis.world import DiskFailure, DiskProbe, LeverError
 
 FILLER: Final = ".filler"  # beside the node's store, where the node does not see it
@@ -148,6 +149,13 @@ class FailingDisks:
                 return await result
         except TimeoutError:
             return DiskProbe(answered=False)
+
+    async def use(self, node: str) -> DiskUse:
+        """See ``nemesis.disk_levers.CountingDisks``."""
+        try:
+            return await asyncio.to_thread(self._layer(node).use)
+        except (DiskError, LeverError):
+            return DiskUse()
 
     # --- inside
 

@@ -14,9 +14,10 @@ import threading
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.failing.disk_faults import DiskFaults
+from lab.cluster.failing.disk_faults import COUNTS, DiskFaults
 from lab.cluster.storage.disks import DiskError, when_free
 from lab.interpreter import python_command
+from nemesis.disk_levers import DiskUse
 
 MS_NOSUID: Final = 2
 MS_NODEV: Final = 4
@@ -100,6 +101,10 @@ class FuseMount:
     def hits(self) -> int:
         """Return how many requests the present faults have affected so far. Blocking. Raises DiskError."""
         return self._send(b"?")
+
+    def use(self) -> DiskUse:
+        """Return the requests that were carried out since the mount. Blocking. Raises DiskError."""
+        return DiskUse(*map(self._send, COUNTS))
 
     def _send(self, message: bytes) -> int:
         with self._asking:

@@ -21,7 +21,16 @@ from collections.abc import Callable
 from typing import Final
 
 from lab.cluster.failing import fuse_protocol
-from lab.cluster.failing.disk_faults import CHANGES, FOR_EVER_S, SYNCS, DiskFaults
+from lab.cluster.failing.disk_faults import (
+    CHANGES,
+    COUNT_FSYNCS,
+    COUNT_NO_SPACE,
+    COUNT_WRITES,
+    COUNTS,
+    FOR_EVER_S,
+    SYNCS,
+    DiskFaults,
+)
 from lab.cluster.failing.fuse_protocol import Op
 
 Body = memoryview
@@ -322,6 +331,7 @@ class Server:
         self._files = Files(root)
         self._wrong = DiskFaults()
         self._hit = 0  # requests that the present faults have affected
+        self._counts = dict.fromkeys(COUNTS, 0)
         self._held: list[bytes] = []
         self._later: list[tuple[float, int, bytes]] = []  # when to answer, request's number, request
         self._interrupted: set[int] = set()  # numbers of delayed syncs whose process has got a signal
@@ -402,9 +412,12 @@ class Server:
         if op == Op.INIT:
             self._reply(number, _agreed(body))
             return
+        self._counts[COUNT_WRITES] += op == Op.WRITE
+        self._counts[COUNT_FSYNCS] += op in SYNCS
         try:
             data = self._files.answers[op](node, body)
         except OSError as error:
+            self._counts[COUNT_NO_SPACE] += error.errno == errno.ENOSPC
             self._reply(number, b"", error.errno or errno.EIO)
         else:
             self._reply(number, data or b"")
@@ -424,11 +437,14 @@ class Server:
     # --- faults
 
     def _receive_command(self) -> bool:
-        """Handle the lab's next command: new faults, or ``?`` for the number of affected requests. Return False if the
-        lab has ended."""
+        """Handle the lab's next command: new faults, one of `COUNTS`, or ``?`` for the number of affected requests.
+        Return False if the lab has ended."""
         command = self._control.recv(4096)
         if not command:
             return False
+        if command in COUNTS:
+            self._control.send(str(self._counts[command]).encode())
+            return True
         hit = self._hit
         if command != b"?":
             self._hit = 0

@@ -22,7 +22,7 @@ _SIGNS: Final = (
         r"(?i)\b(eacces|eperm|erofs|enospc|eaddrinuse|nxdomain)\b|permission denied|operation not permitted"
         r"|read-only file system|no space left|address already in use|is a directory|out ?of ?memory"
         r"|cannot allocate memory|exec format error|(can't|cannot|failed to|unable to) resolve|unbound variable"
-        r"|can't handle|incompatible_feature|required feature flag"
+        r"|can't handle|incompatible_feature|required feature flag|bad file format"
     ),
     re.compile(r"(?i:\bfatal\b|\bpanic:)|\[FTL\]|BOOT FAILED|\w(Exception|Error)(:|$)| exception (exit|error): "),
     re.compile(r"(?i)\b(error|err|failed|cannot|can't|could not|invalid|refused|not found|no such|is required)\b"),
@@ -53,6 +53,11 @@ def cause_line(output: str) -> str:
         return _joined(below if inner is None else below[max(0, inner - 1) : inner + 1])
     has_exception = number + 1 < len(lines) and _EXCEPTION.match(lines[number + 1])
     return _joined([lines[number + 1 if has_exception else number]])
+
+
+def last_line(output: str) -> str:
+    """Return the last line of an output that is no frame of a stack trace; empty if there is none."""
+    return _joined(_telling_lines(output)[-1:])
 
 
 def _telling_lines(output: str, most: int = LINES_READ) -> list[str]:

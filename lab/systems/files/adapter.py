@@ -99,6 +99,8 @@ class SystemOfFile:
             changes=changes,
             features=changes if file.has("features") and file.has("finalize") else None,
             step_down=changes.step_down if file.has("step_down") else None,
+            coordinates=self._coordinates if file.has("coordinates") and plan.load.consumes else None,
+            checkpoint=self._checkpoint if file.has("begin_checkpoint") else None,
             consumer_groups=self._group_progress(folder) if plan.load.consumes else None,
             consuming_removes=self.promise.consuming_removes,
             read_topic=self._read_topic,
@@ -296,6 +298,18 @@ class SystemOfFile:
         """See `Membership`."""
         await self._change(leader, "hand_over", self._calls.node(node))
         return f"asked {leader} to hand over to {node}"
+
+    async def _coordinates(self, node: str) -> bool:
+        try:
+            return await self._call(node, "coordinates", STATUS_S, self._plan.load.topic, self._plan.load.group) is True
+        except CallFailedError:
+            return False
+
+    async def _checkpoint(self, node: str) -> str:
+        try:
+            return str(await self._call(node, "begin_checkpoint", STATUS_S) or "")
+        except CallFailedError as failure:
+            raise LeverError(str(failure)) from None
 
     async def _read_topic(self, topic: str) -> list[StoredMessage]:
         """Read with the client's stored(), or else each partition between its ends. Any broker may be down, so each is

@@ -222,6 +222,11 @@ class Promise:
     to_copy_despite_lag: Mapping[str, str] = field(default_factory=dict)
     """For a leader that demands `copies` replicas in sync only when a send arrives, and confirms it alone if they drop
     out meanwhile: the settings with which it waits for them. The lab then relies on one copy, and checks for all."""
+    leads_after_restart: bool | None = None
+    """True if a leader that is restarted before a failover goes on leading; False if every crash of a leader causes an
+    election, which the successor "majority" implies."""
+    spreads_leaders: bool = False
+    """True if a follower of one partition may lead another. A plan with several partitions implies it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -73,6 +73,8 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         successor=successor,
         resends=bool(promise.resends),
         restarted_need_leader=promise.restarted_need_leader,
+        leads_after_restart=promise.leads_after_restart,
+        spreads_leaders=promise.spreads_leaders or plan.load.queues > 1,
         transactions="atomic" if promise.atomic else "not-atomic",
         to_be_atomic=_remedy(promise.to_be_atomic) if plan.load.workload in TRANSACTIONAL else Remedy(),
         replication_port=promise.replication_port,

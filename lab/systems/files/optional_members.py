@@ -102,6 +102,15 @@ class OptionalMethods(Protocol):
         ``zookeeper/leader``."""
         ...
 
+    def coordinates(self, node: Node, topic: str, group: str) -> bool:
+        """Return whether this broker coordinates the consumer group. The target ``non-leader`` prefers it."""
+        ...
+
+    def begin_checkpoint(self, node: Node) -> str:
+        """Begin now what the broker's settings let it write only every few minutes, so that it meets a full or slow
+        disk. Return a name such as ``"a snapshot"``, or an empty string if the settings have no such write."""
+        ...
+
     def read_settings(self, node: Node, topic: str) -> Mapping[str, str | None]:
         """Return the settings with which the node runs. One of the plan or of `declared_settings` that has another
         value here makes the run unknown; an empty string means unset. One of the plan whose value is None is refused as

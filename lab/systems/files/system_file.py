@@ -58,6 +58,8 @@ OPTIONAL_METHODS: Final = {
     "remove_member": ("leader", "node", "topic"),
     "promote": ("node", "topic"),
     "leads": ("node",),
+    "coordinates": ("node", "topic", "group"),
+    "begin_checkpoint": ("node",),
     "version": ("node",),
     "read_settings": ("node", "topic"),
     "delete_topics": ("node",),
@@ -85,7 +87,7 @@ PIPELINE_METHODS: Final = {"consumed": ("topic", "position"), "progress": ("topi
 PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
 """The methods that take the number of a partition as their last argument, in a system that has several."""
 LATER_NAMES: Final = (
-    "step_down", "why_unsupported", "features", "finalize",
+    "step_down", "why_unsupported", "features", "finalize", "coordinates", "begin_checkpoint",
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
     "habits", "transactor", "in_mode",
 )  # fmt: skip

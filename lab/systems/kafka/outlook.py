@@ -46,8 +46,6 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         unsynced=None if promise.synced else Bound(WRITEBACK_S, FLUSH),
         quorums=tuple(_quorums(values, promise)),
         hazards=tuple(_hazards(values, promise)),
-        leads_after_restart=False,
-        spreads_leaders=True,
         rests_on=("acks", REPLICAS, MIN_IN_SYNC),
         consumers_rest_on=("enable.auto.commit",) if is_java(values) else (EARLY_STORE,),
         sources=SOURCES,

@@ -47,6 +47,8 @@ def promise_of(settings: Settings, brokers: int) -> Promise:
         lag_s=1.5 * number(values, "replica.lag.time.max.ms") / 1000,
         replication_port=PORTS[BROKER] if voter_role == BROKER else None,
         vendor_advice={flush: "Kafka's manual advises against this setting, and relies on replication instead."},
+        leads_after_restart=False,
+        spreads_leaders=True,
         restarted_need_leader=not is_unclean and candidates > 1,
         reads_committed=not is_unclean,
         redelivery_s=_longest_takeover_s(values),

@@ -254,6 +254,13 @@ def active_controller(node: Node) -> int | None:
     return None if error else leader
 
 
+def coordinator(node: Node, group: str) -> int | None:
+    """Return the id of the broker that coordinates a consumer group; None if none does (FindCoordinator, version 1)."""
+    answer = ask(node, 10, 1, struct.pack(">h", len(group.encode())) + group.encode() + b"\0")
+    error, _message = answer.numbers("ih")[1], answer.string()
+    return None if error else answer.numbers("i")[0]
+
+
 def log_ends(nodes: Sequence[Node], topic: str) -> list[int]:
     """Return the end of each partition's log on its leader. Raises an exception unless it is certain who leads: a
     broker that is cut off takes itself for the leader long after it was replaced."""

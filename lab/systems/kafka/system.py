@@ -15,7 +15,7 @@ from lab.systems.kafka.clients import Member, client_settings, java_client, opti
 from lab.systems.kafka.features import FINALIZED, METADATA_VERSION, feature_levels, raise_all_features
 from lab.systems.kafka.java.clients import JavaMember, JavaTransactor
 from lab.systems.kafka.promise import promise_of
-from lab.systems.kafka.protocol import active_controller, node_id
+from lab.systems.kafka.protocol import active_controller, coordinator, node_id
 from lab.systems.kafka.read_back import reported_settings
 from lab.systems.kafka.servers import server_program
 from lab.systems.kafka.setting_checks import check_settings
@@ -78,6 +78,9 @@ class System:
 
     def leads(self, node: Node) -> bool:
         return active_controller(node) == node_id(node)
+
+    def coordinates(self, node: Node, topic: str, group: str) -> bool:
+        return coordinator(node, group) == node_id(node)
 
     def version(self, node: Node) -> str:
         return str(re.findall(r"Kafka version: (\S+)", (node.folder / "stderr").read_text(errors="replace"))[-1])

@@ -106,6 +106,11 @@ class System:
         """Return the folder that has a folder for each account."""
         return node.store / "jetstream"
 
+    async def coordinates(self, node: Node, topic: str, group: str) -> bool:
+        """A durable consumer has a Raft group of its own, whose leader delivers the messages."""
+        info = await request(node, f"CONSUMER.INFO.{topic}.{group}", None, timeout_s=2)
+        return bool(info.get("cluster", {}).get("leader") == node.access.get("server_name", node.name))
+
     def version(self, node: Node) -> str:
         return str(monitoring(node, "varz")["version"])
 

@@ -55,6 +55,7 @@ def claims_of(plan: Plan) -> Claims:
         leader_synced=leader_synced,
         ephemeral=plan.cluster.has_ephemeral_stores,
         successor=_successor(plan, settings),
+        leads_after_restart=mode == MASTER_SLAVE,  # controllers elect as soon as its connection closes
         election_s=failover_s(plan, settings),
         recovery_s=recovery_s(plan, settings),
         lag_s=lag_s(settings) if mode == CONTROLLER else 0.0,

@@ -31,6 +31,22 @@ KNOWN_LOSSES: Final = (
         source="Redis' manual, persistence",
     ),
     KnownLoss(
+        "everything since the last snapshot, when a master is restarted before the failover",
+        "valkey-quick-restart",
+        seen_in=("9.1.0",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"appendonly": "yes"}),),
+        source="Valkey's manual, replication",
+    ),
+    KnownLoss(
+        "the use of a node, which does not start if a power cut leaves zeros at the end of its append-only file",
+        "valkey-damaged-tail",
+        seen_in=("9.1.0",),
+        affects=BY_DESIGN,
+        procedure="repair the file with `valkey-check-aof --fix`, which drops all that follows the damage",
+        source="the server's log",
+    ),
+    KnownLoss(
         "what a killed consumer had read with `NOACK`",
         "valkey-noack",
         seen_in=("9.1.0",),

@@ -42,7 +42,6 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         to_bound=Remedy({} if is_bounded else values.lacking(to_bound)),
         quorums=tuple(_quorums(values, nodes)),
         hazards=tuple(_hazards(values, promise)),
-        leads_after_restart=True,
         rests_on=("appendonly", "appendfsync", "wait") if nodes > 1 else ("appendonly", "appendfsync"),
         consumers_rest_on=("client.noack",),
         sources=SOURCES,

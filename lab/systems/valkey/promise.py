@@ -39,6 +39,8 @@ def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Pr
         stall_s=stall_s(values, failover_s(values)),
         election_s=max(least_election_s, election_s(values)),
         successor="any",
+        leads_after_restart=True,
+        lag_s=number(values, "min-replicas-max-lag") if connected_replicas(values) else 0,
         vendor_advice=VENDOR_ADVICE,
         redelivery_s=number(values, "min-idle-time") / 1000 + 1,
         to_acknowledge_late=values.lacking({"noack": "false"}),

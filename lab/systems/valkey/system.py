@@ -121,6 +121,15 @@ class System:
         with server_of(node, socket_timeout=60) as server:
             return messages(server.xrange(topic))
 
+    def begin_checkpoint(self, node: Node) -> str:
+        """Without an append-only file, a server uses its disk only for snapshots."""
+        values = node.settings.resolved(DECLARED)
+        if values.has("appendonly", "yes") or values.has("save", ""):
+            return ""
+        with server_of(node) as server:
+            server.bgsave()
+        return "a snapshot"
+
     def version(self, node: Node) -> str:
         is_sentinel = node.role == "sentinel" and not node.access
         with connect(node.address, SENTINEL_PORT) if is_sentinel else server_of(node) as server:

@@ -273,6 +273,17 @@ def test_the_cause_is_a_new_line_of_the_last_start(tmp_path, failed_start, line)
     assert cause_since(tmp_path, ["stderr"], sizes) == line
 
 
+@pytest.mark.parametrize("earlier_failures", [0, 1])
+@pytest.mark.parametrize("ending", ["journal 7 ends in zeros\n", "cannot read journal 7\nbye\n"])
+def test_a_complaint_of_every_start_is_not_the_cause_of_an_exit(tmp_path, earlier_failures, ending):
+    start = "ERR unknown command\n"
+    (tmp_path / "stderr").write_text(f"{start}ready\n" + earlier_failures * (start + ending))
+    sizes = log_sizes(tmp_path, ["stderr"])
+    with (tmp_path / "stderr").open("a") as log:
+        log.write(start + ending)
+    assert cause_since(tmp_path, ["stderr"], sizes, has_exited=True) == ending.splitlines()[0]
+
+
 @pytest.mark.parametrize(
     ("node", "version", "image"),
     [

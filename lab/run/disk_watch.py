@@ -1,0 +1,81 @@
+"""Lets a fault of a disk last until its node has needed the disk. A node that never meets the fault proves nothing."""
+
+import contextlib
+from collections import Counter
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from lab.plans.fault_tables import DISK_IN_USE
+from lab.run.testcluster import TestCluster
+from lab.workloads.load_clock import LoadClock
+from nemesis.disk_levers import CountingDisks, DiskUse
+from nemesis.world import LeverError
+
+POLL_S: Final = 0.25
+IDLE_NS: Final = 15_000_000_000
+"""A node under load that has not used its disk for so long keeps its messages in memory."""
+MESSAGES_PER_BLOCK: Final = 256
+"""After so many messages, even an index with entries of 16 bytes needs another block of 4 KiB."""
+
+
+class DiskWatch:
+    """Watches the disks of a fault's targets, from after the fault's proof, whose test file would count, too.
+
+    ``acknowledged`` returns the number of acknowledged messages of each queue.
+    """
+
+    def __init__(self, cluster: TestCluster, nodes: Sequence[str], acknowledged: Callable[[], Counter[str]]) -> None:
+        self._cluster = cluster
+        self._nodes = nodes
+        self._acknowledged = acknowledged
+        self._acknowledged_before = acknowledged()
+        self._use_before = DiskUse()
+        self._checkpoint = ""
+        self._has_outlasted_blocks = False
+
+    async def begin(self) -> None:
+        """Begin to count, and have the nodes write what they would write only after minutes."""
+        self._use_before = await self._total_use()
+        if (checkpoint := self._cluster.system.abilities.checkpoint) is not None:
+            for node in self._nodes:
+                with contextlib.suppress(LeverError):  # the fault may have ended the node
+                    self._checkpoint = await checkpoint(node)
+
+    async def await_use(self, clock: LoadClock, deadline_ns: int) -> None:
+        """Wait until `DISK_IN_USE` after the first write or fsync."""
+        while await self._use() == DiskUse():
+            if clock.now() >= deadline_ns or not await clock.rest(POLL_S):
+                return
+        await clock.until(min(deadline_ns, clock.now() + DISK_IN_USE.ns))
+
+    async def await_lack_of_room(self, clock: LoadClock, is_disturbed: Callable[[], bool], deadline_ns: int) -> bool:
+        """Return True as soon as the service is disturbed, and False when it has gone on without room or without
+        needing any. The first refused write is not enough, since it may be one to an unimportant file."""
+        idle_ns = clock.now() + IDLE_NS
+        while not is_disturbed():
+            use = await self._use()
+            self._has_outlasted_blocks = use.no_space > 0 and self._fewest_new_messages() >= MESSAGES_PER_BLOCK
+            is_idle = use == DiskUse() and clock.now() >= idle_ns
+            if self._has_outlasted_blocks or is_idle or clock.now() >= deadline_ns or not await clock.rest(POLL_S):
+                return False
+        return True
+
+    async def evidence(self) -> dict[str, object]:
+        """Return what the nodes have asked of their disks since `begin`."""
+        requests = (await self._use())._asdict()
+        return {**requests, "checkpoint": self._checkpoint, "served_without_room": self._has_outlasted_blocks}
+
+    def _fewest_new_messages(self) -> int:
+        return min((self._acknowledged() - self._acknowledged_before).values(), default=0)
+
+    async def _use(self) -> DiskUse:
+        """A power cut during the fault resets the counts."""
+        counts = zip(await self._total_use(), self._use_before, strict=True)
+        return DiskUse(*(max(0, now - before) for now, before in counts))
+
+    async def _total_use(self) -> DiskUse:
+        disks: object = self._cluster.infrastructure.failing_disks
+        if not isinstance(disks, CountingDisks):
+            return DiskUse()
+        uses = [await disks.use(node) for node in self._nodes]
+        return DiskUse(*map(sum, zip(*uses, strict=True)))
