@@ -36,6 +36,14 @@ class DiskWatch:
     async def begin(self) -> None:
         """Begin to count, and have the nodes write what they would write only after minutes."""
         self._use_before = await self._total_use()
+        await self._begin_checkpoints()
+
+    async def after_healing(self) -> None:
+        """Repeat that write. A node retries one that is due, but not one that it was asked for."""
+        if self._checkpoint:
+            await self._begin_checkpoints()
+
+    async def _begin_checkpoints(self) -> None:
         if (checkpoint := self._cluster.system.abilities.checkpoint) is not None:
             for node in self._nodes:
                 with contextlib.suppress(LeverError):  # the fault may have ended the node

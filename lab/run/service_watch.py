@@ -73,6 +73,7 @@ class ServiceWatch:
         groups = cluster.topology.groups
         self._longest_round_ns = SERVING.ns + int(1e9 * SENDS_PER_ROUND * len(groups) / cluster.plan.load.rate)
         self._has_hit_clients = False
+        self._disk_watches: dict[str, DiskWatch] = {}  # by the id of their fault
         self._has_consumers = cluster.plan.load.consumes and not cluster.plan.load.pops
 
     async def before_fault(self, clock: LoadClock, longest_ns: int, *, is_first: bool) -> Mapping[str, object]:
@@ -132,6 +133,8 @@ class ServiceWatch:
         """See `Service`. An operator who has promoted a follower makes a follower of the leader that returns."""
         self._state.forget_answers(record.targets)
         self._has_hit_clients |= not set(record.targets).isdisjoint(self._cluster.topology.clients)
+        if (disks := self._disk_watches.pop(record.id, None)) is not None:
+            await disks.after_healing()
         for done in await self._cluster.operator.demote_strays():
             self._report(done)
 
@@ -167,7 +170,7 @@ class ServiceWatch:
         self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
     ) -> Mapping[str, object]:
         """A node that lacks room notices that at once, so only an election can follow."""
-        disks = DiskWatch(self._cluster, record.targets, self._acknowledged)
+        disks = self._disk_watches[record.id] = DiskWatch(self._cluster, record.targets, self._acknowledged)
         await disks.begin()
         seen: Mapping[str, object] = {}
         if until == DISK_USE:

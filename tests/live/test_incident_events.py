@@ -39,7 +39,8 @@ def test_a_slow_disk_stops_a_stream_that_syncs_each_message(tmp_path, interval, 
 
 @pytest.mark.parametrize(("stops", "stalls"), [("yes", True), ("no", False)])
 def test_a_full_disk_meets_the_next_snapshot(tmp_path, stops, stalls):
-    row = row_with(tmp_path, "valkey", "disk-full", "appendonly=no", f"stop-writes-on-bgsave-error={stops}")
+    settings = ("appendonly=no", "save=900 1", f"stop-writes-on-bgsave-error={stops}")
+    row = row_with(tmp_path, "valkey", "disk-full", *settings)
     assert (row["verdict"], "producers" in row["waited_for_healing"]) == ("valid", stalls), row
 
 

@@ -21,7 +21,7 @@ class ModelInfrastructure(SimulatedInfrastructure):
         self.broker = make_broker(scenario, topology.brokers, topology.clients, self)
         self.processes = ModelProcesses(self.hosts, checked.plan.simulation, self.broker)
         self.power = ModelPower(self.hosts, self.processes)
-        self.failing_disks = ModelSlowDisks(self.hosts, self.broker)
+        self.failing_disks = ModelSlowDisks(self.hosts, self.processes)
         self.network = ModelNetwork(self.network, self.broker)
         self.workers.processes = _ModelWorkers(self.broker)
         self._stores = {node: folder.node(node) / "store" for node in topology.nodes}
@@ -143,15 +143,16 @@ class ModelPower(SimulatedPower):
 
 
 class ModelSlowDisks(SimulatedFailingDisks):
-    def __init__(self, hosts, broker):
+    def __init__(self, hosts, processes):
         super().__init__(hosts)
-        self._broker, self._hits = broker, {}
+        self._processes, self._broker, self._hits = processes, processes.broker, {}
 
     async def trouble(self, node, fault_id, trouble, delay_s):
         self._hits[node, fault_id] = self._broker.slow_disk(node)
         return await super().trouble(node, fault_id, trouble, delay_s)
 
     async def mend(self, node, fault_id):
+        self._processes.write_store(node)
         description = await super().mend(node, fault_id)
         self._broker.restore(self._hits.pop((node, fault_id)))
         return description
