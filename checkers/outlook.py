@@ -63,6 +63,14 @@ class HazardKind(StrEnum):
     LATE_DISK_ALARM = "late-disk-alarm"  # free bytes
 
 
+class ScaledLimit(msgspec.Struct, frozen=True):
+    """The settings with which a short run reaches a limit, and the amount that it then has."""
+
+    settings: dict[str, str]
+    amount: float
+    delay_s: float = 0.0  # how long the server may take to act on it
+
+
 class Hazard(msgspec.Struct, frozen=True):
     """A setting that can cost messages. A larger `amount` is always the safer one."""
 
@@ -72,6 +80,7 @@ class Hazard(msgspec.Struct, frozen=True):
     amount: float = 0
     is_diverted: bool = False  # the messages go to a dead-letter queue
     run: str = ""  # the arguments of `lab run` that show the harm
+    scaled: ScaledLimit | None = None  # None if the lab cannot make the limit smaller
 
 
 class Outlook(msgspec.Struct, frozen=True, kw_only=True):
@@ -93,6 +102,8 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     hazards: tuple[Hazard, ...] = ()
     independent_groups: int = 1
     """How many groups of replicas take the sends of one topic in each other's place."""
+    port_needs_peers: bool = False
+    """After a stop of all brokers, one may open its port only when it reaches others."""
     store_has_host_name: bool = False
     """A node with another host name does not find its data."""
     rests_on: tuple[str, ...] = ()

@@ -42,6 +42,7 @@ from nemesis.disk import Disk
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault
 from nemesis.finalize import Finalize
+from nemesis.full_restart import FullRestart
 from nemesis.hold import Hold
 from nemesis.log_pattern import IN_SPEC, LOG, LogPattern
 from nemesis.log_pattern import without_pattern as without_pattern
@@ -52,6 +53,7 @@ from nemesis.option_values import (
     parse_after,
     parse_change,
     parse_disk_behaviour,
+    parse_pace,
     parse_seconds,
     parse_share,
     parse_stand,
@@ -321,17 +323,12 @@ def _parse_starve(request: _Request) -> FaultSpec:
 
 def _parse_roll(request: _Request) -> FaultSpec:
     text, options = request.text, request.options
-    change, wait = parse_change(text, options), options.get("wait", vocabulary.ROLL_WAITS[0])
-    if wait not in vocabulary.ROLL_WAITS:
-        raise CatalogueError(f"{text}: wait={wait}{render_nearest(wait, vocabulary.ROLL_WAITS)}")
-    down_s = parse_seconds(text, "down", options["down"]) if "down" in options else None
-    is_patient = wait == vocabulary.ROLL_WAITS[0]
+    change, pace = parse_change(text, options), parse_pace(text, options)
+    roll = FullRestart if options.get("stop") == "all" else Roll
     if (masked := request.mask(change.settings)) != change.settings:
         change = dataclasses.replace(change, masked=masked)
         options = {**options, "set": "+".join(f"{key}={value}" for key, value in masked.items())}
-    spec = request.spec(
-        lambda asked: Roll(asked, word=request.word, change=change, is_patient=is_patient, down_s=down_s), options
-    )
+    spec = request.spec(lambda asked: roll(asked, word=request.word, change=change, pace=pace), options)
     return dataclasses.replace(spec, change=change)
 
 

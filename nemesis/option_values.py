@@ -11,6 +11,7 @@ from nemesis.effects import Effect
 from nemesis.partition import Stand
 from nemesis.restarting import Change
 from nemesis.risk_window import LONGEST_MAX_S, LONGEST_S, Stopped, WindowRequest
+from nemesis.roll import Pace
 from nemesis.suggest import SYNONYMS, suggestion
 from nemesis.targets import MOMENT_WORDS, PLURALS
 from nemesis.world import CrashState, DiskFailure, Share, Tail, WrongTime
@@ -96,6 +97,25 @@ def parse_window(text: str, options: Mapping[str, str]) -> WindowRequest | None:
             f"{text}: a window lasts from 1ms to {LONGEST_MAX_S:g}s; make a longer one a fault of its own"
         )
     return WindowRequest(Stopped(word), longest_s)
+
+
+def parse_pace(text: str, options: Mapping[str, str]) -> Pace:
+    """When a roll stops and starts its nodes."""
+    choices = {"wait": vocabulary.ROLL_WAITS, "stop": ("one", "all"), "start": ("together", "ordered")}
+    for key, words in choices.items():
+        if options.get(key, words[0]) not in words:
+            raise CatalogueError(f"{text}: {key}={options[key]}{render_nearest(options[key], words)}")
+    for key, other, needed in (("start", "stop", "all"), ("wait", "stop", "one"), ("settle", "wait", "port")):
+        if key in options and options.get(other, choices[other][0]) != needed:
+            raise CatalogueError(f"{text}: {key} needs {other}={needed}")
+    times = {key: parse_seconds(text, key, options[key]) for key in ("down", "grace", "settle") if key in options}
+    return Pace(
+        is_patient=options.get("wait") != "port",
+        down_s=times.get("down"),
+        grace_s=times.get("grace"),
+        settle_s=times.get("settle", 0.0),
+        starts_in_order=options.get("start") == "ordered",
+    )
 
 
 def parse_wrong_time(text: str, options: Mapping[str, str]) -> WrongTime:

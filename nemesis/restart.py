@@ -37,16 +37,19 @@ class Restart:
         change: Change,
         successors: Sequence[str] | None,
         has_other_faults: Callable[[], bool],
+        grace_s: float | None = None,
     ) -> None:
         self.node = node
         self.asked = ",".join(filter(None, (node, options, self.mark)))
         self.has_open_port = asyncio.Event()
+        self.is_started = False
         self.failure = ""  # the sentences that say that the node did not come back
         self.version = ""  # with which it was to start
         self.untold: tuple[str, ...] = ()  # what was changed, and what the node cannot report
         self._change = change
         self._successors = successors
         self._has_other_faults = has_other_faults
+        self._grace_s = grace_s
         self._fault_id = ""
         self._pid: int | None = None
         self._incarnation = 0
@@ -59,19 +62,23 @@ class Restart:
         handover, request = await self._hand_over(world)
         self._pid, self._incarnation = world.processes.pid(self.node), world.processes.incarnation(self.node)
         world.ledger.add_nodes(fault_id, [self.node])
-        asked_ns = world.now_ns()
+        asked_ns, grace_s = world.now_ns(), world.patience.end_s if self._grace_s is None else self._grace_s
         ended = await self._drain(world)
         if not ended:
-            ended = await _endings(world).terminate(self.node, world.patience.end_s, fault_id)
+            ended = await _endings(world).terminate(self.node, grace_s, fault_id)
         elif handover is Handover.NONE:
             handover = Handover.DRAINED
         done_ns = world.now_ns()
-        self._has_overrun = done_ns - asked_ns >= world.patience.end_s * 1e9
+        self._has_overrun = done_ns - asked_ns >= grace_s * 1e9
         evidence: dict[str, object] = {
             "roll": fault_id.rpartition(".")[0],
             "pids": {self.node: self._pid},
             "handover": handover.value,
         }
+        if self._successors is None:
+            evidence["patient"] = False
+        if self._has_overrun and _endings(world).ending(self.node) == "SIGKILL":
+            evidence["overran"] = True
         return Done((self.node,), "; ".join(filter(None, (request, ended))), done_ns, evidence, t_begun_ns=begun_ns)
 
     async def _hand_over(self, world: World) -> tuple[Handover, str]:
@@ -88,7 +95,7 @@ class Restart:
         """End the node by `Restarts.drain` if it is to hand over. Return what was done; nothing if it still runs."""
         if self._successors is None:
             return ""
-        return await _restarts(world).drain(self.node, world.patience.end_s, self._fault_id)
+        return await _restarts(world).drain(self.node, self._grace_s, self._fault_id)
 
     async def prove_injected(self, world: World) -> Proof:
         """The process is gone, by its own doing or after all the time that it may take, and its port refuses."""
@@ -105,6 +112,7 @@ class Restart:
     async def heal(self, world: World) -> Done:
         """Make the change and start the node, unless another fault has started or destroyed it meanwhile."""
         restarts, node = _restarts(world), self.node
+        self.is_started = True
         try:
             if world.processes.state(node) is not NodeState.DEAD:
                 return Done((node,), f"{node} is {world.processes.state(node).value}", world.now_ns())

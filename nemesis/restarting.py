@@ -101,9 +101,9 @@ class Restarts(Protocol):
         nothing if the node leads nothing, or if the system hands over by itself or not at all."""
         ...
 
-    async def drain(self, node: str, grace_s: float, fault_id: str) -> str:
+    async def drain(self, node: str, grace_s: float | None, fault_id: str) -> str:
         """End the node with the signal that its vendor names for planned restarts, and return what was done; nothing
-        if there is no such signal. The node is killed ``grace_s`` after the time that it may take for that."""
+        if there is no such signal. The node is killed after ``grace_s``; by default it has all the time it may take."""
         ...
 
     def is_ephemeral(self, node: str) -> bool:
@@ -120,6 +120,14 @@ class Restarts(Protocol):
 
     async def restore_topic(self, node: str) -> None:
         """Create the topic again on such a leader after its start, as an operator or an application would."""
+        ...
+
+    async def restore_emptied_groups(self, nodes: Sequence[str]) -> None:
+        """The same for each group that has lost all its stores, since these nodes were stopped together."""
+        ...
+
+    def report_blocked_start(self, node: str, fault_id: str, awaited: Sequence[str]) -> None:
+        """Record that the node became ready only after these nodes, which were to wait for it, had been started."""
         ...
 
     def is_supervised(self, node: str) -> bool:

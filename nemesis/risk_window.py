@@ -36,6 +36,7 @@ class Stopped(StrEnum):
 
     REPLICATION = "replication"
     FSYNC = "fsync"
+    OUTSIDE_REPLICATION = "outside-replication"  # the targets still copy from each other
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +58,10 @@ class RiskWindow:
         self._cut_id = f"{fault_id}/window"
         self._nodes = nodes
         self._groups = _groups_led_by(nodes, roles)
-        self.pairs = _links_to_peers(nodes, roles) if request.stopped is Stopped.REPLICATION else frozenset()
+        self.pairs = _links_to_peers(nodes, roles) if request.stopped is not Stopped.FSYNC else frozenset()
+        if request.stopped is Stopped.OUTSIDE_REPLICATION:
+            inside = {roles[node].host for node in nodes}
+            self.pairs = frozenset(pair for pair in self.pairs if pair[1] not in inside)
         self._is_cut = False
         self._held: list[str] = []  # the nodes whose fsyncs wait
         self._probing: asyncio.Future[Matrix] | None = None
@@ -69,8 +73,8 @@ class RiskWindow:
 
         Raises FaultError and LeverError; call `abandon` then.
         """
-        if self._request.stopped is Stopped.REPLICATION and not self.pairs:
-            raise TargetError(f"window=replication: no other node copies from {', '.join(self._nodes)}")
+        if self._request.stopped is not Stopped.FSYNC and not self.pairs:
+            raise TargetError(f"window={self._request.stopped}: no other node copies from {', '.join(self._nodes)}")
         has_shown = await self._attempts()
         if has_shown and len(self._held) > 1 and self._has_withheld_all:
             # A follower that lags may have written an older message after its fsyncs were stopped, and so have

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from nemesis.fault import Action, Done, FaultError, FaultRun, MissedError, Proof, Record, UnsupportedError, Verified
 from nemesis.restart import Replacement, Restart
@@ -36,7 +37,25 @@ class Surroundings:
     is_stopped: Callable[[], bool] = lambda: False  # no further step may begin
 
 
-class _StoppedError(Exception):
+@dataclass(frozen=True, slots=True)
+class Pace:
+    """When a roll stops and starts its nodes. None leaves a time to the cluster."""
+
+    is_patient: bool = True
+    down_s: float | None = None
+    grace_s: float | None = None  # between the stop signal and SIGKILL
+    settle_s: float = 0.0  # so long an impatient roll lets the replicas catch up
+    starts_in_order: bool = False  # after a stop of all nodes
+
+
+class Step(NamedTuple):
+    """The restart of one node, with its records."""
+
+    restart: Restart
+    run: FaultRun
+
+
+class RollStoppedError(Exception):
     """The roll cannot go on; the text says why."""
 
 
@@ -51,17 +70,14 @@ class Roll:
     kind = "roll"
     permanent = True
 
-    def __init__(
-        self, asked: str, *, word: str, change: Change, is_patient: bool = True, down_s: float | None = None
-    ) -> None:
+    def __init__(self, asked: str, *, word: str, change: Change, pace: Pace) -> None:
         self.asked = asked
         self.surroundings = Surroundings()
         self._word = word
         self._change = change
-        self._is_patient = is_patient
-        self._down_s = down_s
+        self._pace = pace
         self._nodes: tuple[str, ...] = ()
-        self._steps: list[tuple[Restart, FaultRun]] = []
+        self._steps: list[Step] = []
         self._reason = ""  # why it has stopped before its end
 
     async def inject(self, world: World, fault_id: str) -> Done:
@@ -75,7 +91,7 @@ class Roll:
                 await self._roll(world, restarts, fault_id, healings)
                 await asyncio.gather(*healings)
                 self._refuse_failed_steps()
-            except _StoppedError as stop:
+            except RollStoppedError as stop:
                 await asyncio.gather(*healings)
                 self._reason = str(stop)
             finally:
@@ -88,7 +104,7 @@ class Roll:
             "nodes": list(self._nodes),
             "steps": [step.id for _, step in self._steps],
             "restarted": restarted,
-            "patient": self._is_patient,
+            "patient": self._pace.is_patient,
             **self._change_evidence(restarts, versions),
         }
         what = f"restarted {', '.join(restarted) or 'no node'}"
@@ -112,35 +128,64 @@ class Roll:
         self, world: World, restarts: Restarts, fault_id: str, healings: list[asyncio.Future[Record]]
     ) -> None:
         """Begin all steps. The healings of an impatient roll may still be waiting for their proofs afterwards."""
-        await self._await_health(restarts, "the cluster was not healthy")
-        roles = await roles_for(self._word, world)
-        self._nodes = _processes_among(world, roles, resolve(self._word, roles, world.rng))
+        roles = await self._choose_nodes(world, restarts)
         remaining = list(self._nodes)
         while remaining:
-            if self._is_patient and self._steps:
+            if self._pace.is_patient and self._steps:
                 roles = await world.roles.roles()
-            node = min(reversed(remaining), key=lambda node: _place(roles.get(node), self._is_patient, restarts))
+            node = min(reversed(remaining), key=lambda node: _place(roles.get(node), self._pace.is_patient, restarts))
             await self._await_process(world, restarts, node)
             self._refuse_failed_steps()
             remaining.remove(node)
-            successors = [restart.node for restart, _ in self._steps] if self._is_patient else None
-            options = self.asked.partition(",")[2]
-            kind = Replacement if restarts.is_ephemeral(node) else Restart
-            restart = kind(node, options, self._change, successors, self.surroundings.has_other_faults)
-            step = FaultRun(f"{fault_id}.{len(self._steps) + 1}", restart, world)
-            self._steps.append((restart, step))
-            await self.surroundings.half(step, Action.INJECT)
-            await asyncio.sleep(restarts.down_s if self._down_s is None else self._down_s)
-            healings.append(healing := asyncio.ensure_future(self._heal_step(step, restarts, node)))
-            if self._is_patient:
+            successors = [restart.node for restart, _ in self._steps] if self._pace.is_patient else None
+            step = self._new_step(world, restarts, fault_id, node, successors)
+            await self.surroundings.half(step.run, Action.INJECT)
+            await asyncio.sleep(self._down_s(restarts))
+            healing = self._begin_healing(step, restarts, healings)
+            if self._pace.is_patient:
                 await healing
                 self._refuse_failed_steps()
                 has_empty_leader = any(restarts.leads_when_empty(done.node) for done, _ in self._steps)
                 if not (has_empty_leader and any(map(restarts.is_ephemeral, remaining))):  # else none can catch up
                     await self._await_health(restarts, f"after the restart of {node} the cluster was not healthy", node)
             else:
-                healing.add_done_callback(lambda _, event=restart.has_open_port: event.set())  # type: ignore[misc]
-                await restart.has_open_port.wait()
+                await step.restart.has_open_port.wait()
+                if remaining and self._pace.settle_s:
+                    await self._settle(restarts)
+
+    async def _choose_nodes(self, world: World, restarts: Restarts) -> Mapping[str, RoleReport]:
+        """Resolve the targets, and return the roles at that moment."""
+        await self._await_health(restarts, "the cluster was not healthy")
+        roles = await roles_for(self._word, world)
+        self._nodes = _processes_among(world, roles, resolve(self._word, roles, world.rng))
+        return roles
+
+    def _new_step(
+        self, world: World, restarts: Restarts, fault_id: str, node: str, successors: Sequence[str] | None
+    ) -> Step:
+        kind, options = Replacement if restarts.is_ephemeral(node) else Restart, self.asked.partition(",")[2]
+        restart = kind(node, options, self._change, successors, self._is_start_hindered, self._pace.grace_s)
+        self._steps.append(Step(restart, FaultRun(f"{fault_id}.{len(self._steps) + 1}", restart, world)))
+        return self._steps[-1]
+
+    def _is_start_hindered(self) -> bool:
+        return self.surroundings.has_other_faults()
+
+    def _down_s(self, restarts: Restarts) -> float:
+        return restarts.down_s if self._pace.down_s is None else self._pace.down_s
+
+    def _begin_healing(
+        self, step: Step, restarts: Restarts, healings: list[asyncio.Future[Record]]
+    ) -> asyncio.Future[Record]:
+        """Start a node. Nobody goes on waiting for its port once that has failed."""
+        healings.append(healing := asyncio.ensure_future(self._heal_step(step.run, restarts, step.restart.node)))
+        healing.add_done_callback(lambda _: step.restart.has_open_port.set())
+        return healing
+
+    async def _settle(self, restarts: Restarts) -> None:
+        goals: dict[str, int] = {}
+        limit_s = min(self._pace.settle_s, restarts.recover_s)
+        await self._await(limit_s, lambda: restarts.obstacles(goals), min(STEADY_S, limit_s))
 
     async def _heal_step(self, step: FaultRun, restarts: Restarts, node: str) -> Record:
         record = await self.surroundings.half(step, Action.HEAL)
@@ -151,20 +196,20 @@ class Roll:
     def _refuse_failed_steps(self) -> None:
         for restart, step in self._steps:
             if restart.failure:
-                raise _StoppedError(restart.failure)
+                raise RollStoppedError(restart.failure)
             if step.healed is not None and not _is_proven(step):
                 records = (record for record in (step.injected, step.healed) if record is not None)
                 reasons = dict.fromkeys(str(one.evidence["reason"]) for one in records if "reason" in one.evidence)
-                raise _StoppedError(f"the restart of {restart.node} is not proven: {'; '.join(reasons)}")
+                raise RollStoppedError(f"the restart of {restart.node} is not proven: {'; '.join(reasons)}")
 
     async def _await_health(self, restarts: Restarts, complaint: str, restarted: str = "") -> None:
-        if not self._is_patient:
+        if not self._pace.is_patient:
             return
         goals: dict[str, int] = {}
-        if obstacles := await self._await(restarts, lambda: restarts.obstacles(goals), STEADY_S):
+        if obstacles := await self._await(restarts.recover_s, lambda: restarts.obstacles(goals), STEADY_S):
             line = restarts.complaint(restarted) if restarted else ""
             logged = f"; the log of {restarted} says: {line}" if line else ""
-            raise _StoppedError(f"{complaint} within {restarts.recover_s:g} s: {'; '.join(obstacles)}{logged}")
+            raise RollStoppedError(f"{complaint} within {restarts.recover_s:g} s: {'; '.join(obstacles)}{logged}")
 
     async def _await_process(self, world: World, restarts: Restarts, node: str) -> None:
         """Wait until the node runs, since another fault may hold it."""
@@ -173,15 +218,15 @@ class Roll:
             state = world.processes.state(node)
             return [] if state is NodeState.RUNNING else [f"{node} is {state.value}"]
 
-        if found := await self._await(restarts, obstacles, 0.0):
-            raise _StoppedError(found[0])
+        if found := await self._await(restarts.recover_s, obstacles, 0.0):
+            raise RollStoppedError(found[0])
 
     async def _await(
-        self, restarts: Restarts, obstacles: Callable[[], Awaitable[Sequence[str]]], steady_s: float
+        self, limit_s: float, obstacles: Callable[[], Awaitable[Sequence[str]]], steady_s: float
     ) -> Sequence[str]:
         """Wait until there has been no obstacle for ``steady_s``; return the last ones if the time runs out."""
         now = asyncio.get_running_loop().time
-        deadline = now() + restarts.recover_s
+        deadline = now() + limit_s
         latest, free_since = deadline + HELD_MOST_S, None
         while not self.surroundings.is_stopped():
             if not (found := await obstacles()):
@@ -191,11 +236,11 @@ class Roll:
             else:
                 free_since = None
                 if self.surroundings.has_other_faults():
-                    deadline = min(now() + restarts.recover_s, latest)
+                    deadline = min(now() + limit_s, latest)
                 if now() >= deadline:
                     return found
             await asyncio.sleep(POLL_S)
-        raise _StoppedError("the load was stopped")
+        raise RollStoppedError("the load was stopped")
 
     def _change_evidence(self, restarts: Restarts, versions: Mapping[str, str]) -> dict[str, object]:
         """Return from which version to which the roll led, which settings it changed, and what no node reported."""
@@ -227,15 +272,19 @@ def _processes_among(world: World, roles: Mapping[str, RoleReport], names: Seque
     return nodes
 
 
+def stage_of(report: RoleReport) -> int:
+    """Return 0 for roles that brokers depend on, such as controllers and name servers, 1 for brokers, 2 for proxies."""
+    return 1 if report.role in BROKER_ROLES else 2 if report.role is Role.PROXY else 0
+
+
 def _place(report: RoleReport | None, is_patient: bool, restarts: Restarts) -> tuple[int, int]:
-    """Return the key by which nodes are ordered: first the roles that brokers depend on, such as controllers and name
-    servers, then the brokers, then the proxies. Within each, a patient roll takes those first that lead least.
+    """Return the key by which nodes are ordered. Within a stage, a patient roll takes those first that lead least.
 
     A leader that returns empty comes before its followers, which could not follow it with their longer logs.
     """
     if report is None:
         return 0, 0
-    stage = 1 if report.role in BROKER_ROLES else 2 if report.role is Role.PROXY else 0
+    stage = stage_of(report)
     led = sum(part.role is Role.MASTER for part in report.parts) or report.role is Role.MASTER
     if not is_patient:
         return stage, 0

@@ -15,6 +15,7 @@ noticed yet is not who the plan means.
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -180,7 +181,14 @@ def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
 
 def resolve(word: str, roles: Mapping[str, RoleReport], rng: random.Random) -> tuple[str, ...]:
     """The names that the word means now, without repetition, in the order of ``roles``. Raises TargetError."""
-    chosen = [name for part in word.split("+") for name in _resolve_part(part.strip(), roles, rng)]
+    by_part: dict[str, list[str]] = {}
+    for part in map(str.strip, word.split("+")):
+        if (taken := by_part.get(part)) is None:
+            by_part[part] = [*_resolve_part(part, roles, rng)]
+            continue
+        with contextlib.suppress(TargetError):  # follower+follower means two, if there are so many
+            taken += _resolve_part(part, {name: one for name, one in roles.items() if name not in taken}, rng)
+    chosen = {name for names in by_part.values() for name in names}
     return tuple(name for name in roles if name in chosen)
 
 

@@ -105,6 +105,7 @@ def _window_options(fault: str, ending: str) -> tuple[Option, Option]:
     """Return the options of the window before a fault; `ending` says what is special to that fault."""
     example = f"{fault},window=replication"
     says = f"replication: during its last few sends, the target's packets to the other brokers are lost; {ending}"
+    says += "; outside-replication: several targets still reach each other"
     return (
         Option("window", says, example),
         Option(
@@ -371,6 +372,10 @@ KINDS: Final = (
                 "how long each node stays down; without it 1s, or the time of 30 sends if that is longer",
                 "roll:brokers,down=5s",
             ),
+            Option("settle", "with wait=port: replicas get up to so long to catch up", "roll,wait=port,settle=5s"),
+            Option("grace", "a node that has not ended after this time gets SIGKILL", "roll:cluster,grace=10s"),
+            Option("stop", "all: every target is stopped before the first starts again", "roll:cluster,stop=all"),
+            Option("start", "ordered: each when the port of the one before is open", "roll,stop=all,start=ordered"),
         ),
         effects=Effects.of(Effect.RESTARTS_PROCESS, Need.RUNNING_TARGET, permanent=True),
         effects_with={EPHEMERAL_STEP: Effects.of(Effect.RESTARTS_PROCESS, Effect.LOSES_STORE, Need.RUNNING_TARGET)},

@@ -40,6 +40,7 @@ def failure_texts(facts: Facts, failures: Sequence[FailedStart]) -> list[str]:
     texts = [first.sentence, first.quotation, f"The same holds for {joined(alike)}." if alike else ""]
     texts += [f"{other.sentence} {other.quotation}" for other in others if other.node not in alike]
     window = next((window for window in facts.windows if window.id == first.fault and window.roll), None)
+    window = None if first.awaited else window
     if window is not None and window.healed is Proof.TRUE:
         before = f"with {first.previous}" if first.previous and not first.settings else "as it had run before"
         texts.append(f"The roll stopped there, and {first.node} started again {before}.")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from checkers.explanation.formatting import at, capitalized, joined
@@ -26,7 +27,11 @@ def acknowledged_early(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
         return None
     for fault in faults_in_reach(facts, loss, SILENCES, group.nodes):
         window = fault.risk_window
-        if window is None or not _has_met(facts, window, loss) or not (claim := _claim(facts, window, group)):
+        if (
+            window is None
+            or not _has_met(facts, window, loss)
+            or not (claim := _claim(facts, window, group, fault.targets))
+        ):
             continue
         period = f"from {at(window.begin)} until {joined(fault.targets)} failed"
         story = (
@@ -44,11 +49,12 @@ def _has_met(facts: Facts, window: RiskWindow, loss: Loss) -> bool:
     return loss.group in window.groups and loss.sent >= window.begin - LEAD_NS and bool(is_inside.any())
 
 
-def _claim(facts: Facts, window: RiskWindow, group: GroupMeta) -> str:
+def _claim(facts: Facts, window: RiskWindow, group: GroupMeta, targets: Sequence[str]) -> str:
     """Return what an acknowledgement claims that the window has made impossible; empty if a setting may excuse it."""
     if window.stopped is Stopped.FSYNC:
         return "the disk" if group.is_synced else ""
     is_promoted = any(fault.has(Effect.PROMOTES) and fault.inject_begin < window.end for fault in facts.windows)
     weakness = responsible_settings(facts.history.meta, group, is_promoted=is_promoted).to_copy
     copies = group.copies if weakness is None else weakness.copies
-    return f"{copies} of {len(group.nodes)} copies" if copies > 1 else ""
+    reachable = len({*targets} & {*group.nodes}) if window.stopped is Stopped.OUTSIDE_REPLICATION else 1
+    return f"{copies} of {len(group.nodes)} copies" if copies > reachable else ""

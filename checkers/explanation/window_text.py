@@ -9,7 +9,11 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.risk_windows import Stopped
 
-CONDITIONS: Final = {Stopped.REPLICATION: "no follower could be reached", Stopped.FSYNC: "no fsync could complete"}
+CONDITIONS: Final = {
+    Stopped.REPLICATION: "no follower could be reached",
+    Stopped.FSYNC: "no fsync could complete",
+    Stopped.OUTSIDE_REPLICATION: "no surviving follower could be reached",
+}
 
 
 def counted_were(count: int, noun: str) -> str:

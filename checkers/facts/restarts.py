@@ -26,6 +26,7 @@ class FailedStart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     ending: str = ""  # its exit code in words, or a signal; empty if it runs and does not answer
     waited_s: float = 0.0
     is_final: bool = False  # no other fault was active, so that further starts by a supervisor would not help
+    awaited: tuple[str, ...] = ()  # it became ready only with these nodes, which were to start after it
     line: str = ""  # of its log
     index: int = 0  # of the event; like its time, this is no part of the recorded value
     time: int = 0
@@ -37,6 +38,9 @@ class FailedStart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
         used = " and ".join(filter(None, (self.version, ", ".join(settings))))
         started = f"with {used}" if self.previous or self.settings else f"again with {used}" if used else "again"
         before = f" after it had run {self.previous}" if self.previous else ""
+        if self.awaited:
+            others = ", ".join(self.awaited)
+            return f"{self.node} opened no port in {self.waited_s:.0f} s, and did once the lab had started {others}."
         if self.ending:
             return f"{self.node} did not start {started}{before} ({self.ending})."
         return f"{self.node} was started {started}{before}, and did not answer for {self.waited_s:.0f} s."
@@ -44,6 +48,8 @@ class FailedStart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     @property
     def quotation(self) -> str:
         """The line of its log that tells why."""
+        if self.awaited:
+            return "A start in order is therefore deadlocked; start the nodes together (podManagementPolicy: Parallel)."
         return f"Its log says: {self.line}" if self.line else f"Its log tells no reason: nodes/{self.node}."
 
 

@@ -16,6 +16,7 @@ class Stopped(StrEnum):
 
     REPLICATION = "replication"
     FSYNC = "fsync"
+    OUTSIDE_REPLICATION = "outside-replication"  # the targets still copy from each other
 
 
 class RiskWindow(msgspec.Struct, frozen=True):

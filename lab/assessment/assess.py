@@ -78,6 +78,7 @@ def assess(
     offline: bool = False,
     rate: int | None = None,
     size: int | None = None,
+    zones: str | int | None = None,
 ) -> Assessment:
     """Do what `lab assess` does, with its arguments and options; `downtime` is in seconds.
 
@@ -95,6 +96,7 @@ def assess(
         cluster=cluster,
         replicas=replicas,
         mode=mode,
+        zones=None if zones is None else str(zones),
         for_run=True,
     )
     with contextlib.nullcontext() if offline else fetching(Silent()):
@@ -127,6 +129,7 @@ def read_candidates(
     cluster: str | None = None,
     replicas: int | None = None,
     mode: str | None = None,
+    zones: str | None = None,
     for_run: bool = False,
 ) -> list[Configuration]:
     """Return the cluster of each source; without one, that of `system`. A single one is read once for each of several
@@ -138,7 +141,7 @@ def read_candidates(
         raise PlanError(f"{len(candidates)} candidates: at most {MOST_CANDIDATES} fit side by side")
     modes = _version_of_each(mode, len(candidates), "--mode")
     configurations, mistakes = [], []
-    read = partial(configuration_of, system=system, topic=topic, replicas=replicas, for_run=for_run)
+    read = partial(configuration_of, system=system, topic=topic, replicas=replicas, zones=zones, for_run=for_run)
     versions, clusters = (
         _version_of_each(version, len(candidates)),
         _version_of_each(cluster, len(candidates), "--cluster"),
@@ -288,7 +291,7 @@ def _select_events(candidates: Sequence[CandidateRuns], request: Request) -> tup
     refuse_unknown_events(known, request.only, request.gate.accepted)
     for candidate in candidates if request.only else ():
         named = (event for event in candidate.events if event.name in request.only)
-        candidate.events = [replace(event, gates_only_loss=False) for event in named]
+        candidate.events = [event.as_named() for event in named]
     return tuple(name for name in known if request.only and name not in request.only)
 
 

@@ -34,6 +34,7 @@ class Choices:
     topic: str | None = None
     cluster: str | None = None
     replicas: int | None = None
+    zones: str | None = None
     mode: str | None = None
 
     def arguments(self) -> list[str]:

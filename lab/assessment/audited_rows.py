@@ -1,5 +1,6 @@
 """Puts the audit into the result of an assessment, and compares each row with its forecast."""
 
+import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
@@ -12,6 +13,7 @@ from lab.audit.finding import Finding
 from lab.audit.forecast import Failure, Forecast, Loss, Service
 from lab.audit.report import topic_choice
 from lab.audit.result import Audit, Judged, merged
+from lab.audit.subject import Subject
 from lab.errors import PlanError
 from lab.plans.plan import Plan
 from lab.systems.configuration import Configuration
@@ -34,6 +36,15 @@ class AuditedRows:
         self._findings = merged([*audit.findings, *of_containers])
         self._further = [*of_containers, *(one for group in groups for one in _of_consumer(group.judged))]
         self._judged = {frozenset[tuple[str, str]](): audit.judge_topic(tried)}
+
+    @property
+    def subject(self) -> Subject:
+        """The topic that the lab builds. Only the text of a compose file tells how it is deployed."""
+        subject = self._judged[frozenset()].subject
+        with contextlib.suppress(PlanError):
+            deployment = as_files(subject.configuration).deployment
+            return replace(subject, configuration=replace(subject.configuration, deployment=deployment))
+        return subject
 
     def row(self, row: Row, event: Event, changes: Mapping[str, str]) -> Row:
         """Return the row of a run with these changed settings, with its forecast and without a contradicted promise."""

@@ -9,18 +9,18 @@ from typing import Final
 
 import msgspec
 
-from checkers.claims import Claims
 from checkers.explanation.formatting import listed
 from checkers.report.passwords import masked_command
 from lab.assessment.claimed_advice import all_remedies, fewest_promising
 from lab.assessment.events import Event, NotApplicableError, Target, events_of
+from lab.assessment.events.consumer_absence import CONSUMER_AWAY
 from lab.assessment.events.forecasts import forecast_of, with_findings
 from lab.assessment.exposures import exposures_of
 from lab.audit.claim_findings import claim_findings
 from lab.audit.deployment_findings import at_places, deployment_findings
 from lab.audit.finding import Finding, Severity
 from lab.audit.forecast import Failure, Forecast
-from lab.audit.hazard_findings import hazard_findings
+from lab.audit.hazard_findings import hazard_findings, limits_of_absence
 from lab.audit.measures import measures_of
 from lab.audit.node_findings import OF_CLAIMS, joined, node_findings
 from lab.audit.report import opening_lines
@@ -153,15 +153,18 @@ class _Auditor:
         ]
         findings = joined(self._of_nodes, common, only_own_count=self._only_nodes_count)
         harming = [one for one in findings if one.harmed_by]
-        forecasts = tuple(with_findings(one, harming) for one in _with_conditions(known.forecasts, subject))
+        of_limits = [forecast_of(CONSUMER_AWAY, subject.claims)] if limits_of_absence(subject.claims) else []
+        conditional = _with_conditions([*known.forecasts, *of_limits], subject)
+        forecasts = tuple(with_findings(one, harming) for one in conditional)
         return Judged(subject, forecasts, tuple(findings), measures_of(subject, known.forecasts))
 
     def _forecasts_of(self, subject: Subject) -> _Forecasts:
         claims = subject.claims
         outlook = msgspec.structs.replace(claims.outlook, hazards=())
         key = msgspec.json.encode(msgspec.structs.replace(claims, limits=[], outlook=outlook))
+        key += msgspec.json.encode(subject.shape.cluster.nodes)
         if key not in self._forecasts:
-            events = {event.name: event for event in _possible_events(subject.plan, claims)}
+            events = {event.name: event for event in _possible_events(subject) if event.name != CONSUMER_AWAY.name}
             self._forecasts[key] = _Forecasts(events, [forecast_of(event, claims) for event in events.values()])
         return self._forecasts[key]
 
@@ -191,10 +194,10 @@ def _with_equal_settings(topics: Mapping[TopicId, Hashable]) -> list[list[TopicI
     return [*alike.values()] or [[]]
 
 
-def _possible_events(plan: Plan, claims: Claims) -> Iterator[Event]:
+def _possible_events(subject: Subject) -> Iterator[Event]:
     """Yield the events that can happen to a cluster, including those that the lab cannot do to it."""
-    target = Target(claims, topology_of(plan), plan.load.route_poll.s)
-    for event in events_of(target):
+    target = Target(subject.claims, topology_of(subject.plan), subject.plan.load.route_poll.s)
+    for event in events_of(target, subject=subject):
         with contextlib.suppress(NotApplicableError):
             with contextlib.suppress(PlanError):
                 event.steps(target)

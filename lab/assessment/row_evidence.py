@@ -14,15 +14,21 @@ class EvidenceKind(StrEnum):
 
     NO_FOLLOWER = "no-follower"  # the sends that began in a window without replication
     NO_FSYNC = "no-fsync"  # the same without fsyncs
+    NO_OUTSIDE_COPY = "no-outside-copy"  # the same without replication out of a zone
     LAG = "lag"  # the sends that began while followers fell behind
     DURING_FAULT = "during-fault"  # the sends that began while the faults of the event lasted
     LATE_SENDS = "late-sends"  # the sends that waited in held connections
     REDELIVERIES = "redeliveries"  # the deliveries that were repeated after a consumer's end
 
 
-_WINDOWS: Final = {EvidenceKind.NO_FOLLOWER: Stopped.REPLICATION, EvidenceKind.NO_FSYNC: Stopped.FSYNC}
+WINDOWS: Final = {
+    EvidenceKind.NO_FOLLOWER: Stopped.REPLICATION,
+    EvidenceKind.NO_FSYNC: Stopped.FSYNC,
+    EvidenceKind.NO_OUTSIDE_COPY: Stopped.OUTSIDE_REPLICATION,
+}
 _RISKS: Final = {
     EvidenceKind.NO_FOLLOWER: "Only the leader has such a message, so it is lost if the leader's host fails.",
+    EvidenceKind.NO_OUTSIDE_COPY: "Only nodes that fail together have such a message.",
     EvidenceKind.NO_FSYNC: "Such a message is not on disk yet, so a power cut can lose it.",
 }
 
@@ -65,7 +71,7 @@ class Evidence:
         if self.kind is EvidenceKind.DURING_FAULT:
             before = counted_were(self.acknowledged_before, "message")
             return f"{before} acknowledged before the event; {self._sends('during it')}"
-        sends = self._sends(f"while {CONDITIONS[_WINDOWS[self.kind]]}")
+        sends = self._sends(f"while {CONDITIONS[WINDOWS[self.kind]]}")
         return f"In the last {1000 * (self.window_s or 0):.0f} ms before the fault, {sends}"
 
     def _sends(self, when: str) -> str:

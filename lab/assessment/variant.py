@@ -99,6 +99,7 @@ class Variant:
             plan.load.route_poll.s,
             self._no_consumers,
             frozenset(self.checked.topology.others if has_leading_roles else ()),
+            changed=frozenset(self.changes),
         )
 
     @property
@@ -125,14 +126,16 @@ class Variant:
         if event.victim is Victim.CONSUMER:  # it catches up with what was sent while the group waited for it
             consume_within += self.claims.redelivery_s or 0.0
             rate = min(self.plan.load.rate, RATE_OF_CONSUMER)
-            load = {**load, "rate": rate, "handling": f"{1000 * BUSY_SHARE / rate:.3f}ms"}
+            load = {"rate": rate, "handling": f"{1000 * BUSY_SHARE / rate:.3f}ms", **load}
         elif self.needs_backlog:
             load = {"handling": slow_handling(self.plan.load.consumers, self.plan.load.rate), **load}
             consume_within += BACKLOG_S
         elif 0 < self.plan.load.rate < event.least_rate:
             load = {**load, "rate": event.least_rate}
         drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
-        return self._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain)
+        settings = event.settings(self.target)
+        cluster = self.changed({**self.changes, **settings}) if settings else self
+        return cluster._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain)
 
     def calm_plan(self, seed: int) -> Plan:
         """Return a short plan without faults, which measures latencies."""

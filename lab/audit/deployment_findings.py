@@ -1,21 +1,27 @@
 """Findings about where a cluster runs: its stores, hosts, zones and node names. Pure."""
 
-import ipaddress
-import math
 import posixpath
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
 from checkers.outlook import Purpose, Quorum
 from lab.audit.finding import Finding, Severity
 from lab.audit.forecast import Failure
+from lab.audit.placement import (
+    addresses_by_host,
+    known_zones,
+    most_together,
+    placement_by_option,
+    placement_by_settings,
+)
 from lab.audit.rules import finding
 from lab.audit.subject import Subject
-from lab.settings.deployment import BROKER, NodeSet, Spread, Storage
+from lab.settings.deployment import BROKER, NodeSet, Ready, Spread, Storage
 from lab.settings.formats.text_files import Place, places_text
-from lab.systems.inventory import Location, NodeValue
+from lab.systems.inventory import Location
 from lab.systems.unwrapping import Form
 
 TEMPORARY: Final = re.compile(r"(?:(?:/private)?(?:/var)?/tmp|/dev/shm|(?:/var)?/run(?!/media))(?:/.*)?")
@@ -33,12 +39,12 @@ def deployment_findings(subject: Subject) -> Iterator[Finding]:
     yield from _temporary_stores(subject)
     for nodes in subject.configuration.deployment.nodes:
         yield from _of_containers(subject, nodes)
+        yield from _ordered_start(subject, nodes)
     quorums = [one for one in subject.claims.quorums if one.purpose is Purpose.SENDS or one.role != BROKER]
     for quorum in (one for one in quorums if one.members > 1):
         yield from _scheduled_together(subject, quorum)
         yield from _shared_addresses(subject, quorum)
-        if quorum.role == BROKER:
-            yield from _shared_zones(subject, quorum)
+        yield from _shared_zones(subject, quorum)
 
 
 def at_places(found: Finding, places: Iterable[Place], key: str = "") -> Finding:
@@ -92,7 +98,7 @@ def _of_containers(subject: Subject, nodes: NodeSet) -> Iterator[Finding]:
 def _scheduled_together(subject: Subject, quorum: Quorum) -> Iterator[Finding]:
     for nodes in subject.configuration.deployment.with_role(quorum.role):
         for domain, spread in (("host", nodes.hosts), ("zone", nodes.zones)):
-            if spread is None or spread.value is Spread.REQUIRED:
+            if spread is None or spread.value is Spread.REQUIRED or (domain == "zone" and subject.configuration.zones):
                 continue
             if spread.value is Spread.TOGETHER:
                 yield at_places(
@@ -112,47 +118,43 @@ def _shared(subject: Subject, quorum: Quorum, domain: str, problem: str) -> Find
 
 
 def _shared_addresses(subject: Subject, quorum: Quorum) -> Iterator[Finding]:
-    """The address of a container says nothing about its machine."""
-    configuration = subject.configuration
-    if any(nodes.hosts is not None for nodes in configuration.deployment.nodes):
-        return
-    by_host: dict[str, dict[str, NodeValue]] = {}
-    for address in configuration.inventory.addresses.get(quorum.role, ()):
-        if host := _host_of(address.value):
-            node = address.value.partition("@")[0].rpartition(":")[2]  # its port, or its name on that host
-            by_host.setdefault(host, {}).setdefault(node, address)
     copies = subject.claims.copies if quorum.role == BROKER else quorum.members
-    for host, nodes in by_host.items():
+    for host, nodes in addresses_by_host(subject, quorum.role).items():
         if len(nodes) > max(1, min(quorum.spare, copies - 1)):
             found = _shared(subject, quorum, "host", f"{len(nodes)} {quorum.role}s run on the host {host}")
-            yield at_places(found, [one.place for one in nodes.values()])
-
-
-def _host_of(address: str) -> str:
-    """Return the host of HOST:PORT or NAME@HOST; nothing if it is a placeholder."""
-    host = (address.partition("@")[2] or address.rpartition(":")[0]).strip("[]").lower()
-    try:
-        return "localhost" if ipaddress.ip_address(host).is_loopback else host
-    except ValueError:
-        return host if re.fullmatch(r"[\w.-]+", host) else ""
-
-
-def known_zones(subject: Subject) -> Sequence[NodeValue]:
-    """Return the zone of each broker; nothing unless the files name it for all of them."""
-    zones = [one for one in subject.configuration.inventory.zones if re.fullmatch(r"[\w.:/-]+", one.value)]
-    return zones if len(zones) >= max(2, subject.shape.cluster.replicas) else ()
+            yield at_places(found, [one.place for one in nodes])
 
 
 def _shared_zones(subject: Subject, quorum: Quorum) -> Iterator[Finding]:
-    """Where there are more brokers than replicas, the system spreads these over the zones."""
-    by_zone: dict[str, list[NodeValue]] = {}
-    for zone in (zones := known_zones(subject)):
-        by_zone.setdefault(zone.value, []).append(zone)
-    if not by_zone:
+    """That a system may choose several brokers of one zone, although it need not, is no error."""
+    chosen = placement_by_option(subject)
+    if (placement := chosen or placement_by_settings(subject)) is None:
         return
-    largest = max(by_zone.values(), key=len)
-    together = len(largest) if len(zones) == quorum.members else math.ceil(quorum.members / len(by_zone))
+    if quorum.role == BROKER:
+        zones = max(placement.groups, key=most_together)
+        together = replace(placement, spreads_replicas=True).most_replicas(quorum.members)
+    elif chosen:
+        together = most_together(zones := placement.of_role(quorum.role, quorum.members))
+    else:
+        return
+    ((name, size),) = Counter(zones).most_common(1)
     has_votes = any(one.purpose is Purpose.FAILOVER and one.role == BROKER for one in subject.claims.quorums)
-    if together > max(1, quorum.spare) or (has_votes and len(largest) > max(1, (len(zones) - 1) // 2)):
-        problem = f"{len(largest)} of {len(zones)} brokers are in one zone ({largest[0].key}={largest[0].value})"
-        yield at_places(_shared(subject, quorum, "zone", problem), [one.place for one in largest], largest[0].key)
+    if together <= max(1, quorum.spare) and not (has_votes and size > max(1, (len(zones) - 1) // 2)):
+        return
+    problem = f"{size} of {len(zones)} {quorum.role}s are in one zone"
+    if chosen:
+        yield replace(_shared(subject, quorum, "zone", f"{problem} ({name})"), place=chosen.source)
+    else:
+        values = [one for one in known_zones(subject) if one.value == name]
+        found = _shared(subject, quorum, "zone", f"{problem} ({values[0].key}={name})")
+        yield at_places(found, [one.place for one in values], values[0].key)
+
+
+def _ordered_start(subject: Subject, nodes: NodeSet) -> Iterator[Finding]:
+    if BROKER not in nodes.roles or not nodes.waits_for_each_pod or nodes.ready is None:
+        return
+    if nodes.ready.value is Ready.CAUGHT_UP or subject.claims.outlook.port_needs_peers:
+        problem = f"{nodes.name} starts its pods in order, and its readiness probe needs other nodes"
+        found = at_places(finding(subject, "ordered-start", Severity.RISK, problem), [nodes.ready.place])
+        event = "restart-all" if nodes.ready.value is Ready.PORT else ""
+        yield replace(found, event=event, harmed_by=(frozenset({Failure.ALL_DOWN, Failure.REPLACEMENT}),))

@@ -35,7 +35,11 @@ _PROBLEMS: Final = {
     HazardKind.PARTITION_HANDLING: "with {setting} both sides of a network partition go on",
     HazardKind.LATE_DISK_ALARM: "{setting} blocks producers only when {amount} are left",
 }
-_TIMED: Final = (HazardKind.AGE_LIMIT, HazardKind.IDLE_LIMIT, HazardKind.PROGRESS_EXPIRES)
+TIMED: Final = (HazardKind.AGE_LIMIT, HazardKind.IDLE_LIMIT, HazardKind.PROGRESS_EXPIRES)
+_OF_ABSENCE: Final = (
+    HazardKind.AGE_LIMIT, HazardKind.LENGTH_LIMIT, HazardKind.SIZE_LIMIT, HazardKind.IDLE_LIMIT, HazardKind.EVICTION,
+    HazardKind.PROGRESS_EXPIRES,
+)  # fmt: skip
 _ALWAYS: Final = {
     HazardKind.EVICTION: Severity.LOSS,
     HazardKind.NOT_PERSISTENT: Severity.LOSS,
@@ -61,6 +65,13 @@ def hazard_findings(subject: Subject) -> Iterator[Finding]:
         )
 
 
+def limits_of_absence(claims: Claims) -> list[Hazard]:
+    """Return the limits that absent consumers can exceed and that are more than a note, the worst first."""
+    limits = (one for one in claims.outlook.hazards if one.kind in _OF_ABSENCE)
+    warned = (one for one in limits if _severity(one, claims) is not Severity.FACT)
+    return sorted(warned, key=lambda one: (_severity(one, claims), _OF_ABSENCE.index(one.kind), one.amount))
+
+
 def problem_of(subject: Subject, hazard: Hazard) -> str:
     """Return what a hazard does, as a clause."""
     deletes = "gives up" if hazard.kind is HazardKind.DELIVERY_LIMIT else "deletes"
@@ -73,7 +84,7 @@ def problem_of(subject: Subject, hazard: Hazard) -> str:
 
 def amount_text(hazard: Hazard) -> str:
     """Return the size of a limit with its unit."""
-    if hazard.kind in _TIMED:
+    if hazard.kind in TIMED:
         return duration_text(hazard.amount)
     if hazard.kind in (HazardKind.LENGTH_LIMIT, HazardKind.DELIVERY_LIMIT):
         return many(int(hazard.amount), "message" if hazard.kind is HazardKind.LENGTH_LIMIT else "attempt")
@@ -97,6 +108,7 @@ def _of_hazard(subject: Subject, hazard: Hazard) -> Finding:
     return replace(
         found,
         command=f"lab run {hazard.run}" if hazard.run and severity is not Severity.FACT else "",
+        event="consumer-away" if hazard.scaled and hazard in limits_of_absence(subject.claims)[:1] else "",
         harmed_by=tuple(frozenset({failure}) for failure in harmed_by),
     )
 

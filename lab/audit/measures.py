@@ -6,9 +6,9 @@ from typing import Final, NamedTuple
 
 from checkers.outlook import HazardKind, Purpose
 from lab.audit.claim_findings import QUORUM_RULES
-from lab.audit.deployment_findings import known_zones
 from lab.audit.forecast import Forecast, Loss, duration_text
 from lab.audit.hazard_findings import amount_text
+from lab.audit.placement import known_zones
 from lab.audit.subject import Subject
 from lab.settings.deployment import Spread
 

@@ -101,6 +101,9 @@ RULES: Final = {
         "placement", "they fail together with it", "put each on its own host, as a required anti-affinity does"
     ),
     "shared-zone": Rule("placement", "they fail together with it", "spread the nodes over three zones"),
+    "ordered-start": Rule(
+        "quorum", "after a stop of all pods, the first may wait for the others forever", "podManagementPolicy: Parallel"
+    ),
     "left-out": Rule("", "no run and no forecast covers its effect", "test it with your own programs under `lab try`"),
     NOT_AUDITED: Rule("", "nothing is known about its messages", "correct it, or add the missing files"),
     KNOWN_DEFECT: Rule("", "{amount}", "no remedy is known"),

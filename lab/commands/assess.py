@@ -44,6 +44,7 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
         cluster=asked["cluster"],
         replicas=asked["replicas"],
         mode=asked["mode"],
+        zones=asked["zones"],
         for_run=for_run,
     )
     only, accepted = event_names(asked["only"]), event_names(asked["accept"])
@@ -84,6 +85,9 @@ def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
 )
 @click.option("--cluster", metavar="NAME,…", help="The cluster or environment, if the files have several.")
 @click.option("--replicas", type=int, metavar="N", help="The number of nodes that hold messages; RocketMQ: per group.")
+@click.option(
+    "--zones", metavar="N|ZONE,…", help="The number of availability zones, or the zone of each broker: a,a,b."
+)
 @click.option("--topic", metavar="NAME", help="The topic, stream or queue, if the files have several.")
 @click.option("--rate", type=click.IntRange(10, 100_000), metavar="N", help="Sends a second; by default 20 to 50.")
 @click.option("--size", metavar="BYTES", help="The size of a message, such as 2048 or 2KiB; by default 300.")

@@ -32,6 +32,9 @@ if TYPE_CHECKING:
 @click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Overrule a setting; repeatable.")
 @click.option("--cluster", metavar="NAME", help="The cluster or environment, if the files have several.")
 @click.option("--replicas", type=int, metavar="N", help="The number of nodes that hold messages; RocketMQ: per group.")
+@click.option(
+    "--zones", metavar="N|ZONE,…", help="The number of availability zones, or the zone of each broker: a,a,b."
+)
 @click.option("--topic", metavar="NAME", help="Only this topic, stream or queue.")
 @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 @click.option("--markdown", "as_markdown", is_flag=True, help="Print the result as Markdown.")

@@ -196,13 +196,15 @@ class NodeRestarts:
             await asyncio.sleep(cluster.system.declaration.poll_s)
         return asked
 
-    async def drain(self, node: str, grace_s: float, fault_id: str) -> str:
+    async def drain(self, node: str, grace_s: float | None, fault_id: str) -> str:
         """See `Restarts`."""
         supervisor = self._cluster.supervisor
         spec = supervisor.spec(node)
         if spec.drain_signal is None:
             return ""
-        return await supervisor.terminate(node, spec.drain_s + grace_s, fault_id, by=spec.drain_signal)
+        if grace_s is None:
+            grace_s = spec.drain_s + self._cluster.system.declaration.patience.end_s
+        return await supervisor.terminate(node, grace_s, fault_id, by=spec.drain_signal)
 
     async def _is_replaced(self, node: str, others: Sequence[str]) -> bool:
         """Return whether other nodes lead. With several partitions they did so before, so this one must lead none."""
@@ -236,6 +238,25 @@ class NodeRestarts:
             if cluster.clock.monotonic() >= deadline:
                 return
             await asyncio.sleep(cluster.system.declaration.poll_s)
+
+    async def restore_emptied_groups(self, nodes: Sequence[str]) -> None:
+        """See `Restarts`."""
+        cluster, emptied = self._cluster, set(filter(self.is_ephemeral, nodes))
+        deadline = cluster.clock.monotonic() + self.recover_s
+        for members in dict.fromkeys(group.nodes for group in cluster.topology.groups):
+            while emptied.issuperset(members) and cluster.clock.monotonic() < deadline:
+                leaders = [node for node in members if await self._leads(node)]
+                load = cluster.plan.load
+                if not await cluster.system.create_topic((leaders or members)[0], load.topic, load.queues):
+                    break
+                await asyncio.sleep(cluster.system.declaration.poll_s)
+
+    def report_blocked_start(self, node: str, fault_id: str, awaited: Sequence[str]) -> None:
+        """See `Restarts`."""
+        supervisor = self._cluster.supervisor
+        waited_s = round((supervisor.starts[awaited[0]][-1] - supervisor.starts[node][-1]) / 1e9, 1)
+        failure = FailedStart(node=node, fault=fault_id, waited_s=waited_s, awaited=tuple(awaited))
+        self.record(FAILED_START, msgspec.to_builtins(failure))
 
     def is_supervised(self, node: str) -> bool:
         """See `Restarts`."""

@@ -46,6 +46,14 @@ class Spread(StrEnum):
     TOGETHER = "together"  # all are known to share one
 
 
+class Ready(StrEnum):
+    """When a pod counts as ready, the earliest first."""
+
+    STARTED = "started"
+    PORT = "port"  # that of the clients is open
+    CAUGHT_UP = "caught-up"  # with a quorum of the other nodes
+
+
 @dataclass(frozen=True, slots=True)
 class NodeSet:
     """Nodes that are deployed alike, such as the pods of a StatefulSet. Each of them has all of the ``roles``, so
@@ -63,6 +71,19 @@ class NodeSet:
     start_scripts: tuple[Place, ...] = ()  # programs that may change settings, and that the lab does not interpret
     is_pod: bool | None = None  # whether Kubernetes runs them
     host_folders: tuple[Fact[str], ...] | None = None  # those that are mounted at the store
+    ready: Fact[Ready] | None = None  # what the readiness probe waits for
+    ready_delay_s: float | None = None  # a rollout gives each pod at least so long
+    own_rollout: Fact[str] | None = None  # what else decides when a pod ends, as a phrase: "your preStop hook"
+    starts_in_order: Fact[bool] | None = None  # each pod only when the one before is ready
+    names_racks: bool | None = None  # an operator tells each broker its zone
+    pinned_to: str | None = None  # their only zone, or else their only host
+
+    @property
+    def waits_for_each_pod(self) -> bool:
+        """Whether a readiness probe may hold back the start of further pods."""
+        is_ordered = self.starts_in_order is not None and self.starts_in_order.value
+        has_several = self.count is None or self.count.value > 1
+        return is_ordered and has_several and (self.ready is None or self.ready.value is not Ready.STARTED)
 
 
 @dataclass(frozen=True, slots=True)

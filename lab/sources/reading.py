@@ -26,6 +26,7 @@ from lab.sources.listing import is_stream
 from lab.sources.preview import configuration_text as configuration_text
 from lab.sources.user_files import UnappliedFiles, UsersCluster, compose_file_in, is_compose_file, users_cluster
 from lab.sources.versions import current_release, former_major_release, nearest_releases
+from lab.sources.zones import with_zones
 from lab.systems.configuration import Configuration, Location, Named
 from lab.systems.fetching import obtain_server
 from lab.systems.file_reading import NODES_MAX
@@ -48,6 +49,7 @@ def configuration_of(
     cluster: str | None = None,
     replicas: int | None = None,
     mode: str | None = None,
+    zones: str | None = None,
     with_server: bool = True,
     for_run: bool = False,
 ) -> Configuration:
@@ -62,7 +64,7 @@ def configuration_of(
     if replicas is not None and not 1 <= replicas <= NODES_MAX:
         raise PlanError(f"--replicas {replicas}: the lab builds 1 to {NODES_MAX} nodes")
     named = Named(source, system, version, tuple(settings), topic, cluster, replicas, mode)
-    return replace(_of_named(named, {}, with_server=with_server, for_run=for_run), named=named)
+    return with_zones(replace(_of_named(named, {}, with_server=with_server, for_run=for_run), named=named), zones)
 
 
 def edited_configuration(named: Named, edited: Mapping[Path, bytes]) -> Configuration:

@@ -62,6 +62,8 @@ class Configuration:
     scaled_from: int | None = None  # how many nodes hold the user's messages, if the lab builds fewer
     deployment: Deployment = field(default_factory=Deployment)
     """What manifests, compose files and dumps tell beside the settings, at the size that the owner runs."""
+    zones: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """By role: the zones of --zones, which its nodes take in turn."""
     inventory: Inventory = field(default_factory=Inventory, compare=False, repr=False)
     """What the audit needs beyond the cluster that the lab builds."""
     named: Named = field(default=Named(), compare=False, repr=False)

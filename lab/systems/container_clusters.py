@@ -188,6 +188,7 @@ def _nodes(servers: Sequence[Server], brokers: Sequence[Server], images: Images)
         host_folders=main.host_folders,
         has_stable_names=main.has_stable_name or nodes.has_stable_names,
         readiness=main.start.container.readiness,
+        ready=images.ready(main.start),
         start_scripts=tuple(dict.fromkeys(place for one in servers for place in images.doubts(one.start))),
     )
 

@@ -2,11 +2,11 @@
 
 import posixpath
 import re
-from collections.abc import Callable, Container, Hashable, Sequence
+from collections.abc import Callable, Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from lab.settings.deployment import BROKER, Fact, Storage
+from lab.settings.deployment import BROKER, Fact, Ready, Storage
 from lab.settings.formats.container_start import Start
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, common_length, native_file, whole_text
@@ -149,6 +149,15 @@ class Images:
     variables: str = ""  # those that only its servers have, whatever their image is called
     cluster_of: Callable[[Server, Sequence[Server]], Hashable] = by_link
     """Returns the same for all servers of one cluster. It gets the servers of one namespace or compose file."""
+    probes: Mapping[Ready, str] = field(default_factory=dict, hash=False)
+    """Each is found in the readiness probes that wait for so much; the first that fits counts."""
+
+    def ready(self, start: Start) -> Fact[Ready] | None:
+        """Return when the pod of a server is ready; None if it is no pod, or the lab does not know its probe."""
+        probe, readiness = start.container.probe, start.container.readiness
+        known = (ready for ready, pattern in self.probes.items() if re.search(pattern, probe))
+        ready = next(known, None) if probe else Ready.STARTED
+        return Fact(ready, readiness.place) if ready and readiness else None
 
     def runs_in(self, start: Start) -> bool:
         """Return whether a container runs the server, and not a tool from the same image."""

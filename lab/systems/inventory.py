@@ -81,6 +81,7 @@ class Inventory:
     unbuilt: Unbuilt = field(default_factory=Unbuilt)
     stores: list[NodeValue] = field(default_factory=list)  # the folders of messages and metadata
     zones: list[NodeValue] = field(default_factory=list)  # one for the file of each broker that names its zone
+    spreads_replicas: bool = False  # the brokers know their zones, and put the replicas of a topic into different ones
     addresses: dict[str, list[NodeValue]] = field(default_factory=dict)  # by role; HOST:PORT or NAME@HOST
     paths: dict[str, Path] = field(default_factory=dict)  # of the user's files, by their names in results
     unwrapped: dict[str, TextFile] = field(default_factory=dict)  # the files that were made of manifests and dumps

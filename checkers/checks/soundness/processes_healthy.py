@@ -80,7 +80,7 @@ def _failed_start(facts: Facts, failure: FailedStart) -> Anomaly:
     """Return the finding about a node that did not come back. One that still runs may only be slow, and one that a
     supervisor restarts may only have waited for another node."""
     is_proven = bool(failure.ending) and (failure.is_final or failure.node not in facts.history.meta.supervised)
-    severity, ops = Severity.VIOLATION if is_proven else Severity.UNDECIDED, (failure.index,)
+    severity, ops = Severity.VIOLATION if is_proven or failure.awaited else Severity.UNDECIDED, (failure.index,)
     text = f"{failure.sentence} {failure.quotation}"
     return Anomaly(FAILED_START, severity, text, failure.node, ops=ops, core=ops, fault=failure.fault or None)
 

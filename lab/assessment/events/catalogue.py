@@ -6,9 +6,13 @@ from functools import partial
 from typing import Final
 
 from lab.assessment.events import evidence, faults, notes, promises
+from lab.assessment.events.consumer_absence import CONSUMER_AWAY
 from lab.assessment.events.event import Event, Operator, Victim
+from lab.assessment.events.planned_restarts import RESTART_ALL, as_rolled_out
 from lab.assessment.events.target import Target
+from lab.assessment.events.zone_loss import LOSE_ZONE
 from lab.audit.forecast import Failure
+from lab.audit.subject import Subject
 from lab.plans.topology import NAMESRV
 
 Upgrade = tuple[str, str]
@@ -143,6 +147,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         operator=Operator.WAITS,
         victim=Victim.ALL_BROKERS,
     ),
+    LOSE_ZONE,
     Event(
         name="destroy-leader",
         failures=(Failure.BROKER_DOWN, Failure.DISK_LOST),
@@ -205,6 +210,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         load={"consumers": 1},
         repeats=3,  # about one kill in five falls between two batches
     ),
+    CONSUMER_AWAY,
     Family("kill-ROLE", "one node of each further role is killed: controller, sentinel, namesrv, …", _of_roles),
     Event(
         name="lag-then-lose-leader",
@@ -224,10 +230,12 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         title="All nodes are restarted, one after the other",
         help="all nodes are restarted in turn, the leaders last; a pod with ephemeral storage returns empty",
         faults=faults.rolling_restart,
+        fit=as_rolled_out,
         promise=promises.on_all_nodes(faults.ROLL),
         evidence=(evidence.queue_had_messages,),
         operator=Operator.WAITS,
     ),
+    RESTART_ALL,
     Family("upgrade", "with --upgrade-to: a rolling restart with that version, and a failover", _of_upgrade),
     Family("rollback", "that upgrade, and then the way back", partial(_of_upgrade, goes_back=True)),
 )
@@ -235,13 +243,16 @@ EVENTS: Final = tuple(entry for entry in CATALOGUE if isinstance(entry, Event))
 """The events that every cluster is given."""
 
 
-def events_of(target: Target, upgrade: Upgrade | None = None) -> tuple[Event, ...]:
-    """Return all events for a cluster. A role such as "consumer" gets none if a common event has its name."""
+def events_of(target: Target, upgrade: Upgrade | None = None, subject: Subject | None = None) -> tuple[Event, ...]:
+    """Return all events for a cluster, fitted to what the `subject` tells of the user's files.
+
+    A role such as "consumer" gets none if a common event has its name.
+    """
     common_names = {event.name for event in EVENTS}
     events: list[Event] = []
     for entry in CATALOGUE:
         if isinstance(entry, Event):
-            events.append(entry)
+            events.append(entry.fit(entry, subject) if entry.fit and subject else entry)
         else:
             events += (event for event in entry.events(entry, target, upgrade) if event.name not in common_names)
     return tuple(events)

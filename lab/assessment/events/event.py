@@ -1,17 +1,19 @@
 """An event: all that the assessment, its help and the manual know of one row of the table."""
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Any
 
 from checkers.claims import Claims
+from checkers.remedy import Remedy
 from lab.assessment.events.evidence import Proof
 from lab.assessment.events.faults import Step, promotion
 from lab.assessment.events.notes import Notes
 from lab.assessment.events.promises import Promised, PromiseRule, with_promotion
 from lab.assessment.events.target import Target
-from lab.audit.forecast import Failure, Scope, scope_of
+from lab.audit.forecast import Failure, Forecast, Scope, scope_of
+from lab.audit.subject import Subject
 
 
 class Operator(Enum):
@@ -51,6 +53,13 @@ class Event:
     needs_root: bool = False  # its faults need disks on loop devices
     repeats: int = 1  # how often a run without a result is repeated
     gates_only_loss: bool = False  # CI jobs are older than it: unless --only names it, only a loss fails them
+    fit: Callable[["Event", Subject], "Event"] | None = None  # to the user's placement, manifests or limits
+    forecast: Callable[["Event", Claims], Forecast] | None = None  # if `failures` do not tell it
+    setup_notes: Callable[[Target], Iterable[str]] = lambda _: ()  # how it follows the user's files, for its row
+    settings: Callable[[Target], Mapping[str, str]] = lambda _: {}  # that the cluster has only in this event
+    remedy: Remedy | None = None  # replaces what a run advises, which would be about those settings
+    accepted_with: str = ""  # an event that is the same for this cluster, so that accepting it accepts both
+    faults_if_named: Callable[[Target], Sequence[Step]] | None = None  # --only runs it even if it does not apply
 
     def __post_init__(self) -> None:
         if not self.evidence:
@@ -60,6 +69,10 @@ class Event:
     def scope(self) -> Scope:
         """How much fails at once."""
         return scope_of(self.failures)
+
+    def as_named(self) -> "Event":
+        """Return the event as --only asks for it."""
+        return replace(self, gates_only_loss=False, faults=self.faults_if_named or self.faults)
 
     def steps(self, target: Target) -> list[Step]:
         """Return its faults with the operator's step. Raises NotApplicableError if the cluster cannot have the event,

@@ -9,11 +9,10 @@ from enum import Enum, auto
 
 from checkers.claims import Claims
 from checkers.facts.fault_sends import WindowSends
-from checkers.facts.risk_windows import Stopped
 from checkers.reasons import SentenceKind
-from lab.assessment.events.faults import BOUNCE_WITH_ELECTION, CONSUMER, DISK, FOLLOWER, LAG, LEADER, OPERATOR
+from lab.assessment.events.faults import ABSENCE, BOUNCE_WITH_ELECTION, CONSUMER, DISK, FOLLOWER, LAG, LEADER, OPERATOR
 from lab.assessment.events.observed import Observed, observed_in
-from lab.assessment.row_evidence import Evidence, EvidenceKind
+from lab.assessment.row_evidence import WINDOWS, Evidence, EvidenceKind
 from lab.stored.outcome import Outcome
 
 
@@ -122,6 +121,13 @@ def consumer_held_messages(outcome: Outcome, _: Observed) -> NoRisk | None:
     return NoRisk(Gap.IDLE_CONSUMER, "The consumer held no message when it was killed, so nothing was at risk.")
 
 
+def backlog_grew(_: Outcome, observed: Observed) -> NoRisk | None:
+    """Messages were acknowledged while the consumer was away."""
+    if (sends := observed.faults[ABSENCE].sends) and sends.acknowledged:
+        return None
+    return NoRisk(Gap.EMPTY_QUEUE, "No message was acknowledged while the consumer was away, so none was at risk.")
+
+
 def queue_had_messages(outcome: Outcome, observed: Observed) -> NoRisk | None:
     """The leader's fault, or else the first one, put messages at risk. For the run's verdict any fault suffices."""
     fault = observed.faults.get(LEADER) or next(iter(observed.faults.values()))
@@ -158,6 +164,6 @@ def _others_have_copies(claims: Claims, targets: int) -> bool:
 
 def _of_window(window: WindowSends, before: int, others_have_copies: bool) -> Evidence:
     """An acknowledgement without an fsync is no risk if the promise rests on replicas that keep their power."""
-    kind = EvidenceKind.NO_FSYNC if window.stopped is Stopped.FSYNC else EvidenceKind.NO_FOLLOWER
+    kind = next(kind for kind, stopped in WINDOWS.items() if stopped is window.stopped)
     is_risk = window.acknowledged > 0 and not (kind is EvidenceKind.NO_FSYNC and others_have_copies)
     return Evidence(kind, window.begun, window.acknowledged, window.length_s, before, is_risk)

@@ -1,7 +1,7 @@
 """The faults of each event on a given cluster, as the tables of a plan."""
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from checkers.claims import Claims
@@ -25,6 +25,7 @@ OPERATOR: Final = "operator"
 CONSUMER: Final = "consumer"
 DISK: Final = "disk"
 FOLLOWER: Final = "follower"
+ABSENCE: Final = "absence"
 BACKLOG: Final = "backlog"
 
 WARM_UP_S: Final = 60.0
@@ -54,15 +55,17 @@ SLOW_DISK: Final = "disk:{},how=slow,delay=1s"
 ROLL: Final = "roll"
 
 
-def _first(fault_id: str, kind: str, **keys: Any) -> Step:
-    return {"id": fault_id, "kind": kind, "at": "0s", "await_service": _duration(WARM_UP_S), **keys}
+def first_step(fault_id: str, kind: str, **keys: Any) -> Step:
+    """Return the first fault of an event, which waits for a cluster that serves."""
+    return {"id": fault_id, "kind": kind, "at": "0s", "await_service": duration(WARM_UP_S), **keys}
 
 
-def _duration(seconds: float) -> str:
+def duration(seconds: float) -> str:
+    """Return a time as plans write it."""
     return f"{math.ceil(seconds)}s"
 
 
-def _with_window(target: Target, fault: str, stopped: Stopped) -> str:
+def with_window(target: Target, fault: str, stopped: Stopped) -> str:
     """Return a fault with a window before it that sets off none of the cluster's timers."""
     if stopped is Stopped.FSYNC and not target.holds_fsyncs:
         return fault
@@ -84,33 +87,38 @@ def _at_worst_moment(target: Target, kind: str) -> str:
     rests_on_replicas = claims.copies > 1 and not claims.synced
     loses_copy = effects.has(Effect.LOSES_STORE) or (effects.has(Effect.LOSES_UNSYNCED) and rests_on_replicas)
     if claims.replicas > 1 and (has_successor or loses_copy):
-        return _with_window(target, fault, Stopped.REPLICATION)
-    return _with_window(target, fault, Stopped.FSYNC) if effects.has(Effect.LOSES_UNSYNCED) else fault
+        return with_window(target, fault, Stopped.REPLICATION)
+    return with_window(target, fault, Stopped.FSYNC) if effects.has(Effect.LOSES_UNSYNCED) else fault
 
 
-def _loss_of_leader(target: Target, step: Step, *, is_silent: bool = False) -> list[Step]:
+def loss_of_leader(target: Target, step: Step, *, is_silent: bool = False) -> list[Step]:
     """Return a fault of the leader that lasts until the cluster has reacted.
 
     Where no other node can take over, only a fault that `is_silent` has timers to wait for.
     """
     claims = target.claims
     if claims.successor == "leaderless":
-        return [step | {"until": SERVICE, "for": _duration(max(claims.recovery_s, BRIEF_S) + RESUMING_S)}]
+        return [step | {"until": SERVICE, "for": duration(max(claims.recovery_s, BRIEF_S) + RESUMING_S)}]
     if not claims.fails_over and not target.needs_operator:
         has_timers = is_silent and len(target.topology.brokers) > 1 and claims.election_s
-        return [step | {"for": _duration(max(claims.recovery_s, BRIEF_S) if has_timers else BRIEF_S)}]
-    return [step | {"until": FAILOVER, "for": _duration(target.failover_s)}]
+        return [step | {"for": duration(max(claims.recovery_s, BRIEF_S) if has_timers else BRIEF_S)}]
+    return [step | {"until": FAILOVER, "for": duration(target.failover_s)}]
 
 
 def on_leader(kind: str, *, is_silent: bool = False) -> Callable[[Target], list[Step]]:
     """Return the faults of an event that hits the leader; `kind` has {} in place of its target."""
 
     def faults(target: Target) -> list[Step]:
-        if reason := _why_untried(target.claims, kind):
-            raise PlanError(f"{reason}.")
-        return _loss_of_leader(target, _first(LEADER, _at_worst_moment(target, kind)), is_silent=is_silent)
+        refuse_untried(target.claims, kind)
+        return loss_of_leader(target, first_step(LEADER, _at_worst_moment(target, kind)), is_silent=is_silent)
 
     return faults
+
+
+def refuse_untried(claims: Claims, kind: str) -> None:
+    """Raise PlanError if the lab cannot give a system this fault."""
+    if reason := _why_untried(claims, kind):
+        raise PlanError(f"{reason}.")
 
 
 def _why_untried(claims: Claims, kind: str) -> str:
@@ -127,21 +135,20 @@ def isolation(target: Target) -> list[Step]:
 
 def quick_restart(target: Target) -> list[Step]:
     """The leader is killed and started again at once. A window before the kill would use up the failover timer."""
-    if reason := _why_untried(target.claims, KILL):
-        raise PlanError(f"{reason}.")
+    refuse_untried(target.claims, KILL)
     fault_id = BOUNCE_WITH_ELECTION if target.claims.restart_forces_election else LEADER
-    return [_first(fault_id, KILL.format(target.of_group("leader")), **{"for": RESTART_DELAY})]
+    return [first_step(fault_id, KILL.format(target.of_group("leader")), **{"for": RESTART_DELAY})]
 
 
 def frozen_follower(target: Target) -> list[Step]:
     """A follower freezes until clients are served without it, or the cluster's timers say that they will not be."""
-    claims, step = target.claims, _first(FOLLOWER, PAUSE.format(NON_LEADER))
+    claims, step = target.claims, first_step(FOLLOWER, PAUSE.format(NON_LEADER))
     if claims.replicas < 2 or claims.successor == "leaderless":
         raise NotApplicableError("No node follows a leader.")
     lasting_s = max(claims.lag_s, BRIEF_S) + RESUMING_S
     if claims.spreads_leaders or (claims.fails_over and not claims.lag_s and claims.needed_replicas < claims.replicas):
         lasting_s = max(lasting_s, claims.election_s + RESUMING_S)  # it may lead a partition or a consumer group
-    step["for"] = _duration(lasting_s)
+    step["for"] = duration(lasting_s)
     may_stop_later = claims.lag_s > 0 and not claims.all_in_sync  # when the follower counts as out of sync
     return [step if may_stop_later else step | {"until": SERVICE}]
 
@@ -149,21 +156,23 @@ def frozen_follower(target: Target) -> list[Step]:
 def slow_disk(target: Target) -> list[Step]:
     """Each fsync of the leader takes a second."""
     fault = SLOW_DISK.format(target.of_group("leader"))
-    return [_first(DISK, fault, until=DISK_USE, **{"for": _duration(SLOW_DISK_S)})]
+    return [first_step(DISK, fault, until=DISK_USE, **{"for": duration(SLOW_DISK_S)})]
 
 
 def full_disk(target: Target) -> list[Step]:
     """The disk stays full until the leader has needed room. An operator would only make some, and promote no node."""
     lasting_s = FULL_DISK_S + (target.claims.election_s if target.claims.fails_over else 0.0)
-    return [_first(DISK, FULL_DISK.format(target.of_group("leader")), until=NO_SPACE, **{"for": _duration(lasting_s)})]
+    return [
+        first_step(DISK, FULL_DISK.format(target.of_group("leader")), until=NO_SPACE, **{"for": duration(lasting_s)})
+    ]
 
 
 def killed_consumer(target: Target) -> list[Step]:
     """A pause leaves the consumer a backlog, so that it is at work when it is killed."""
     if target.no_consumers:
         raise NotApplicableError(target.no_consumers)
-    kill = {"id": CONSUMER, "kind": "kill:consumer", "after": BACKLOG, "at": "300ms", "for": _duration(BRIEF_S)}
-    return [_first(BACKLOG, "pause:consumer", **{"for": "2s"}), kill]
+    kill = {"id": CONSUMER, "kind": "kill:consumer", "after": BACKLOG, "at": "300ms", "for": duration(BRIEF_S)}
+    return [first_step(BACKLOG, "pause:consumer", **{"for": "2s"}), kill]
 
 
 def lag_then_loss(target: Target) -> list[Step]:
@@ -187,31 +196,31 @@ def lag_then_loss(target: Target) -> list[Step]:
     others_copy = claims.successor == "majority"
     fault = _at_worst_moment(target, kind) if others_copy else kind.format(target.of_group("leader"))
     loss = {"id": LEADER, "kind": fault, "during": LAG, "at": "0s"}
-    loss["await_service"] = _duration(wait_s)
-    return [_first(LAG, lag, until=LEADER), *_loss_of_leader(target, loss)]
+    loss["await_service"] = duration(wait_s)
+    return [first_step(LAG, lag, until=LEADER), *loss_of_leader(target, loss)]
 
 
 def late_requests(target: Target) -> list[Step]:
     """The clients' connections are held until they have given them up and send over new ones."""
-    return [_first("hold", "hold:clients", until=SERVICE, **{"for": _duration(HOLD_S)})]
+    return [first_step("hold", "hold:clients", until=SERVICE, **{"for": duration(HOLD_S)})]
 
 
 def power_cut_of_all(target: Target) -> list[Step]:
     """No node is left to react, so the power returns soon."""
-    return [_first("all", _with_window(target, POWER.format("all"), Stopped.FSYNC), **{"for": _duration(BRIEF_S)})]
+    return [first_step("all", with_window(target, POWER.format("all"), Stopped.FSYNC), **{"for": duration(BRIEF_S)})]
 
 
 def killed_node(role: str, target: Target) -> list[Step]:
     """One node of a further role is killed: its leader, if the role has one."""
-    lasting = {"for": _duration(max(target.claims.election_s, BRIEF_S))}
+    lasting = {"for": duration(max(target.claims.election_s, BRIEF_S))}
     if role in target.led_roles:
-        return [_first("node", f"kill:{role}/leader", until=FAILOVER, **lasting)]
-    return [_first("node", f"kill:{role}", **lasting)]
+        return [first_step("node", f"kill:{role}/leader", until=FAILOVER, **lasting)]
+    return [first_step("node", f"kill:{role}", **lasting)]
 
 
 def rolling_restart(_: Target) -> list[Step]:
     """A roll that changes nothing."""
-    return [_first(ROLL, ROLL)]
+    return [first_step(ROLL, ROLL)]
 
 
 def upgrade(version: str, back_to: str, target: Target) -> list[Step]:
@@ -219,8 +228,8 @@ def upgrade(version: str, back_to: str, target: Target) -> list[Step]:
     return upgrade_steps(version, target.failover_s if target.claims.fails_over else None, back_to)
 
 
-def promotion(target: Target) -> Step:
-    """An operator promotes a follower while the fault `LEADER` lasts."""
+def promotion(target: Target, groups: Sequence[str] = ()) -> Step:
+    """An operator promotes a follower of these groups, or of the largest, while the fault `LEADER` lasts."""
     follower = LONGEST_LOG if target.claims.has_comparable_followers else "follower"
-    kind = f"promote:{target.of_group(follower)}"
-    return {"id": OPERATOR, "kind": kind, "during": LEADER, "at": _duration(OPERATOR_S)}
+    kind = "promote:" + ("+".join(f"{group}/{follower}" for group in groups) or target.of_group(follower))
+    return {"id": OPERATOR, "kind": kind, "during": LEADER, "at": duration(OPERATOR_S)}

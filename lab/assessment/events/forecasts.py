@@ -16,6 +16,8 @@ FREQUENT_FSYNC_S: Final = 2.0
 
 def forecast_of(event: Event, claims: Claims) -> Forecast:
     """Return the worst that the claims allow."""
+    if event.forecast is not None:
+        return event.forecast(event, claims)
     promised, failures = event.promised(claims), frozenset(event.failures)
     loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(event, claims)
     forecast = Forecast(event.name, loss, _service(event, claims), extent, bound_s, promised.why)

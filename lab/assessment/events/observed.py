@@ -54,6 +54,8 @@ class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
     lasted_s: float = 0.0
     roll: str | None = None  # the id of the roll of which it is a step
     handover: Handover = Handover.NONE
+    is_patient: bool = True  # its roll has waited for the replicas before it
+    was_killed: bool = False  # the node of a step has not ended within its grace period
     no_risk: RiskGap | None = None  # why it could not have shown a loss
     sends: FaultSends | None = None  # None in the outcomes of earlier releases
     before: Service | None = None
@@ -125,6 +127,8 @@ def _fault(stored: Mapping[str, Any]) -> ObservedFault:
         lasted_s=stored["to"][0] - stored["from"][1],
         roll=injection.get("roll"),
         handover=Handover(injection.get("handover", Handover.NONE)),
+        is_patient=injection.get("patient", True),
+        was_killed=injection.get("overran", False),
         no_risk=msgspec.convert(stored.get("no_risk"), RiskGap | None),
         sends=msgspec.convert(stored.get("sends"), FaultSends | None),
         before=msgspec.convert(injection.get("service"), Service | None),

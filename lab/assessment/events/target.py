@@ -27,6 +27,7 @@ class Target:
     no_consumers: str = ""  # why the load has no consumer group, if it has none
     led_roles: frozenset[str] = frozenset()  # the other roles of which one node leads
     holds_fsyncs: bool = True  # the machine can hold them before a power cut
+    changed: frozenset[str] = frozenset()  # the settings that advice has changed
 
     def of_group(self, word: str) -> str:
         """Return the target word for the leader or a follower of the largest group."""

@@ -58,7 +58,7 @@ class AdviceSearch:
         self._users = users
         self._outcome = outcome
         self._trials: list[Trial] = []
-        self._blamed = users.lacking(_remedy_of_causes(outcome).settings)
+        self._blamed = users.lacking(self._remedy(outcome).settings)
         self._remedies = {**self._blamed, **all_remedies(users, event)}
         self._promising = fewest_promising(users, event, self._remedies)
 
@@ -117,7 +117,7 @@ class AdviceSearch:
         """Return the settings of a trial that neither the promise of this event nor the causes of its losses need."""
         needed = {*(self._promising or self._blamed or self._remedies)}
         for trial in self._trials:
-            needed.update(self._users.lacking(_remedy_of_causes(trial.outcome).settings))
+            needed.update(self._users.lacking(self._remedy(trial.outcome).settings))
         return {key: value for key, value in changes.items() if key in (self._claimed or {}) and key not in needed}
 
     def _without_change(self, describe: Describe) -> Advice:
@@ -128,7 +128,7 @@ class AdviceSearch:
             return Advice(changes, text)
         if self.next_variant() is not None:
             return Advice(text="The search for a change was interrupted.")
-        if (remedy := _remedy_of_causes(self._outcome)).options():
+        if (remedy := self._remedy(self._outcome)).options():
             changes = tuple(describe(key, value) for key, value in self._blamed.items())
             text = "The lab tries only settings as advice, so assess the cluster again with that change."
             return Advice(changes, text, version=remedy.version, client=remedy.client)
@@ -137,6 +137,8 @@ class AdviceSearch:
         if removed_by_limit(self._trials[-1].outcome if self._trials else self._outcome):
             limits = listed([f"`{limit.setting}`" for limit in self._users.claims.limits])
             return Advice(text=f"Raise or remove {limits}. {_SIZE_OF_LIMIT} {self._failures_text()}".strip())
+        if self.event.remedy is not None and not self._trials:
+            return Advice(text=f"Raise or remove the limit. {_SIZE_OF_LIMIT}")
         harm = "loss" if lost_in(self._outcome) else "outage"
         if self._trials:
             text = f"No known setting avoids this {harm}. {self._failures_text()}"
@@ -150,6 +152,9 @@ class AdviceSearch:
         else:
             text = f"No known setting avoids this {harm}."
         return Advice(text=text, is_unavoidable=True)
+
+    def _remedy(self, outcome: Outcome) -> Remedy:
+        return _remedy_of_causes(outcome) if self.event.remedy is None else self.event.remedy
 
     def _failures_text(self) -> str:
         failures = [(trial.changes, lost_in(trial.outcome)) for trial in self._trials if needs_advice(trial.outcome)]
@@ -168,7 +173,7 @@ class AdviceSearch:
             yield {key: goal[key] for key in first[:1]}
         yield goal
         for trial in self._trials:
-            yield {**goal, **trial.changes, **self._users.lacking(_remedy_of_causes(trial.outcome).settings)}
+            yield {**goal, **trial.changes, **self._users.lacking(self._remedy(trial.outcome).settings)}
         if not self._blamed and not self.event.is_promised(self._users.claims):
             yield self._remedies
 

@@ -49,6 +49,10 @@ class Gate:
     downtime_s: float | None = None
     accepted: Collection[str] = ()
 
+    def accepts(self, event: Event) -> bool:
+        """Return whether the row of an event does not count."""
+        return event.name in self.accepted or event.accepted_with in self.accepted
+
 
 @dataclass(frozen=True, slots=True)
 class Method:
@@ -80,7 +84,10 @@ class CandidateRuns:
         self.name = name
         self.users, self.configuration = users_variant(configuration, load, is_upgraded=bool(upgrade_to))
         upgrade = (first_version(self.users.plan, upgrade_to), upgrade_to) if upgrade_to else None
-        self.events: Sequence[Event] = events_of(self.users.target, upgrade)
+        given = {**configuration.tables, "load": {**configuration.tables.get("load", {}), **load}}
+        self._as_given = Variant(given, origins=configuration.value_origins)
+        self._audited = AuditedRows(configuration, self._as_given.plan)
+        self.events: Sequence[Event] = events_of(self.users.target, upgrade, self._audited.subject)
         self._sharable = [event for event in self.events if event.may_share_cluster]  # also those that --only omits
         self.searches: dict[str, AdviceSearch] = {}
         self.advised: Variant | None = None
@@ -94,9 +101,6 @@ class CandidateRuns:
         self._is_table_complete = False
         self._conflict = ""
         self._upgrade_to = upgrade_to or ""
-        given = {**configuration.tables, "load": {**configuration.tables.get("load", {}), **load}}
-        self._as_given = Variant(given, origins=configuration.value_origins)
-        self._audited = AuditedRows(configuration, self._as_given.plan)
         self._folder = folder
         self._gate = gate
         self._is_local = is_local
@@ -234,7 +238,7 @@ class CandidateRuns:
         """Return the row of one run of a cell."""
         row = row_of(cell.event, cell.variant.claims, outcome, command, self._gate.downtime_s)
         row = self._audited.row(row, cell.event, cell.variant.changes)
-        return replace(row, is_accepted=cell.event.name in self._gate.accepted)
+        return replace(row, is_accepted=self._gate.accepts(cell.event))
 
     def result(self, runs: TableRuns) -> Candidate:
         """Return the candidate with all runs that have ended."""
@@ -299,11 +303,11 @@ class CandidateRuns:
         row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
         if cell.is_applicable:
             row = self._audited.row(row, cell.event, cell.variant.changes)
-        return replace(row, is_accepted=cell.event.name in self._gate.accepted)
+        return replace(row, is_accepted=self._gate.accepts(cell.event))
 
     def _row_of_run(self, cell: EventCell, found: RowRun) -> Row:
         row = self.row(cell, found.run.outcome, found.command)
-        notes = [*row.notes, *found.notes]
+        notes = [*row.notes, *cell.event.setup_notes(cell.variant.target), *found.notes]
         if cell.plan is not None and cell.plan.load.rate < cell.variant.plan.load.rate:
             notes.append(f"This event had only {cell.plan.load.rate} sends a second, since it has a single consumer.")
         includes_start = row.needs_promotion or cell.event.victim is Victim.ALL_BROKERS or row.stalls

@@ -177,7 +177,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         needs_promotion=bool(promoted_in(faults)),
         reaches_back=_reaches_back(outcome, faults),
         stalls=PRODUCERS in waited and event.victim is not Victim.ALL_BROKERS,
-        handover=_handover(faults),
+        handover=None if event.victim is Victim.ALL_BROKERS else _handover(faults),
         overload=" ".join(texts_of(outcome.sentences_of(SentenceKind.OVERLOAD))),
         timeline=timeline_of(outcome),
         evidence=evidence,
@@ -272,8 +272,10 @@ def _notes(event: Event, outcome: Outcome, observed: Observed, claims: Claims) -
     if outcome.verdict == VALID:
         yield from [_BOUND_IGNORED] if lost_in(outcome) else texts_of(outcome.sentences_of(SentenceKind.NO_RISK))
     yield from standstill_notes(event, outcome)
-    if (handover := _handover(faults)) is not None:
-        yield from _roll_notes(handover, observed.failed_sends)
+    if (handover := _handover(faults)) is not None and event.victim is not Victim.ALL_BROKERS:
+        yield from _roll_notes(handover, observed)
+    if killed := sum(fault.was_killed for fault in faults.values()):
+        yield f"{many(killed, 'node')} did not end within the grace period, and got SIGKILL."
     if event.notes is not None and len(faults) == 1:  # a shared run with a finding has those of other events, too
         yield from event.notes(next(iter(faults.values())), claims)
     for fault in _lasting(event, faults):
@@ -318,15 +320,16 @@ def _redelivery_notes(outcome: Outcome, fault: ObservedFault, redelivery_s: floa
         )
 
 
-def _roll_notes(handover: Handover, failed_sends: int) -> Iterator[str]:
+def _roll_notes(handover: Handover, observed: Observed) -> Iterator[str]:
     """Yield how the nodes were restarted, since the result holds only for that, and what producers noticed of it."""
     is_drained = handover is Handover.DRAINED
     signal = "its vendor's signal for planned restarts" if is_drained else "its stop signal (usually SIGTERM)"
-    yield (
-        f"The lab sent each node {signal}, and took the next one when all replicas had caught up, which takes longer "
-        f"with more data and load. {_HANDOVERS[handover]}"
-    )
-    if failed_sends:
+    if all(fault.is_patient for fault in observed.faults.values()):
+        pace = f"all replicas had caught up, which takes longer with more data and load. {_HANDOVERS[handover]}"
+    else:
+        pace = "its port was open again, from the last node to the first and without a handover."
+    yield f"The lab sent each node {signal}, and took the next one when {pace}"
+    if failed_sends := observed.failed_sends:
         yield f"{many(failed_sends, 'send')} failed or got no answer in time; your producers must repeat such sends."
 
 

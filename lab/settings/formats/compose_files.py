@@ -21,6 +21,7 @@ from lab.settings.formats.yaml_tables import Table, Text
 
 VOLUME: Final = re.compile(r"(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):(?P<target>/[^:]*)(?::[\w,]+)?")
 """`source:target:options`. The source may begin with a drive of Windows."""
+_SECONDS: Final = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 SWARM: Final = ("placement", "endpoint_mode", "update_config", "rollback_config")
 """Keys of `deploy` that only `docker stack deploy` follows, which uses several machines."""
 FLAGS: Final = frozenset(
@@ -58,7 +59,9 @@ def services_in(projects: Projects) -> Iterator[Workload]:
                 bool(host_name) or not container.own_network, host_name.placed.place if host_name else place
             )
             yield Workload(
-                nodes=NodeSet(name, hosts=together, zones=together, has_stable_names=is_stable),
+                nodes=NodeSet(
+                    name, hosts=together, zones=together, has_stable_names=is_stable, grace_s=_grace(service)
+                ),
                 place=place,
                 containers=[container],
                 count=partial(_count, service, place),
@@ -69,6 +72,17 @@ def services_in(projects: Projects) -> Iterator[Workload]:
                 profiles=tuple(service.texts("profiles")),
                 sources=projects.parts[project],
             )
+
+
+def go_seconds(duration: str) -> float:
+    """Return the length of a duration as Go writes it, such as 1m30s."""
+    return sum(float(number) * _SECONDS[unit] for number, unit in re.findall(r"([\d.]+)([a-zµ]+)", duration))
+
+
+def _grace(service: Table) -> Fact[float] | None:
+    period = service.text("stop_grace_period")
+    is_readable = re.fullmatch(r"(\d{1,9}(\.\d+)?(ms|s|m|h))+", period)
+    return Fact(go_seconds(period), period.placed.place) if is_readable else None
 
 
 def _is_swarm(services: Table) -> bool:

@@ -61,6 +61,7 @@ class Container:
     missing_variables: tuple[Placed, ...] = ()
     """The names of the ConfigMaps, Secrets and files with further variables that are not among the user's files."""
     readiness: Fact[str] | None = None
+    probe: str = ""  # the readiness probe: "tcp 5672", "http /healthz" or "exec COMMAND"
     hooks: tuple[Place, ...] = ()  # scripts that run beside the program
 
     @property

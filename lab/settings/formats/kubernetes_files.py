@@ -10,7 +10,7 @@ from lab.settings.deployment import Fact, NodeSet, Spread, Storage
 from lab.settings.formats.containers import CONFIGURATION, HOST_NAME, ORDINAL, AnyContainer, Container, Mount, Workload
 from lab.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at, resources_in
 from lab.settings.formats.placed_texts import Placed
-from lab.settings.formats.pod_facts import KUBERNETES, pins_of, readiness_of, with_pod_facts
+from lab.settings.formats.pod_facts import KUBERNETES, pins_of, probe_of, readiness_of, with_pod_facts, with_rollout
 from lab.settings.formats.yaml_documents import count_of
 from lab.settings.formats.yaml_tables import Table
 
@@ -69,6 +69,7 @@ def _workload(resource: Resource, resources: Resources) -> Workload:
     pod, place = template.table("spec"), resource.body.text("kind").placed.place
     is_stable = is_pod or resource.kind == "StatefulSet" or bool(pod.text("hostname"))
     nodes = NodeSet(resource.name, has_stable_names=Fact(is_stable, place))
+    nodes = with_rollout(nodes, resource.kind, resource.spec, pod)
     if resource.kind == "DaemonSet":
         nodes = replace(nodes, hosts=Fact(Spread.REQUIRED, place))
     is_single = resource.spec.text("replicas") in ("", "1")  # its rules can only be about other workloads
@@ -117,6 +118,7 @@ def _container(container: Table, pod: Table, resource: Resource, resources: Reso
         variables=variables,
         missing_variables=tuple(missing),
         readiness=readiness_of(container),
+        probe=probe_of(container),
         hooks=(hook.place,) if CONFIGURATION.search(script) or re.search(r"\.sh\b|join_cluster", script) else (),
     )
 

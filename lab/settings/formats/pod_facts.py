@@ -32,6 +32,7 @@ def with_pod_facts(nodes: NodeSet, pod: Table, labels: Table | None = None) -> N
     return replace(
         nodes,
         is_pod=True,
+        pinned_to=str(_pinned(pod, ZONE) or _pinned(pod, HOST) or "") or None,
         hosts=hosts or nodes.hosts or anywhere,
         zones=zones or nodes.zones or anywhere,
         grace_s=Fact(float(grace), grace.placed.place) if grace.isdecimal() else usual_grace,
@@ -47,6 +48,36 @@ def readiness_of(container: Table) -> Fact[str]:
     """Return when a container counts as ready."""
     probe = container.table("readinessProbe")
     return Fact(next((phrase for key, phrase in PROBES.items() if key in probe), ""), probe.place)
+
+
+def probe_of(container: Table) -> str:
+    """Return the `Container.probe`, with the number of a named port."""
+    probe = container.table("readinessProbe")
+    if port := probe.text("tcpSocket", "port"):
+        numbers = (one.text("containerPort") for one in container.tables("ports") if one.text("name") == port)
+        return f"tcp {next(numbers, port)}"
+    if "httpGet" in probe:
+        return f"http {probe.text('httpGet', 'path')}"
+    return " ".join(["exec", *probe.texts("exec", "command")]) if probe else ""
+
+
+def with_rollout(nodes: NodeSet, kind: str, spec: Table, pod: Table) -> NodeSet:
+    """Return the nodes with how a workload of this kind replaces and starts its pods."""
+    containers, policy = pod.tables("containers"), spec.text("podManagementPolicy")
+    probes = (one.table(key) for one in containers for key in ("readinessProbe", "startupProbe"))
+    delay_s = max((_seconds(probe.text("initialDelaySeconds")) for probe in probes), default=0.0)
+    hooks = filter(None, (one.table("lifecycle", "preStop") for one in containers))
+    own = next((Fact("your preStop hook", hook.place) for hook in hooks), None)
+    if (strategy := spec.text("updateStrategy", "type")) == "OnDelete":
+        own = Fact("a rollout by OnDelete", strategy.placed.place)
+    is_ordered = kind == "StatefulSet" and policy != "Parallel"
+    order = Fact(is_ordered, policy.placed.place) if policy else Fact(is_ordered, spec.place, KUBERNETES)
+    delay_s += _seconds(spec.text("minReadySeconds"))
+    return replace(nodes, ready_delay_s=delay_s, own_rollout=own, starts_in_order=order)
+
+
+def _seconds(text: str) -> float:
+    return float(text) if text.isdecimal() and len(text) < 10 else 0.0
 
 
 def _spread(pod: Table, domain: str, labels: Table | None) -> Fact[Spread] | None:

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.container_spec import HOST_GATEWAY, Container, Image, Mount, MountKind
+from lab.settings.formats.compose_files import go_seconds
 from lab.systems.compose.services import HealthCheck, Service, Volume
 
 Table = Mapping[str, Any]
@@ -28,7 +29,6 @@ NOTICEABLE: Final = (
 _NO_NEW_PRIVILEGES: Final = re.compile(r"no-new-privileges([:=]true)?")
 LIMITS: Final = re.compile(r"cpu\w*|mem\w+|pids_limit|blkio_config")
 """The keys that limit a container's resources. The lab sets no such limits."""
-_SECONDS: Final = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 _RESTART_CONDITIONS: Final = {"any": "always", "unless-stopped": "always", "none": "no"}
 
 
@@ -221,12 +221,7 @@ def _health_check(given: Table, image: Image) -> HealthCheck | None:
     times = {
         f"{name}_s": seconds
         for name in ("interval", "timeout", "start_period", "start_interval")
-        if (seconds := _seconds(given.get(name, "")) or of_image.get(name.title().replace("_", ""), 0) / 1e9)
+        if (seconds := go_seconds(given.get(name, "")) or of_image.get(name.title().replace("_", ""), 0) / 1e9)
     }
     argv = ("/bin/sh", "-c", " ".join(words)) if kind == "CMD-SHELL" else tuple(words)
     return HealthCheck(argv, retries=int(given.get("retries") or of_image.get("Retries") or 3), **times)
-
-
-def _seconds(duration: str) -> float:
-    """Return the length of a duration as Go writes it, such as 1m30s."""
-    return sum(float(number) * _SECONDS[unit] for number, unit in re.findall(r"([\d.]+)([a-zµ]+)", duration))

@@ -4,12 +4,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
+import msgspec
+
+from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
 from checkers.remedy import Remedy
 from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise, Settings
-from lab.systems.files.outlook import WRITEBACK_S, hazards_of
+from lab.systems.files.outlook import SCALED_S, WRITEBACK_S, hazards_of
 from lab.systems.kafka.log_limits import retention_of
 from lab.systems.kafka.promise import promise_of
 from lab.systems.kafka.settings import (
@@ -42,10 +44,12 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
     promise = promise_of(_settings(values), values.context.roles[BROKER])
     if values.is_given(EARLY_STORE) and values.has(EARLY_STORE, "true") and values.has("enable.auto.commit", "true"):
         promise = replace(promise, to_acknowledge_late=values.lacking({EARLY_STORE: "false"}))
+    quorums = tuple(_quorums(values, promise))
     return promise, Outlook(
         unsynced=None if promise.synced else Bound(WRITEBACK_S, FLUSH),
-        quorums=tuple(_quorums(values, promise)),
+        quorums=quorums,
         hazards=tuple(_hazards(values, promise)),
+        port_needs_peers=any(one.purpose is Purpose.FAILOVER and one.role == BROKER for one in quorums),
         rests_on=("acks", REPLICAS, MIN_IN_SYNC),
         consumers_rest_on=("enable.auto.commit",) if is_java(values) else (EARLY_STORE,),
         sources=SOURCES,
@@ -91,8 +95,17 @@ def _of_topic(purpose: Purpose, values: Resolved, replicas: int, needed: int, fa
     return Quorum(purpose, "replica", replicas, min(needed, replicas), key, remedy)
 
 
+def _short_retention(seconds: float) -> ScaledLimit:
+    """Kafka deletes whole segments, and first looks for them 30 s after its start."""
+    seconds = min(seconds, SCALED_S)
+    prompt = {"topic.segment.ms": "1000", "log.retention.check.interval.ms": "1000"}
+    return ScaledLimit({"topic.retention.ms": f"{1000 * seconds:.0f}", **prompt}, seconds, delay_s=20.0)
+
+
 def _hazards(values: Resolved, promise: Promise) -> Iterator[Hazard]:
-    yield from hazards_of(replace(promise, limits=retention_of(values, with_defaults=True)))
+    for hazard in hazards_of(replace(promise, limits=retention_of(values, with_defaults=True))):
+        is_age = hazard.kind is HazardKind.AGE_LIMIT
+        yield msgspec.structs.replace(hazard, scaled=_short_retention(hazard.amount) if is_age else None)
     if "compact" in values["log.cleanup.policy"]:
         yield Hazard(HazardKind.COMPACTION, "log.cleanup.policy")
     if values.has("acks", "0"):

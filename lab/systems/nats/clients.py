@@ -152,7 +152,7 @@ async def join_group(nodes: Sequence[Node], topic: str, group: str) -> Consumer:
     """Join a group, which is one durable consumer. The request to create it changes nothing if it exists."""
     values = nodes[0].settings.resolved(DECLARED)
     options = client_options(values)
-    config = {name: options[name] for name in CONSUMER_FIELDS} | {"durable_name": group}
+    config = {name: options[name] for name in (*CONSUMER_FIELDS, "inactive_threshold")} | {"durable_name": group}
     await request(
         nodes[0], f"CONSUMER.DURABLE.CREATE.{topic}.{group}", {"stream_name": topic, "config": config}, timeout_s=3
     )

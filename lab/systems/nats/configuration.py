@@ -213,6 +213,8 @@ def _note_nodes(reading: Reading, servers: Sequence[Part]) -> None:
     """Note the stores, addresses and zones of the servers for the audit. A zone is a tag such as az:1."""
     inventory = reading.inventory
     inventory.stores += node_values(servers, *STORE_KEYS, default=DEFAULT_STORE)
+    unique_tags = node_values(servers, "jetstream.unique_tag")
+    inventory.spreads_replicas = any(tag.value.startswith(("az", "zone")) for tag in unique_tags)
     inventory.addresses["broker"] = [
         routes._replace(value=route.rpartition("@")[2].rpartition("//")[2])
         for routes in node_values(servers, "cluster.routes")

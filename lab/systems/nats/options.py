@@ -28,7 +28,14 @@ CLIENT_CHOICES: Final = {
     "deliver_policy": ("all", "last", "new"),
     "message_ids": ("true", "false"),
 }
-CLIENT_MINIMA: Final = {"retries": 0, "ack_wait": 10**6, "max_deliver": -1, "max_ack_pending": -1, "batch": 1}
+CLIENT_MINIMA: Final = {
+    "retries": 0,
+    "ack_wait": 10**6,
+    "max_deliver": -1,
+    "max_ack_pending": -1,
+    "batch": 1,
+    "inactive_threshold": 0,
+}
 OF_THE_LABS_CLIENTS: Final = (*CLIENT_CHOICES, *CLIENT_MINIMA)
 """All other settings of [client] are arguments of nats.connect."""
 
@@ -63,7 +70,9 @@ def client_options(values: Resolved) -> dict[str, Any]:
         options[name] = value = api_value(text)
         if name in CLIENT_MINIMA and (type(value) is not int or value < CLIENT_MINIMA[name]):
             expected = (
-                "a duration such as 5s" if name == "ack_wait" else f"a whole number from {CLIENT_MINIMA[name]} on"
+                "a duration such as 5s"
+                if name in ("ack_wait", "inactive_threshold")
+                else f"a whole number from {CLIENT_MINIMA[name]} on"
             )
             raise ValueError(f"client.{name}={text}: write {expected}")
         if name in CLIENT_CHOICES and text not in CLIENT_CHOICES[name]:

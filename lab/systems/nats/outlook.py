@@ -5,14 +5,14 @@ from typing import Final
 
 import msgspec
 
-from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
+from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
 from checkers.remedy import Remedy
 from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise
-from lab.systems.files.outlook import WRITEBACK_S, hazards_of
+from lab.systems.files.outlook import SCALED_S, WRITEBACK_S, hazards_of
 from lab.systems.nats.promise import promise_of
-from lab.systems.nats.units import SECOND, nanoseconds
+from lab.systems.nats.units import SECOND, duration_text, nanoseconds
 
 SOURCES: Final = {
     "replication": "nats.docs, JetStream Clustering",
@@ -61,7 +61,9 @@ def _of_stream(values: Resolved, promise: Promise) -> Iterator[Hazard]:
             to_refuse = values.lacking({"topic.discard": "new", "topic.discard_new_per_subject": "true"})
             yield msgspec.structs.replace(hazard, remedy=Remedy(to_refuse))
         elif hazard.kind is HazardKind.AGE_LIMIT:
-            yield msgspec.structs.replace(hazard, remedy=Remedy({hazard.setting: "0"}), run="nats-consumer-away")
+            windows = ["topic.duplicate_window"] if values.get("topic.duplicate_window") else []  # at most max_age
+            remedy, scaled = Remedy({hazard.setting: "0"}), _shortened(hazard.amount, hazard.setting, *windows)
+            yield msgspec.structs.replace(hazard, remedy=remedy, run="nats-consumer-away", scaled=scaled)
         else:
             yield hazard
     if values.has("topic.storage", "memory"):
@@ -70,13 +72,18 @@ def _of_stream(values: Resolved, promise: Promise) -> Iterator[Hazard]:
         yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, "topic.no_ack", Remedy({"topic.no_ack": "false"}))
 
 
+def _shortened(seconds: float, *keys: str) -> ScaledLimit:
+    seconds = min(seconds, SCALED_S)
+    return ScaledLimit(dict.fromkeys(keys, duration_text(round(seconds * SECOND))), seconds, delay_s=2.0)
+
+
 def _of_consumer(values: Resolved) -> Iterator[Hazard]:
     """The server deletes an idle consumer. An interest stream then drops its messages, and a new consumer that does not
     begin with the first message skips them."""
     if idle_ns := nanoseconds(values.get(key := "client.inactive_threshold", "0")):
         loses = values.has("topic.retention", "interest") or not values.has("client.deliver_policy", "all")
         kind = HazardKind.IDLE_LIMIT if loses else HazardKind.PROGRESS_EXPIRES
-        yield Hazard(kind, key, Remedy({key: "0"}), idle_ns / SECOND)
+        yield Hazard(kind, key, Remedy({key: "0"}), idle_ns / SECOND, scaled=_shortened(idle_ns / SECOND, key))
     if (deliveries := int(values[key := "client.max_deliver"])) > 0:
         yield Hazard(HazardKind.DELIVERY_LIMIT, key, Remedy({key: "-1"}), deliveries)
     if values.has(key := "client.mem_storage", "true"):

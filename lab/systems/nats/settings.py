@@ -94,6 +94,7 @@ DECLARED: Final = Declarations(
     Setting("client.max_deliver", "-1", meaning=_limit),
     Setting("client.deliver_policy", "all"),
     Setting("client.max_ack_pending", "0", deciding=False),  # 0 leaves the limit to the server
+    Setting("client.inactive_threshold", "0", meaning=nanoseconds, deciding=False),  # of a file: only in consumer-away
     Setting("client.batch", "10", deciding=False),  # how many messages a member fetches at once
     # Secrets
     _secret("jetstream.key", "jetstream.ek", "jetstream.encryption_key"),

@@ -11,13 +11,14 @@ from checkers.remedy import Remedy
 from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Limit, Promise
-from lab.systems.files.outlook import WRITEBACK_S, hazards_of
+from lab.systems.files.outlook import WRITEBACK_S, hazards_of, scaled_down
 from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_quorum, policy_value
 from lab.systems.rabbitmq.promise import promise_of
 from lab.systems.rabbitmq.settings import DELIVERY_LIMIT, GROUP_SIZE, OVERFLOW, PARTITION_HANDLING
 
 DISK_LIMIT: Final = "disk_free_limit.absolute"
 ENOUGH_FREE_BYTES: Final = 10**9
+SCALED_EXPIRY_S: Final = 20  # a new queue must last until its first consumer has connected
 STREAM_SIZE: Final = "topic.x-initial-cluster-size"
 AGE_UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "D": 86400, "M": 30 * 86400, "Y": 365 * 86400}
 SOURCES: Final = {
@@ -45,6 +46,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         unsynced=None if promise.synced else Bound(WRITEBACK_S, QUEUE_TYPE),
         quorums=(Quorum(Purpose.SENDS, "replica", replicas, majority(replicas), size, more),),
         hazards=(*_limits(values, promise), *_of_queue_and_clients(values), *_of_nodes(values, nodes)),
+        port_needs_peers=nodes > 1,
         store_has_host_name=True,
         rests_on=(QUEUE_TYPE, "client.confirms", *(() if replicas > 1 else ("client.delivery_mode",))),
         consumers_rest_on=("client.auto_ack",),
@@ -78,7 +80,9 @@ def _limits(values: Resolved, promise: Promise) -> Iterator[Hazard]:
 
 def _of_queue_and_clients(values: Resolved) -> Iterator[Hazard]:
     if expires_ms := values.get("topic.x-expires"):
-        yield Hazard(HazardKind.IDLE_LIMIT, "topic.x-expires", amount=int(expires_ms) / 1000)
+        key, seconds = "topic.x-expires", int(expires_ms) / 1000
+        scaled = scaled_down(values.key_to_change(key), expires_ms, seconds, SCALED_EXPIRY_S)
+        yield Hazard(HazardKind.IDLE_LIMIT, key, amount=seconds, scaled=scaled)
     unsafe = [
         (HazardKind.IDLE_LIMIT, "topic.auto_delete", "true", "false"),
         (HazardKind.NOT_PERSISTENT, "topic.durable", "false", "true"),

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
+from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
 from checkers.remedy import Remedy
 from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, Plan
 from lab.plans.topology import NAMESRV, majority
@@ -12,6 +12,16 @@ from lab.settings.resolved import Resolved
 from lab.systems.rocketmq import availability
 
 FLUSH_INTERVAL: Final = "flushCommitLogThoroughInterval"
+NO_RETENTION: Final = ScaledLimit(
+    {
+        "fileReservedTime": "0",
+        "deleteWhen": ";".join(f"{hour:02}" for hour in range(24)),
+        "mappedFileSizeCommitLog": "65536",
+    },
+    amount=0,
+    delay_s=65.0,
+)
+"""The unit is an hour. A broker deletes whole files, and first looks for them a minute after its start."""
 SOURCES: Final = {
     "replication": "RocketMQ, CommitLog.java; docs/en/QuorumACK.md",
     "quorum": "RocketMQ, docs/en/QuorumACK.md and docs/en/controller/deploy.md",
@@ -50,7 +60,7 @@ def _quorums(plan: Plan, claims: Claims) -> Iterator[Quorum]:
 
 def _hazards(values: Resolved) -> Iterator[Hazard]:
     if hours := values.get("fileReservedTime"):
-        yield Hazard(HazardKind.AGE_LIMIT, "fileReservedTime", amount=3600 * int(hours))
+        yield Hazard(HazardKind.AGE_LIMIT, "fileReservedTime", amount=3600 * int(hours), scaled=NO_RETENTION)
     if not values.has(key := "cleanFileForciblyEnable", "false"):
         percent = int(values.get("diskSpaceCleanForciblyRatio", "85"))
         yield Hazard(HazardKind.DISK_CLEANUP, key, Remedy({key: "false"}), percent)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum
+from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
 from checkers.remedy import Remedy
 from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
@@ -15,6 +15,7 @@ from lab.systems.valkey.promise import connected_replicas, needed_sentinels, nev
 from lab.systems.valkey.settings import SENTINEL, UNWATCHED, normalized
 
 EVERYSEC_S: Final = 2.0  # a write waits for so long while the last sync is under way
+SCALED_MEMORY: Final = 8 * 2**20
 SOURCES: Final = {
     "replication": "valkey-doc, topics/replication.md",
     "quorum": "valkey-doc, topics/sentinel.md and topics/replication.md",
@@ -86,4 +87,6 @@ def _hazards(values: Resolved, promise: Promise) -> Iterator[Hazard]:
         yield Hazard(HazardKind.NOT_PERSISTENT, "appendonly", Remedy({"appendonly": "yes"}))
     if promise.to_stop_eviction and (memory := int(normalized(values.get("maxmemory", "0")))):
         remedy = Remedy.from_table(promise.to_stop_eviction)
-        yield Hazard(HazardKind.EVICTION, "maxmemory-policy", remedy, memory, run="valkey-eviction")
+        small = min(memory, SCALED_MEMORY)
+        scaled = ScaledLimit({"maxmemory": str(small)}, small)
+        yield Hazard(HazardKind.EVICTION, "maxmemory-policy", remedy, memory, run="valkey-eviction", scaled=scaled)

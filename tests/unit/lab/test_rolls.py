@@ -1,5 +1,6 @@
 """Rolls of our own nodes in virtual time, and the plans that have them."""
 
+import asyncio
 import signal
 from dataclasses import replace
 from pathlib import Path
@@ -365,3 +366,24 @@ def test_a_roll_of_ephemeral_nodes_must_show_where_the_messages_lay(kind, count,
 def test_only_a_role_with_stores_is_ephemeral():
     with pytest.raises(PlanError, match="brokers"):
         checked("roll", cluster={"ephemeral": {"brokers": 1}})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("start", "code"), [("together", 0), ("ordered", 1)])
+def test_brokers_that_wait_for_a_peer_cannot_start_in_order(tmp_path, monkeypatch, start, code):
+    serve, restarted, has_peer = SimulatedProcesses._serve, [], asyncio.Event()
+
+    async def waiting(self, spec, process):
+        if process.incarnation > 1:
+            restarted.append(spec)
+            if len(restarted) > 1:
+                has_peer.set()
+            await has_peer.wait()
+        await serve(self, spec, process)
+
+    monkeypatch.setattr(SimulatedProcesses, "_serve", waiting)
+    monkeypatch.setattr("nemesis.full_restart.ALONE_S", 6.0)
+    judged, history = rolled(tmp_path, {"kind": f"roll:brokers,stop=all,start={start}", "at": "2s"})
+    assert judged.exit_code == code, judged.why
+    assert max(step["from"][1] for step in judged.faults) < min(step["to"][0] for step in judged.faults)
+    assert [one.awaited for one in failed_starts(history)] == [("broker-a-1", "broker-a-2")] * (start == "ordered")

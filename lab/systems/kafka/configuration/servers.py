@@ -83,7 +83,7 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
     if len(racks := {server.value("broker.rack") for server in servers if "broker" in _roles(server)} - {""}) > 1:
         reading.conditions.append(
             f"Your files put the brokers into {len(racks)} racks or zones (`broker.rack`), so all brokers lose power "
-            "at once only if these do. The events choose brokers without regard to their racks."
+            "at once only if these do."
         )
 
 
@@ -130,6 +130,8 @@ def _note_nodes(reading: Reading, servers: Sequence[Part]) -> None:
     folders = node_values(with_logs, "log.dirs", "log.dir", default=DEFAULT_STORE)
     inventory.stores += _items([*folders, *node_values(servers, "metadata.log.dir")])
     inventory.zones += node_values(brokers, "broker.rack")
+    has_racks = any(nodes.names_racks for nodes in reading.deployment.nodes)
+    inventory.spreads_replicas = bool(inventory.zones) or has_racks
     voters = [one._replace(value=one.value.rpartition("@")[2]) for one in _items(node_values(servers, *QUORUM_KEYS))]
     if any(CONTROLLER in _roles(server) for server in brokers):
         inventory.addresses[BROKER] = voters

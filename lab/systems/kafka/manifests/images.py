@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from lab.settings.deployment import Ready
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, defaults
 from lab.systems.container_servers import Images, Server, property_of, version_in
@@ -164,4 +165,5 @@ IMAGES: Final[Images] = Images(
     program=r"kafka-server-start(\.sh)?",
     variables=r"KAFKA_(CFG_)?PROCESS_ROLES",
     read=_read,
+    probes={Ready.PORT: r"^tcp [12]?9092$"},
 )

@@ -104,6 +104,7 @@ def _nodes(name: str, pool: Table, kafka: Table) -> NodeSet:
         count_at(pool, "replicas"),
         _storage(pool.table("storage")),
         zones=Fact(Spread.PREFERRED, rack.placed.place) if rack.endswith(ZONE) else None,
+        names_racks=rack.endswith(ZONE),
         has_stable_names=Fact(True, pool.place, STRIMZI),
         readiness=Fact("the broker runs", pool.place, STRIMZI),
     )

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from lab.settings.deployment import Ready
 from lab.settings.formats.placed_texts import Placed, text_of
 from lab.systems.container_servers import Images, Server, option_of
 from lab.systems.nats.compose.configuration import configuration, jetstream_block
@@ -97,4 +98,8 @@ IMAGES: Final[Images] = Images(
     names=r"(.*[-_])?nats(-server|-jetstream)?",
     program=r"nats-server",
     read=_read,
+    probes={
+        Ready.PORT: r"^tcp [468]222$|^http /?(varz)?$|js-(server|enabled)-only=(true|1)",
+        Ready.CAUGHT_UP: r"^http /healthz$",
+    },
 )

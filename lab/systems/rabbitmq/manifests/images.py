@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from lab.settings.deployment import Fact
+from lab.settings.deployment import Fact, Ready
 from lab.settings.formats.container_start import REFERENCE
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
@@ -147,4 +147,8 @@ IMAGES: Final[Images] = Images(
     program=r"rabbitmq-server",
     variables=r"RABBITMQ_(ERLANG_COOKIE|NODENAME)",
     read=_read,
+    probes={
+        Ready.PORT: r"^tcp 1?567[12]$|check_(running|port_|local_alarms|virtual_hosts)|node_health_check|/api/health",
+        Ready.STARTED: r"^tcp (4369|25672)$|rabbitmq(ctl|-diagnostics)( -q)? (ping|status)\b",
+    },
 )

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from lab.settings.deployment import BROKER
+from lab.settings.deployment import BROKER, Ready
 from lab.settings.formats.container_start import Start
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, text_of
@@ -147,4 +147,5 @@ IMAGES: Final[Images] = Images(
     program="|".join(PROGRAMS.values()),
     variables=CHART_ROLE,
     read=_read,
+    probes={Ready.PORT: r"^tcp 10911$"},
 )

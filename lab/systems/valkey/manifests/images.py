@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
-from lab.settings.deployment import BROKER
+from lab.settings.deployment import BROKER, Ready
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, common_length, defaults, text_of
 from lab.settings.formats.shell_commands import split_words
@@ -165,5 +165,6 @@ IMAGES: Final[Images] = Images(
     names=r"(.*[-_])?(redis|valkey)(-(sentinel|server|cluster|stack|stack-server|bundle|\d+.*))?",
     program=r"(redis|valkey)-(server|sentinel)",
     read=_read,
+    probes={Ready.PORT: r"^tcp 6379$|(?i:^(?![\s\S]*\b(info|role)\b)[\s\S]*\bping\b)"},
     cluster_of=_cluster_of,
 )

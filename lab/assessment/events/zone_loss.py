@@ -1,0 +1,223 @@
+"""The event lose-zone: the availability zone or shared host whose failure is the worst loses power."""
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Final
+
+from checkers.claims import Claims
+from checkers.explanation.formatting import listed, many
+from checkers.outlook import Purpose, Quorum
+from lab.assessment.events import evidence, faults, promises
+from lab.assessment.events.event import Event, Operator, Victim
+from lab.assessment.events.faults import Step
+from lab.assessment.events.forecasts import forecast_of
+from lab.assessment.events.promises import Promised
+from lab.assessment.events.target import RESUMING_S, NotApplicableError, Target
+from lab.audit.forecast import Failure, Forecast, Service
+from lab.audit.placement import ZONE, Placement, Zones, most_together, placement_of
+from lab.audit.subject import Subject
+from lab.plans.fault_tables import SERVICE
+from lab.plans.topology import NAMESRV, PROXY, Group, majority
+from lab.settings.deployment import BROKER
+from nemesis.risk_window import Stopped
+
+WITHOUT_QUORUM_S: Final = 20.0
+"""A zone without which the cluster cannot serve is away for at most so long, whatever the timers are."""
+_OF_ALL: Final = (Failure.ALL_DOWN, Failure.PROCESS_ENDS, Failure.REBOOT)
+_OF_SOME: Final = (Failure.BROKER_DOWN, Failure.PROCESS_ENDS, Failure.REBOOT)
+
+
+@dataclass(frozen=True, slots=True)
+class _Zone:
+    """The lab's nodes that stand for those of one zone."""
+
+    name: str
+    replicas: Mapping[Group, Sequence[str]]  # only of the groups that have some here
+    others: Mapping[str, Sequence[str]]  # by role
+
+    @property
+    def most_replicas(self) -> int:
+        return max(map(len, self.replicas.values()), default=0)
+
+
+def _without_placement(_: Target) -> list[Step]:
+    raise NotApplicableError("The files name no zones and no shared host; --zones does.")
+
+
+def _fitted(event: Event, subject: Subject) -> Event:
+    if (placement := placement_of(subject)) is None:
+        return event
+    event = replace(
+        event,
+        title=event.title if placement.domain == ZONE else "A shared host loses power",
+        needs_root=True,
+        faults=partial(_power_cut, placement),
+        promise=partial(_promised, placement),
+        forecast=partial(_forecast, placement),
+        setup_notes=partial(_notes, placement),
+    )
+    if placement.holds_all_brokers:
+        return replace(event, failures=_OF_ALL, victim=Victim.ALL_BROKERS, accepted_with="power-all")
+    return event
+
+
+LOSE_ZONE: Final = Event(
+    name="lose-zone",
+    gates_only_loss=True,
+    failures=_OF_SOME,
+    title="An availability zone loses power",
+    help="the worst zone or shared host loses power, if the files or --zones give a placement",
+    faults=_without_placement,
+    promise=promises.on_one_node(faults.POWER),
+    evidence=(evidence.queue_had_messages,),
+    operator=Operator.WAITS,  # its faults have their own promotion, since it depends on who is left
+    fit=_fitted,
+)
+
+
+def _promised(placement: Placement, claims: Claims) -> Promised:
+    together = placement.most_replicas(claims.replicas)
+    if together < claims.replicas:
+        claims = promises.with_promotion(claims)
+    has_copy_outside = together < claims.replicas and (together == 1 or together < claims.copies)
+    promised = (promises.on_one_node if has_copy_outside else promises.on_all_nodes)(faults.POWER)(claims)
+    share = f"One {placement.domain} has {together} of {many(claims.replicas, 'replica')}."
+    return Promised(promised.holds, f"{share} {promised.why}")
+
+
+def _forecast(placement: Placement, event: Event, claims: Claims) -> Forecast:
+    """With all replicas it is like a power cut of all brokers, and else like one of the leader."""
+    has_all = placement.most_replicas(claims.replicas) == claims.replicas
+    if has_all:
+        return forecast_of(replace(event, forecast=None, failures=_OF_ALL), claims)
+    forecast = forecast_of(replace(event, forecast=None, operator=Operator.PROMOTES), claims)
+    outages = (_service_without(one, claims) for one in claims.quorums if _most_members(placement, one) > one.spare)
+    return replace(forecast, service=max([forecast.service, *outages]))
+
+
+def _most_members(placement: Placement, quorum: Quorum) -> int:
+    if quorum.role == BROKER and quorum.purpose is not Purpose.FAILOVER:
+        return placement.most_replicas(quorum.members)
+    return most_together(placement.of_role(quorum.role, quorum.members))
+
+
+def _service_without(quorum: Quorum, claims: Claims) -> Service:
+    stops_group = quorum.purpose in (Purpose.SENDS, Purpose.FAILOVER)
+    return Service.STOPS if stops_group and claims.outlook.independent_groups == 1 else Service.DEGRADED
+
+
+def _worst_zone(placement: Placement, target: Target) -> _Zone:
+    """Several replicas of a group weigh most, then a quorum of another role, and then a master."""
+
+    def harm(zone: _Zone) -> tuple[int, ...]:
+        size = sum(map(len, (*zone.replicas.values(), *zone.others.values())))
+        quorums = _lost_quorums(zone, target)
+        masters = sum(group.master in nodes for group, nodes in zone.replicas.items() if target.needs_operator)
+        has_all = zone.most_replicas == target.claims.replicas
+        return has_all, max(zone.most_replicas, 1), quorums * (size > 1), zone.most_replicas, masters, size
+
+    return max(_zones(placement, target), key=harm)
+
+
+def _lost_quorums(zone: _Zone, target: Target) -> int:
+    """Return how many of the other roles cannot work without a zone."""
+    topology, lost = target.topology, 0
+    for role, nodes in zone.others.items():
+        size = len(topology.roles[role])
+        has_no_votes = role == PROXY or (role == NAMESRV and not topology.has_controllers)
+        lost += size - len(nodes) < (1 if has_no_votes else majority(size))
+    return lost
+
+
+def _can_serve_without(zone: _Zone, target: Target) -> bool:
+    """Where no other role votes, the brokers do."""
+    claims, topology = target.claims, target.topology
+    lacks_votes = claims.fails_over and len(topology.roles) == 1 and 2 * zone.most_replicas >= len(topology.brokers)
+    lacks_replicas = claims.replicas - zone.most_replicas < claims.needed_replicas
+    return not (lacks_votes or lacks_replicas or _lost_quorums(zone, target))
+
+
+def _zones(placement: Placement, target: Target) -> Iterator[_Zone]:
+    """Partitions share their nodes, so the first one stands for all."""
+    topology = target.topology
+    groups = [group for group in topology.groups if group == topology.group_of(group.master)]
+    of_groups = {
+        group: placement.of_replicas(number, min(len(group.nodes), target.claims.replicas))
+        for number, group in enumerate(groups)
+    }
+    roles = {role: nodes for role, nodes in topology.roles.items() if role != topology.broker_role}
+    of_roles = {role: placement.of_role(role, len(nodes)) for role, nodes in roles.items()}
+    for name in dict.fromkeys(zone for zones in (*of_groups.values(), *of_roles.values()) for zone in zones):
+        yield _Zone(
+            name,
+            {group: _nodes_in(name, group.nodes, zones) for group, zones in of_groups.items() if name in zones},
+            {role: _nodes_in(name, roles[role], zones) for role, zones in of_roles.items() if name in zones},
+        )
+
+
+def _nodes_in(name: str, nodes: Sequence[str], zones: Zones) -> list[str]:
+    return [node for node, zone in zip(nodes, zones, strict=False) if zone == name]
+
+
+def _target_words(zone: _Zone, placement: Placement, target: Target) -> Iterator[str]:
+    """Any replica may be elected, so the leader of the moment stands for one of those in the zone."""
+    if placement.holds_all_brokers:
+        yield "all"
+    for group, nodes in () if placement.holds_all_brokers else zone.replicas.items():
+        if target.needs_operator or target.claims.successor == "leaderless":
+            yield from nodes
+        else:
+            yield from (f"{group.name}/{word}" for word in ("leader", *["follower"] * (len(nodes) - 1)))
+    for role, nodes in zone.others.items():
+        yield from [f"{role}/leader"] if len(nodes) == 1 and role in target.led_roles else nodes
+
+
+def _power_cut(placement: Placement, target: Target) -> list[Step]:
+    zone, claims = _worst_zone(placement, target), target.claims
+    faults.refuse_untried(claims, faults.POWER)
+    fault = faults.POWER.format("+".join(_target_words(zone, placement, target)))
+    led = {group: nodes for group, nodes in zone.replicas.items() if group.master in nodes or not target.needs_operator}
+    longest_s = math.inf if _can_serve_without(zone, target) else WITHOUT_QUORUM_S
+    if not led:
+        lasting = faults.duration(min(max(claims.lag_s, claims.recovery_s) + RESUMING_S, longest_s))
+        return [faults.first_step(ZONE, fault, until=SERVICE, **{"for": lasting})]
+    if zone.most_replicas == claims.replicas:
+        fault = faults.with_window(target, fault, Stopped.FSYNC)
+        return [faults.first_step(ZONE, fault, **{"for": faults.duration(faults.BRIEF_S)})]
+    fault = faults.with_window(target, fault, _stopped(zone, claims))
+    steps = faults.loss_of_leader(target, faults.first_step(faults.LEADER, fault))
+    if claims.fails_over and target.failover_s > longest_s:
+        steps[0]["for"] = faults.duration(longest_s)
+    orphaned = [group.name for group, nodes in led.items() if len(nodes) < len(group.nodes)]
+    if target.needs_operator and orphaned:
+        steps.append(faults.promotion(target, orphaned))
+    return steps
+
+
+def _stopped(zone: _Zone, claims: Claims) -> Stopped:
+    """Return that on which the newest messages depend: a copy outside the zone, or else the disks inside it."""
+    if zone.most_replicas == 1:
+        return Stopped.REPLICATION
+    rests_on_disks = claims.synced and claims.successor_has_all and claims.copies <= zone.most_replicas
+    return Stopped.FSYNC if rests_on_disks else Stopped.OUTSIDE_REPLICATION
+
+
+def _notes(placement: Placement, target: Target) -> Iterator[str]:
+    zone, topology = _worst_zone(placement, target), target.topology
+    replicas = f"{zone.most_replicas} of {many(target.claims.replicas, 'replica')}"
+    if len(zone.replicas) > 1:
+        replicas = f"up to {replicas} of {len(zone.replicas)} groups"
+    others = (f"{len(nodes)} of {many(len(topology.roles[role]), role)}" for role, nodes in zone.others.items())
+    if placement.holds_all_brokers:
+        yield f"One {placement.domain} has {listed(['all brokers', *others])} ({placement.source})."
+        return
+    yield f"The worst {placement.domain}, {zone.name}, has {listed([replicas, *others])} ({placement.source})."
+    placed = {role: len(zones) for role, zones in placement.others.items()}
+    placed[topology.broker_role] = sum(map(len, placement.groups))
+    if any(count > placed.get(role, 0) for role, count in topology.role_counts.items()):
+        where = "spread over at least three zones" if placement.domain == ZONE else "on hosts of their own"
+        yield f"Nodes without a known place are assumed to be {where}."
+    if len(topology.groups[0].nodes) > target.claims.replicas:
+        yield "Brokers without a replica of the first partition kept their power, so your outage may be longer."

@@ -1,0 +1,132 @@
+"""How lose-zone, restart, restart-all and consumer-away follow a user's files."""
+
+import pytest
+
+from lab.assessment.auditing import audit_of
+from lab.assessment.events import NotApplicableError, Target, events_of
+from lab.assessment.trials.candidate_runs import Gate
+from lab.audit.forecast import Loss, Service
+from lab.audit.placement import HOST, ZONE, Placement
+from lab.errors import PlanError
+from lab.plans.topology import topology_of
+from lab.sources.reading import configuration_of
+from tests.stateful_sets import stateful_set
+from tests.unit.lab.audit.clusters import EXAMPLES, edited
+
+PORT = {"tcpSocket": {"port": 4222}}
+SCRIPT = {"exec": {"command": ["/ready.sh"]}}
+
+
+class Fitted:
+    def __init__(self, name, source, changed=(), **options):
+        judged = audit_of(configuration_of(source, with_server=False, **options)).groups[0].judged
+        subject = judged.subject
+        self.target = Target(subject.claims, topology_of(subject.plan), 1.0, changed=frozenset(changed))
+        (self.event,) = (event for event in events_of(self.target, subject=subject) if event.name == name)
+        self.forecast = next((one for one in judged.forecasts if one.event == name), None)
+        self.findings = {finding.kind for finding in judged.findings}
+
+    @property
+    def faults(self):
+        return [step["kind"].replace("broker-a/", "") for step in self.event.steps(self.target)]
+
+
+@pytest.mark.parametrize(
+    ("zones", "sync", "fault", "loss", "service"),
+    [
+        ("3", "2m", "leader,window=replication", Loss.NONE, Service.CONTINUES),
+        ("a,b,b", "2m", "leader+follower,window=outside-replication", Loss.BOUNDED, Service.STOPS),
+        ("2", "always", "leader+follower,window=fsync", Loss.NONE, Service.STOPS),
+        ("1", "2m", "all,window=fsync", Loss.BOUNDED, Service.STOPS),
+    ],
+)
+def test_the_worst_zone_fails(zones, sync, fault, loss, service):
+    fitted = Fitted("lose-zone", EXAMPLES / "nats", zones=zones, settings=[f"sync_interval={sync}"])
+    assert (fitted.faults, fitted.forecast.loss, fitted.forecast.service) == ([f"power:{fault}"], loss, service)
+    assert ("shared-zone" in fitted.findings) == (service is Service.STOPS)
+    assert Gate(accepted=["power-all"]).accepts(fitted.event) == (zones == "1")
+
+
+def test_racks_give_a_placement_and_a_zone_of_controllers_can_be_the_worst(tmp_path):
+    files = edited(tmp_path / "kafka", "kafka", ("broker-3.*", "zone-3", "zone-2"))
+    assert Fitted("lose-zone", files).faults[0].count("follower") == 1
+    fitted = Fitted("lose-zone", files, zones="a,b,c,controller=a,d,d")
+    assert (fitted.faults, fitted.forecast.service) == (["power:controller-2+controller-3"], Service.STOPS)
+
+
+def test_a_host_takes_its_master_and_its_name_server(tmp_path):
+    for number, role in enumerate(("SYNC_MASTER", "SLAVE")):
+        lines = f"brokerName=a\nbrokerId={number}\nbrokerRole={role}\nbrokerIP1=10.0.0.{number + 1}\n"
+        (tmp_path / f"{number}.conf").write_text(f"{lines}namesrvAddr=10.0.0.1:9876;10.0.0.2:9876\n")
+    power, promotion = Fitted("lose-zone", tmp_path).faults
+    assert (power.partition(",")[0], promotion) == ("power:broker-a-0+namesrv-1", "promote:follower")
+
+
+def test_pods_that_are_tied_to_a_zone_fail_together(tmp_path):
+    files = stateful_set(tmp_path, pod={"nodeSelector": {"topology.kubernetes.io/zone": "a"}})
+    assert Fitted("lose-zone", files).event.accepted_with == "power-all"
+
+
+@pytest.mark.parametrize(
+    ("domain", "known", "spreads", "replicas", "together"),
+    [
+        (ZONE, "ab", False, 3, 1),
+        (ZONE, "aab", False, 5, 2),
+        (HOST, "aa", False, 3, 3),
+        (HOST, "aab", False, 7, 2),
+        (ZONE, "aabbcc", True, 3, 1),
+        (ZONE, "abcabc", False, 3, 2),
+    ],
+)
+def test_a_placement_extends_to_any_number_of_replicas(domain, known, spreads, replicas, together):
+    assert Placement(domain, "", (tuple(known),), spreads_replicas=spreads).most_replicas(replicas) == together
+
+
+@pytest.mark.parametrize("zones", ["", "0", "65", "a,,b", "a+b", "a,a,b,b", "a,proxy=b", "controller=a"])
+def test_wrong_zones_are_refused(zones):
+    with pytest.raises(PlanError, match="--zones"):
+        configuration_of(EXAMPLES / "nats", zones=zones, with_server=False)
+
+
+@pytest.mark.parametrize("name", ["lose-zone", "consumer-away"])
+def test_an_event_needs_a_placement_or_more_than_ordinary_retention(name):
+    fitted = Fitted(name, None, system="kafka")
+    assert fitted.forecast is None
+    with pytest.raises(NotApplicableError):
+        fitted.event.steps(fitted.target)
+
+
+@pytest.mark.parametrize(
+    ("keys", "rolling", "is_ordered"),
+    [
+        ({}, "grace=30s,wait=port", False),
+        ({"probe": PORT, "spec": {"minReadySeconds": 9}}, "grace=30s,wait=port,settle=9s", True),
+        ({"probe": PORT, "spec": {"podManagementPolicy": "Parallel"}}, "grace=30s,wait=port", False),
+        ({"probe": PORT, "container": {"lifecycle": {"preStop": SCRIPT}}}, "grace=30s", True),
+        ({"probe": SCRIPT, "pod": {"terminationGracePeriodSeconds": 5}}, "grace=5s", False),
+    ],
+)
+def test_restarts_follow_a_stateful_set(tmp_path, keys, rolling, is_ordered):
+    files = stateful_set(tmp_path, **keys)
+    assert Fitted("restart", files).faults == [f"roll,{rolling}"]
+    assert ("start=ordered" in Fitted("restart-all", files).faults[0]) == is_ordered
+
+
+@pytest.mark.parametrize(("check", "is_found"), [("check_running", True), ("ping", False)])
+def test_the_audit_warns_of_an_ordered_start_whose_probe_needs_peers(tmp_path, check, is_found):
+    files = stateful_set(tmp_path, "rabbitmq", probe={"exec": {"command": ["rabbitmq-diagnostics", check]}})
+    assert ("ordered-start" in Fitted("restart-all", files).findings) == is_found
+
+
+@pytest.mark.parametrize(
+    ("setting", "changed", "scaled"),
+    [
+        ("topic.max_age=1h", (), {"topic.max_age": "8s"}),
+        ("topic.max_age=1h", ["topic.max_age"], {}),
+        ("topic.max_msgs=50000", ["topic.discard"], {"topic.max_msgs": "100"}),
+        ("topic.max_msgs=50", (), {}),
+    ],
+)
+def test_a_limit_is_scaled_down_unless_advice_removes_it(setting, changed, scaled):
+    fitted = Fitted("consumer-away", None, changed, system="nats", settings=["topic.retention=workqueue", setting])
+    assert (fitted.event.settings(fitted.target), fitted.forecast.loss) == (scaled, Loss.UNBOUNDED)
