@@ -110,6 +110,10 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     successor: Successor = "never"
     restarted_need_leader: bool = False
     """A replica that was killed may not lead before it has caught up with a leader, which may still be away."""
+    may_split: bool = False
+    """A replica that was cut off or paused may lead beside the leader. The messages of one side are then discarded."""
+    followers_restart_empty: bool = False
+    """A follower that is restarted discards its copy, and gets only the messages that are sent from then on."""
     resends: bool = False
     """The client library may send a message again within one send, which the history does not show."""
     replication_port: int | None = None
@@ -220,6 +224,9 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         if not self.ephemeral:
             del stored["ephemeral"]
         del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"]
+        for name in ("may_split", "followers_restart_empty"):
+            if not stored[name]:
+                del stored[name]
         if not self.min_in_sync:
             del stored["min_in_sync"], stored["to_copy_despite_lag"]
         return {**stored, **{name: getattr(self, name).to_table() for name in _FLAT_REMEDIES}}

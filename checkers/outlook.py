@@ -60,6 +60,8 @@ class HazardKind(StrEnum):
     NO_ACKNOWLEDGEMENT = "no-acknowledgement"
     NEW_GROUP_SKIPS = "new-group-skips"
     PARTITION_HANDLING = "partition-handling"
+    UNSYNCHRONISED_FOLLOWER = "unsynchronised-follower"
+    RESTART_PROMOTES_EMPTY = "restart-promotes-empty"
     LATE_DISK_ALARM = "late-disk-alarm"  # free bytes
 
 

@@ -14,6 +14,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.explanation.diverged_replicas import split_brain, unsynchronised_successor
 from checkers.explanation.formatting import at, capitalized, joined
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
 from checkers.explanation.loss_evidence import (
@@ -548,6 +549,8 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     acknowledged_early,
     died_in_memory,
     power_lost,
+    split_brain,
+    unsynchronised_successor,
     taken_over,
     disk_and_power,
     successor_lost_power,

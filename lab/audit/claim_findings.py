@@ -124,7 +124,7 @@ def _fragile(subject: Subject, quorum: Quorum) -> Finding:
     kind, needs = QUORUM_RULES[quorum.purpose]
     only = "its one copy" if quorum.noun == "replica" else f"the only {quorum.noun}"
     members = only if quorum.members == 1 else f"{quorum.needed} of {many(quorum.members, quorum.noun)}"
-    setting = quorum.setting if quorum.remedy or subject.given_value(quorum.setting) else ""
+    setting = quorum.setting if quorum.remedy.settings or subject.given_value(quorum.setting) else ""
     problem = f"{needs} {members}" + (f" ({subject.shown(setting)})" if setting else "")
     found = finding(subject, kind, Severity.OUTAGE, problem, setting, remedy=quorum.remedy.settings)
     if quorum.purpose is Purpose.TRANSACTIONS:

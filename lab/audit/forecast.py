@@ -20,6 +20,7 @@ class Failure(Enum):
     CONSUMER_DOWN = auto()
     QUICK_RESTART = auto()  # the leader is back before a failover
     FOLLOWER_DOWN = auto()
+    FROZEN = auto()  # a node goes on later with all that it had in its memory
     DISK_SLOW = auto()
 
 

@@ -33,6 +33,8 @@ _PROBLEMS: Final = {
     HazardKind.NO_ACKNOWLEDGEMENT: "with {setting} producers do not wait for an acknowledgement",
     HazardKind.NEW_GROUP_SKIPS: "with {setting} a new consumer group does not begin with the oldest message",
     HazardKind.PARTITION_HANDLING: "with {setting} both sides of a network partition go on",
+    HazardKind.UNSYNCHRONISED_FOLLOWER: "with {setting} a restarted follower lacks the messages that wait",
+    HazardKind.RESTART_PROMOTES_EMPTY: "with {setting} a follower takes over although its restart has emptied it",
     HazardKind.LATE_DISK_ALARM: "{setting} blocks producers only when {amount} are left",
 }
 TIMED: Final = (HazardKind.AGE_LIMIT, HazardKind.IDLE_LIMIT, HazardKind.PROGRESS_EXPIRES)
@@ -44,6 +46,7 @@ _ALWAYS: Final = {
     HazardKind.EVICTION: Severity.LOSS,
     HazardKind.NOT_PERSISTENT: Severity.LOSS,
     HazardKind.NO_ACKNOWLEDGEMENT: Severity.LOSS,
+    HazardKind.RESTART_PROMOTES_EMPTY: Severity.LOSS,
     HazardKind.DISK_CLEANUP: Severity.FACT,
     HazardKind.COMPACTION: Severity.FACT,
 }
@@ -131,6 +134,8 @@ def _severity(hazard: Hazard, claims: Claims) -> Severity:
 def _harmed_by(hazard: Hazard, claims: Claims) -> tuple[Failure, ...]:
     if hazard.kind is HazardKind.NOT_PERSISTENT:  # followers may copy a leader that has restarted empty
         return (Failure.ALL_DOWN, Failure.REPLACEMENT) if claims.successor_has_all else (Failure.PROCESS_ENDS,)
+    if hazard.kind is HazardKind.RESTART_PROMOTES_EMPTY:
+        return (Failure.REPLACEMENT,)
     if hazard.kind is HazardKind.NO_ACKNOWLEDGEMENT:
         return (Failure.BROKER_DOWN, Failure.ALL_DOWN)
     return (Failure.CONSUMER_DOWN,)

@@ -81,6 +81,12 @@ RULES: Final = {
     "partition-handling": Rule(
         "quorum", "the sides may diverge, and one loses its changes when they are joined", "pause the minority"
     ),
+    "unsynchronised-follower": Rule(
+        "replication", "if the leader then fails, they are lost or unavailable", "synchronise it after each restart"
+    ),
+    "restart-promotes-empty": Rule(
+        "replication", "a rolling restart loses the messages that wait", "synchronise it after each restart"
+    ),
     "late-disk-alarm": Rule("store", "the disk may fill up first, and the node then crashes", "raise it"),
     "temporary-store": Rule(
         "store",

@@ -92,9 +92,15 @@ def _reach(claims: Claims, effects: Effects) -> Reach | None:
     """Return which nodes a fault with these effects may hit without a loss; None if it may hit none."""
     if effects.has(Effect.TRANSFERS_LEADERSHIP):
         return Reach.ANY if claims.successor_has_all else None
+    if _may_split(claims, effects):
+        return None
     if effects.has(Effect.FAILS_DISK) and claims.synced and _reach_of_damage(claims) is None:
         return _reach_of_interruption(claims)  # what the disk refuses is not acknowledged
     return _reach_of_damage(claims) if _may_destroy_a_copy(claims, effects) else _reach_of_interruption(claims)
+
+
+def _may_split(claims: Claims, effects: Effects) -> bool:
+    return claims.may_split and effects.has(Effect.CUTS_NETWORK, Effect.DEGRADES_NETWORK, Effect.FREEZES_PROCESS)
 
 
 def _may_destroy_a_copy(claims: Claims, effects: Effects) -> bool:
@@ -131,6 +137,8 @@ def _may_meet_other_faults(claims: Claims, effects: Effects) -> bool:
 
 
 def _why_left_out(claims: Claims, effects: Effects) -> str:
+    if _may_split(claims, effects):
+        return "two nodes may lead at once"
     if not effects.has(Effect.TRANSFERS_LEADERSHIP):
         return "the only copy of a message may be lost"
     return "the next leader may lack messages" if claims.fails_over else "the system elects no leader"
@@ -150,6 +158,8 @@ def _premises(claims: Claims) -> tuple[str, ...]:
         premises.append("The system does not promise that a new leader has every acknowledged message.")
     elif claims.successor != "leaderless":
         premises.append("No other node takes over from a leader that fails.")
+    if claims.may_split:
+        premises.append("A node that was cut off or paused may lead beside the leader.")
     if claims.ephemeral:
         premises.append("A node with ephemeral storage is empty after a planned restart.")
     return tuple(premises)

@@ -91,7 +91,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     Event(
         name="pause-leader",
-        failures=(Failure.BROKER_DOWN,),
+        failures=(Failure.BROKER_DOWN, Failure.FROZEN),
         title="The leader freezes",
         help="the leader freezes",
         faults=faults.on_leader(faults.PAUSE, is_silent=True),
@@ -103,7 +103,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     Event(
         name="pause-follower",
         gates_only_loss=True,
-        failures=(Failure.BROKER_DOWN, Failure.FOLLOWER_DOWN),
+        failures=(Failure.BROKER_DOWN, Failure.FOLLOWER_DOWN, Failure.FROZEN),
         title="A follower freezes",
         help="a node that does not lead freezes, preferably the consumers' coordinator",
         faults=faults.frozen_follower,

@@ -45,6 +45,8 @@ def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | Non
     is_replaced = claims.replicas > 1 and not stays
     if Failure.DISK_LOST in failures and not is_replaced:
         return Loss.UNBOUNDED, "all messages", None
+    if Failure.FROZEN in failures and claims.may_split:
+        return Loss.UNBOUNDED, "all that one of two leaders takes", None
     if Failure.LEADER_ALONE in failures and claims.copies == 1:
         if claims.min_in_sync > 1:
             return Loss.BOUNDED, "the sends that wait", None

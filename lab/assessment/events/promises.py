@@ -37,10 +37,10 @@ def on_all_nodes(kind: str) -> PromiseRule:
 
 
 def on_follower(kind: str) -> PromiseRule:
-    """Return the rule for a fault of a node that follows, but that may lead other partitions."""
+    """Return the rule for a fault of a node that follows, but that may lead other partitions, or promote itself."""
 
     def rule(claims: Claims) -> Promised:
-        if claims.spreads_leaders:
+        if claims.spreads_leaders or claims.may_split:
             return on_one_node(kind)(claims)
         return Promised(True, "The leader has every acknowledged message, and does not fail.")
 

@@ -227,6 +227,10 @@ class Promise:
     election, which the successor "majority" implies."""
     spreads_leaders: bool = False
     """True if a follower of one partition may lead another. A plan with several partitions implies it."""
+    may_split: bool = False
+    """A replica that was cut off or paused may lead beside the leader. The messages of one side are then discarded."""
+    followers_restart_empty: bool = False
+    """A follower that is restarted discards its copy, and gets only the messages that are sent from then on."""
 
 
 @dataclass(frozen=True, slots=True)

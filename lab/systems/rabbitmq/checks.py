@@ -8,8 +8,9 @@ import aio_pika
 
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.rabbitmq import policies
+from lab.systems.rabbitmq import mirrors, policies
 from lab.systems.rabbitmq.clients import CONNECTION_OPTIONS, PREFETCH_MAX, PROPERTIES, properties
+from lab.systems.rabbitmq.modes import MIRRORING
 from lab.systems.rabbitmq.policies import QUEUE_TYPE, Policy
 from lab.systems.rabbitmq.queue_setup import given_arguments
 from lab.systems.rabbitmq.settings import DECLARED, DEFAULT_GROUP_SIZE, GROUP_SIZE
@@ -41,8 +42,13 @@ def check(values: Resolved, node_count: int) -> None:
         _check_policy(policy, values.version)
     for kind in policies.KINDS:
         _check_tie(policies.highest(values, kind))
-    if mirroring := policies.mirroring(values):
-        raise ValueError(f"{mirroring.key}: the lab cannot test mirrored classic queues")
+    _check_mirrors(values)
+
+
+def _check_mirrors(values: Resolved) -> None:
+    if values.has(QUEUE_TYPE, "classic") and not mirrors.is_mirrored(values):
+        for key in (key for key in MIRRORING if values.is_given(f"topic.{key}")):
+            raise ValueError(f"topic.{key} needs a mirrored queue: --mode mirrored, with RabbitMQ 3")
 
 
 def _check_client(values: Resolved) -> None:
@@ -66,7 +72,7 @@ def _check_queue(values: Resolved, node_count: int) -> None:
     for key in sorted(arguments.keys() - usual):  # whether it knows others, the node will tell
         for name in get_close_matches(key, usual, 1, 0.88):
             raise ValueError(f"a queue has no argument {key!r}; did you mean {name}?")
-    for key in sorted(values.table(Scope.TOPIC).keys() - arguments.keys()):
+    for key in sorted(values.table(Scope.TOPIC).keys() - {*arguments, *MIRRORING}):
         if not re.fullmatch(f"{policies.PREFIX}.+", f"topic.{key}"):
             raise ValueError(f"topic.{key}: write topic.{key.partition('.')[0]}.NAME.KEY")
     _check_word(QUEUE_TYPE, values[QUEUE_TYPE], ("quorum", "classic"))
@@ -103,7 +109,7 @@ def _check_tie(tied: Sequence[Policy]) -> None:
 
 
 def _effect(policy: Policy) -> dict[str, str]:
-    return {key: text for key, text in policy.definition.items() if f"topic.x-{key}" in DECLARED or key == "ha-mode"}
+    return {key: text for key, text in policy.definition.items() if f"topic.x-{key}" in DECLARED or key in MIRRORING}
 
 
 def _check_word(key: str, text: str, allowed: Sequence[str]) -> None:

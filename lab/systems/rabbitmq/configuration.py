@@ -23,7 +23,10 @@ from lab.systems.file_reading import (
     candidates,
 )
 from lab.systems.inventory import NodeValue, node_values
+from lab.systems.rabbitmq.exported_policies import has_mirroring_policy
+from lab.systems.rabbitmq.mirrors import HA_MODE
 from lab.systems.rabbitmq.queues import Definitions, apply_queue, definitions_of, is_definitions
+from lab.systems.rabbitmq.scripted_policies import assumption, scripted_definitions
 from lab.systems.rabbitmq.server import is_in_schema, schema_keys
 from lab.systems.rabbitmq.signs import SIGNS
 from lab.systems.rabbitmq.spring import read_clients
@@ -47,7 +50,7 @@ APPLIED: Final = re.compile(
     r"net_ticktime|cluster_(partition_handling|keepalive_interval)|heartbeat|consumer_timeout|handshake_timeout"
     r"|(raft|quorum_queue|classic_queue|vm_memory_high_watermark|tcp_listen_options)\..+|queue_\w+|msg_store_\w+"
     r"|mnesia_table_loading_\w+|vm_memory_\w+|(channel|connection|frame|initial_frame)_max|max_message_size"
-    r"|background_gc_\w+|channel_operation_timeout|delegate_count|credit_flow_\w+"
+    r"|background_gc_\w+|channel_operation_timeout|delegate_count|credit_flow_\w+|mirroring_sync_\w+"
 )
 RULES: Final = Rules(
     replaced={
@@ -60,8 +63,9 @@ RULES: Final = Rules(
     left_out={
         "the lab enables no plugins": r"(?!.*load_def)"
         r"(management|prometheus|mqtt|stomp|stream|web|amqp1_0|trust_store)[._].+",
-        "it is meant for the disk and the memory of your machines; RabbitMQ's default counts": r"disk_free_limit\..+"
-        r"|total_memory_available_override_value",
+        "the lab's disks are small, so they keep RabbitMQ's limit of 50 MB; disk-full fills one at once, and does not "
+        "show how early your limit blocks producers": r"disk_free_limit\..+",
+        "it is meant for the memory of your machines": r"total_memory_available_override_value",
     },
     matters=r"(raft|quorum_queue|classic_queue)\..+",
     audited=r"disk_free_limit\.(absolute|relative)",
@@ -88,7 +92,7 @@ def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
 
 def _read(reading: Reading) -> None:
     files = candidates(reading.files)
-    definitions = definitions_of(reading, [*filter(is_definitions, files)])
+    definitions = _definitions(reading, [*filter(is_definitions, files)])
     _take_version(reading, definitions)
     for file in filter(_is_erlang, files):
         _note_erlang_terms(reading, file)
@@ -117,13 +121,19 @@ def _read(reading: Reading) -> None:
         )
 
 
+def _definitions(reading: Reading, files: Sequence[TextFile]) -> Definitions:
+    """Read the definitions. Unless they list policies, a script beside them may set one that mirrors queues."""
+    scripted = scripted_definitions(reading.files, files)
+    reading.conditions += map(assumption, scripted)
+    return definitions_of(reading, [*files, *scripted])
+
+
 def _take_version(reading: Reading, definitions: Definitions) -> None:
     """Take the version that exported the definitions, unless an image or a dump has told it."""
     exported = definitions.version
     if exported is not None and re.fullmatch(r"\d{1,2}\.\d{1,2}\.\d{1,3}", exported.value):
         reading.take_version(Fact(exported.value, exported.file.place(exported.line)), SIGNS.releases)
-    policies = [policy.get("definition") for policy, _ in definitions.objects.get("policies", ())]
-    if not reading.has_version and any(isinstance(policy, dict) and "ha-mode" in policy for policy in policies):
+    if not reading.has_version and (has_mirroring_policy(definitions.objects) or reading.is_overruled(HA_MODE)):
         reading.version = reading.tables["cluster"]["version"] = release_for("3", SIGNS.releases)
         reading.assumed.append(f"The version is {reading.version}, the last with ha-mode; --version names another.")
 

@@ -18,7 +18,7 @@ from lab.systems.unwrapping import Lack, SourceFiles, Unwrapped
 _SAME_NAME: Final = (
     PARTITION_HANDLING, "consumer_timeout", "default_queue_type", "heartbeat", "cluster_keepalive_interval",
     "max_message_size", "mnesia_table_loading_retry_timeout", "mnesia_table_loading_retry_limit",
-    "queue_index_embed_msgs_below", "vm_memory_high_watermark",
+    "queue_index_embed_msgs_below", "vm_memory_high_watermark", "disk_free_limit",
 )  # fmt: skip
 _OF_RAFT: Final = ("segment_max_entries", "wal_max_size_bytes", "wal_max_entries", "wal_max_batch_size", "data_dir")
 _OF_RECONCILIATION: Final = ("enabled", "auto_remove", "interval", "trigger_interval", "target_group_size")
@@ -38,7 +38,8 @@ NAMES_IN_FILE: Final[Mapping[tuple[str, str], str]] = {
         for key in _OF_RECONCILIATION
     },
 }
-"""The key of rabbitmq.conf for each application and key of the environment that the lab applies."""
+"""The key of rabbitmq.conf for each application and key of the environment that the lab applies or audits."""
+DEFAULT_FREE_BYTES: Final = "50000000"
 SYNC_METHOD: Final = ("ra", "wal_sync_method")  # rabbitmq.conf has no key for it
 
 BANNER: Final = re.compile(r"(?:Application environment|Cluster status|Status) of node '?[\w-]+@")
@@ -179,6 +180,10 @@ def _add_node(dump: Dump, environment: Environment, place: Place) -> None:
         text = found.value[0]
         if name == "vm_memory_high_watermark":
             name, text = f"{name}.{'absolute' if text == 'absolute' else 'relative'}", found.value[-1]
+        elif name == "disk_free_limit":
+            name, text = f"{name}.{'relative' if text == 'mem_relative' else 'absolute'}", found.value[-1]
+            if text == DEFAULT_FREE_BYTES:
+                continue
         elif name == "default_queue_type":
             text = str(DECLARED[name].meaning(text))
         values[name] = Fact(text, found.place)

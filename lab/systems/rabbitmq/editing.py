@@ -6,7 +6,9 @@ from typing import Final
 
 from lab.settings.declared import Scope
 from lab.systems.editing import JSON, RESTART, Changing, Editing, ManualStep, Member, Shape, StepKind, running
+from lab.systems.rabbitmq.modes import MIRRORING
 from lab.systems.rabbitmq.policies import PREFIX, QUEUE_TYPE
+from lab.systems.rabbitmq.queue_setup import ONLY_CLASSIC
 from lab.systems.rabbitmq.settings import GROUP_SIZE, PARTITION_HANDLING
 
 _IN_CODE: Final = {
@@ -23,6 +25,8 @@ def _steps(change: Changing) -> Iterator[ManualStep]:
     assignment = f"`{change.key}={change.value}`"
     if change.scope is Scope.CLIENT:
         yield ManualStep(StepKind.APPLICATION, f"{_IN_CODE.get(change.key, 'Change the clients')} ({assignment}).")
+    elif change.name.removeprefix("topic.") in MIRRORING:
+        yield running(f"Add {assignment} to the policy that has `ha-mode`, and set that policy again.")
     elif change.name == GROUP_SIZE:
         pattern = f"^{re.escape(change.topic.name.rpartition('/')[2]) if change.topic else 'QUEUE'}$"
         text = f"An existing queue keeps its replicas. Run for further nodes, until it has {change.value}:"
@@ -45,6 +49,11 @@ def _declared_again(change: Changing) -> Iterator[ManualStep]:
     )
     text = f"An application that declares the new queue must give it `{change.key}={change.value}`, or is refused."
     yield running(text)
+    if (change.name, change.value) == (QUEUE_TYPE, "quorum"):
+        yield running(
+            f"Remove the arguments that a quorum queue refuses: {', '.join(ONLY_CLASSIC)}. It ignores a whole policy "
+            "that has `ha-mode`, so move any limits into another one."
+        )
 
 
 def _is_of_policy(change: Changing) -> bool:
@@ -53,6 +62,8 @@ def _is_of_policy(change: Changing) -> bool:
 
 def _members(kind: str, change: Changing) -> Iterator[Member]:
     key, value = change.key, change.value
+    if change.name.removeprefix("topic.") in MIRRORING:  # it is no argument of a queue
+        return
     if kind == "RabbitmqCluster":
         yield Member(("spec", "rabbitmq", "additionalConfig"), f"{key} = {value}", Shape.TEXT)
     elif kind == JSON and not _is_of_policy(change):

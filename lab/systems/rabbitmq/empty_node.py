@@ -17,8 +17,8 @@ from typing import Any, Final
 from lab.interpreter import python_command
 from lab.systems.files.api import Node
 from lab.systems.rabbitmq import erlang
+from lab.systems.rabbitmq.erlang import DISTRIBUTION_PORT
 
-DISTRIBUTION_PORT: Final = 25672
 CALL_S: Final = 30.0
 FORGET_S: Final = 30.0
 RESTORE_S: Final = 180.0

@@ -13,6 +13,7 @@ import struct
 from typing import Any, BinaryIO, Final
 
 PORT_MAPPER: Final = 4369
+DISTRIBUTION_PORT: Final = 25672
 ANSWER_MAX: Final = 16 * 1024 * 1024
 CAPABILITIES: Final = 0x14_0307_0F94  # the flags that Erlang 23 to 28 demand of a peer
 NAME_ME: Final = (

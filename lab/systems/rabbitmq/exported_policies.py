@@ -46,6 +46,7 @@ class QueueOfPolicy(JsonObject):
     """Stands for the queues that applications declare, and that one policy matches."""
 
     policy: JsonObject
+    has_mirrors: bool
 
 
 def queues_of_policies(objects: Objects) -> dict[str, tuple[JsonObject, TextFile]]:
@@ -58,6 +59,7 @@ def queues_of_policies(objects: Objects) -> dict[str, tuple[JsonObject, TextFile
             if target.endswith("_queues"):
                 queue["type"] = target.removesuffix("_queues")
             queue.policy, queue.lines = policy.body, dict.fromkeys(queue, min(policy.body.lines.values(), default=1))
+            queue.has_mirrors = "ha-mode" in policy.definition
             queues[queue["name"]] = (queue, policy.file)
     return queues
 
@@ -86,21 +88,25 @@ def apply_policies(reading: Reading, objects: Objects, queue: JsonObject) -> Non
             name += "_"
         taken.add((policy.kind, name))
         _take(reading, policy._replace(name=name))
-    if mirroring := policies.mirroring(reading.settings):
-        _refuse_mirrors(reading, str(mirroring.origin))
     reading.assumed.extend(_sentences(reading))
 
 
-def leave_out_policies(reading: Reading, objects: Objects) -> None:
-    """Note the policies of definitions without a queue. Applications declare theirs, so any policy may match them."""
-    values = reading.settings
-    can_be_mirrored = not policies.is_quorum(values) and values.version < policies.MIRRORING_REMOVED
+def leave_out_policies(reading: Reading, objects: Objects, tried: JsonObject | None) -> None:
+    """Note the policies of definitions without a queue, apart from the one for which the ``tried`` queue stands."""
     for policy in _exported(objects):
-        for key, entry in policy.definition.items():
-            if key == "ha-mode" and can_be_mirrored:
-                _refuse_mirrors(reading, entry.where)
-            else:
+        if not (isinstance(tried, QueueOfPolicy) and tried.policy is policy.body):
+            for key, entry in policy.definition.items():
                 reading.leave_out(key, entry.where, "it is in a policy, and no queue is defined that it could match")
+
+
+def has_mirroring_policy(objects: Objects) -> bool:
+    """Return whether a policy or an operator policy has ha-mode."""
+    return any("ha-mode" in policy.definition for policy in _exported(objects))
+
+
+def mirrored_labels(queues: Mapping[str, tuple[JsonObject, TextFile]]) -> list[str]:
+    """Return those of the `queues_of_policies` whose policy has ha-mode."""
+    return [label for label, (queue, _) in queues.items() if isinstance(queue, QueueOfPolicy) and queue.has_mirrors]
 
 
 def _exported(objects: Objects) -> Iterator[Exported]:
@@ -132,7 +138,7 @@ def _take(reading: Reading, policy: Exported) -> None:
         is_known={*known, *selectors}.__contains__,
         unknown=f"the lab does not apply this key of a policy to RabbitMQ {reading.version}",
     )
-    entries = _without_hosts(reading, policy.definition) | selectors
+    entries = _without_hosts(reading, policy) | selectors
     if (exchange := entries.get("dead-letter-exchange")) is not None:
         reading.keep_for_audit(f"{prefix}dead-letter-exchange", exchange)
     kept = {key: entry for key, entry in entries.items() if not reading.is_overruled(prefix + key)}
@@ -142,14 +148,17 @@ def _take(reading: Reading, policy: Exported) -> None:
         reading.belongs(prefix + key, [part], key)
 
 
-def _without_hosts(reading: Reading, definition: dict[str, Entry]) -> dict[str, Entry]:
-    """Return a definition that mirrors to all nodes if this one names nodes. Both match the same queues."""
+def _without_hosts(reading: Reading, policy: Exported) -> dict[str, Entry]:
+    """Return the definition of a policy, with the number of the mirrors' nodes in place of their names."""
+    definition = policy.definition
     mode, nodes = definition.get("ha-mode"), definition.get("ha-params")
     if mode is None or nodes is None or mode.value != "nodes":
         return definition
-    reading.leave_out(nodes.key, nodes.where, OTHER_HOSTS)
-    others = {key: entry for key, entry in definition.items() if entry is not nodes}
-    return others | {"ha-mode": mode._replace(value="all")}
+    names = policy.body["definition"]["ha-params"]
+    count = len(names) if isinstance(names, list) else 0
+    reason = "the lab's nodes have other names, so it takes as many, and any other node may replace a failed one"
+    reading.leave_out(nodes.key, nodes.where, reason)
+    return definition | {"ha-mode": mode._replace(value="exactly"), "ha-params": nodes._replace(value=str(count))}
 
 
 def _sentences(reading: Reading) -> Iterator[str]:
@@ -162,12 +171,7 @@ def _sentences(reading: Reading) -> Iterator[str]:
             yield f"A {values[QUEUE_TYPE]} queue ignores the whole {policy}, since that has {keys[0]}."
         elif policy in highest:
             yield f"The {policy} {'may apply' if highest[1:] else 'applies'} to the queue."
-            if "ha-mode" in policy.members:
+            if "ha-mode" in policy.members and values.version >= policies.MIRRORING_REMOVED:
                 yield "RabbitMQ 4 does not mirror queues, whatever a policy says."
         elif highest:
             yield f"The {policy} does not apply, since the {highest[0]} has a higher priority."
-
-
-def _refuse_mirrors(reading: Reading, where: str) -> None:
-    words = f"the lab cannot build mirrored queues (ha-mode); --set {QUEUE_TYPE}=quorum assesses their successor"
-    reading.refuse(where, words)

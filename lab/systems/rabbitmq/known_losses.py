@@ -3,8 +3,11 @@
 from typing import Final
 
 from checkers.remedy import Remedy
-from lab.systems.known_losses import BY_DESIGN, KnownLoss
+from lab.systems.known_losses import BY_DESIGN, KnownLoss, Versions
+from lab.systems.rabbitmq.modes import MIRRORED
 
+QUORUM_QUEUE: Final = Remedy({"topic.x-queue-type": "quorum"})
+WITH_MIRRORS: Final = Versions(last="3", is_by_design=True)
 KNOWN_LOSSES: Final = (
     KnownLoss(
         "confirmed messages that are not persistent, when the node loses power",
@@ -21,5 +24,30 @@ KNOWN_LOSSES: Final = (
         affects=BY_DESIGN,
         remedies=(Remedy({"client.auto_ack": "false"}),),
         source="RabbitMQ's manual, acknowledgements",
+    ),
+    KnownLoss(
+        "confirmed persistent messages of a classic queue, when the node loses power",
+        "rabbitmq-classic-power",
+        seen_in=("4.2.5",),
+        affects=Versions(first="3.13", is_by_design=True),
+        remedies=(QUORUM_QUEUE,),
+    ),
+    KnownLoss(
+        "what a mirrored queue has confirmed on the side of a partition that is restarted",
+        "rabbitmq-autoheal",
+        seen_in=("3.13.7",),
+        affects=WITH_MIRRORS,
+        remedies=(QUORUM_QUEUE,),
+        mode=MIRRORED,
+        source="RabbitMQ's manual, network partitions",
+    ),
+    KnownLoss(
+        "the backlog of a mirrored queue, when an unsynchronised mirror takes over",
+        "rabbitmq-unsynchronised",
+        seen_in=("3.13.7",),
+        affects=WITH_MIRRORS,
+        remedies=(QUORUM_QUEUE, Remedy({"topic.ha-promote-on-failure": "when-synced"})),
+        mode=MIRRORED,
+        source="RabbitMQ's manual, classic queue mirroring",
     ),
 )

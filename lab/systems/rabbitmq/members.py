@@ -5,7 +5,7 @@ from typing import Final
 
 from lab.systems.files.api import Node
 from lab.systems.rabbitmq import erlang
-from lab.systems.rabbitmq.empty_node import DISTRIBUTION_PORT, FORGET, GROW
+from lab.systems.rabbitmq.empty_node import FORGET, GROW
 
 CALL_S: Final = 18.0
 FORGOTTEN: Final = "forgotten"
@@ -38,8 +38,8 @@ def reset_command(node: Node) -> list[str | Path]:
 
 def _refuse_classic_queue(node: Node) -> None:
     if node.settings["topic.x-queue-type"] != "quorum":
-        raise RuntimeError("a classic queue has one replica, which cannot move")
+        raise RuntimeError("the lab changes the members of quorum queues only")
 
 
 def _evaluate(address: str, cookie: str, node: Node, expression: str) -> None:
-    erlang.evaluate(address, DISTRIBUTION_PORT, cookie, f"Node = 'rabbit@{node.address}', {expression}", CALL_S)
+    erlang.evaluate(address, erlang.DISTRIBUTION_PORT, cookie, f"Node = 'rabbit@{node.address}', {expression}", CALL_S)

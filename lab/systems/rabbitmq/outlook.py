@@ -12,6 +12,7 @@ from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Limit, Promise
 from lab.systems.files.outlook import WRITEBACK_S, hazards_of, scaled_down
+from lab.systems.rabbitmq.mirrors import HA_MODE, ON_FAILURE, ON_SHUTDOWN, SYNC_MODE
 from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_quorum, policy_value
 from lab.systems.rabbitmq.promise import promise_of
 from lab.systems.rabbitmq.settings import DELIVERY_LIMIT, GROUP_SIZE, OVERFLOW, PARTITION_HANDLING
@@ -21,6 +22,7 @@ ENOUGH_FREE_BYTES: Final = 10**9
 SCALED_EXPIRY_S: Final = 20  # a new queue must last until its first consumer has connected
 STREAM_SIZE: Final = "topic.x-initial-cluster-size"
 AGE_UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "D": 86400, "M": 30 * 86400, "Y": 365 * 86400}
+OF_MIRRORS: Final = "RabbitMQ 3.13, Classic Queue Mirroring; Clustering and Network Partitions"
 SOURCES: Final = {
     "replication": "RabbitMQ, Quorum Queues",
     "quorum": "RabbitMQ, Quorum Queues; Production Checklist of 4.2",
@@ -41,8 +43,8 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
     if values.has(QUEUE_TYPE, "stream"):
         promise, size = _of_stream(values, nodes), STREAM_SIZE
     replicas = promise.replicas or 1
-    more = Remedy.from_table(promise.to_copy if nodes >= 3 else {})
-    return promise, Outlook(
+    more = Remedy.from_table(promise.to_copy)
+    outlook = Outlook(
         unsynced=None if promise.synced else Bound(WRITEBACK_S, QUEUE_TYPE),
         quorums=(Quorum(Purpose.SENDS, "replica", replicas, majority(replicas), size, more),),
         hazards=(*_limits(values, promise), *_of_queue_and_clients(values), *_of_nodes(values, nodes)),
@@ -52,6 +54,33 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         consumers_rest_on=("client.auto_ack",),
         sources=SOURCES,
     )
+    return promise, _with_mirrors(outlook, promise, values) if promise.may_split else outlook
+
+
+def _with_mirrors(outlook: Outlook, promise: Promise, values: Resolved) -> Outlook:
+    """Any one replica serves, unless a node in a minority pauses. It does so once it has given up the others."""
+    nodes, pauses = values.context.roles["broker"], values.has(PARTITION_HANDLING, "pause_minority")
+    quorums = [Quorum(Purpose.SENDS, "replica", promise.replicas or nodes, 1, HA_MODE)]
+    if pauses:
+        more = Remedy.from_table(promise.to_copy)
+        quorums.append(Quorum(Purpose.SENDS, "node", nodes, majority(nodes), PARTITION_HANDLING, more))
+    return msgspec.structs.replace(
+        outlook,
+        alone=Bound(promise.lag_s, "net_ticktime") if pauses else None,
+        quorums=tuple(quorums),
+        hazards=(*outlook.hazards, *_of_synchronisation(values)),
+        rests_on=(*outlook.rests_on, "client.delivery_mode"),
+        sources=SOURCES | dict.fromkeys(("replication", "quorum"), OF_MIRRORS),
+    )
+
+
+def _of_synchronisation(values: Resolved) -> Iterator[Hazard]:
+    if not (automatic := Remedy(values.lacking({SYNC_MODE: "automatic"}))):
+        return
+    if values.has(ON_SHUTDOWN, "always") and values.has(ON_FAILURE, "always"):
+        yield Hazard(HazardKind.RESTART_PROMOTES_EMPTY, ON_SHUTDOWN, automatic, run="rabbitmq-unsynchronised")
+    else:
+        yield Hazard(HazardKind.UNSYNCHRONISED_FOLLOWER, SYNC_MODE, automatic)
 
 
 def _of_stream(values: Resolved, nodes: int) -> Promise:

@@ -12,6 +12,7 @@ from typing import Final
 
 from lab.settings.assignments import Assignment
 from lab.settings.resolved import Resolved
+from lab.systems.rabbitmq.modes import MIRRORING
 
 QUEUE_TYPE: Final = "topic.x-queue-type"
 POLICY, OPERATOR_POLICY = KINDS = ("policy", "operator_policy")
@@ -19,9 +20,6 @@ PREFIX: Final = rf"topic\.({POLICY}|{OPERATOR_POLICY})\.(.+)\."
 """Matches what stands before a policy's KEY."""
 SELECTORS: Final = ("priority", "apply-to", "pattern")
 TARGETS: Final = ("all", "queues", "classic_queues", "quorum_queues")
-MIRRORING: Final = (
-    "ha-mode", "ha-params", "ha-sync-mode", "ha-promote-on-shutdown", "ha-promote-on-failure", "ha-sync-batch-size",
-)  # fmt: skip
 MIRRORING_REMOVED: Final = (4,)
 IN_MEMORY: Final = ("max-in-memory-length", "max-in-memory-bytes")
 LIMITS: Final = ("max-length", "max-length-bytes", "message-ttl", "expires", "delivery-limit", *IN_MEMORY)
@@ -122,6 +120,10 @@ def policy_value(key: str, values: Resolved) -> Assignment | None:
     given = [policy.members[key] for policy in applied if key in policy.members]
     if key in LIMITS:
         given.sort(key=lambda value: _bound(value.text))
+    elif key == "ha-mode":  # the policy with more mirrors counts
+        given.sort(key=lambda value: value.text != "all")
+    elif key == "ha-params":
+        given.sort(key=lambda value: -_bound(value.text))
     return given[0] if given else None
 
 
@@ -134,11 +136,6 @@ def argument_prevails(key: str, values: Resolved, argument: str, inherited: str)
     if key in (*LIMITS, "consumer-timeout"):
         return _bound(argument) <= _bound(inherited)
     return True
-
-
-def mirroring(values: Resolved) -> Assignment | None:
-    """Return the setting by which the queue is mirrored, if it is."""
-    return policy_value("ha-mode", values) if values.version < MIRRORING_REMOVED else None
 
 
 def is_quorum(values: Resolved) -> bool:

@@ -1,15 +1,39 @@
 """RabbitMQ as a product."""
 
-from typing import Final
+from typing import Any, Final
+
+from msgspec.structs import replace
 
 from lab.plans.plan import Plan
 from lab.systems.files.product import ShippedProduct
+from lab.systems.rabbitmq.modes import MIRRORED, QUEUE_TYPES, QUORUM
 
 
 class RabbitMQ(ShippedProduct):
     """Its nodes run on Erlang's virtual machine."""
 
     has_costly_start = True
+
+    def with_needs(self, plan: Plan) -> Plan:
+        """The mode follows the settings, which may mirror a classic queue, or replace it by a quorum queue."""
+        from lab.systems.rabbitmq.mirrors import is_mirrored
+        from lab.systems.rabbitmq.policies import is_quorum
+
+        plan = super().with_needs(plan)
+        values = self.resolved_settings(plan)
+        if plan.cluster.mode == MIRRORED and is_quorum(values):
+            return replace(plan, cluster=replace(plan.cluster, mode=QUORUM))
+        if plan.cluster.mode in ("", QUORUM) and is_mirrored(values):
+            return super().with_needs(replace(plan, cluster=replace(plan.cluster, mode=MIRRORED)))
+        return plan
+
+    def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
+        """A type that the tables give the queue becomes that of the mode."""
+        from lab.systems.rabbitmq.policies import QUEUE_TYPE
+
+        super().move_to_mode(tables, name)
+        for table, key in self.declared_settings().replaced_slots(tables, QUEUE_TYPE):
+            tables[table][key] = QUEUE_TYPES.get(name, tables[table][key])
 
     def light_load_suffices(self, plan: Plan) -> bool:
         """Only the backlog of a queue is at risk, and that grows with the rate."""

@@ -1,9 +1,12 @@
 """What a publisher confirm promises with the settings in force, and which settings would promise more. Pure."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
+from checkers.remedy import REPLICAS, Remedy
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Limit, Promise
+from lab.systems.rabbitmq.mirrors import ON_FAILURE, ON_SHUTDOWN, SYNC_MODE, is_mirrored, replica_count
 from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_quorum
 from lab.systems.rabbitmq.queue_setup import typed
 from lab.systems.rabbitmq.settings import (
@@ -16,10 +19,15 @@ from lab.systems.rabbitmq.settings import (
 )
 
 ELECTION_S = 20.0
+FEWEST_NODES = 3
 RESET_NODE = "RabbitMQ demands forget_cluster_node before a node without data joins again"
 AS_OPERATOR = (
     "An empty node needs an operator, whom the lab played: any other nodes must forget it before it starts, and then "
     "it needs its replicas back, or a queue that was only there must be declared again."
+)
+JOINS_SIDES = (
+    "A cluster that stays partitioned needs an operator, whom the lab played: the nodes of the smaller side must be "
+    "restarted, and lose what only they hold."
 )
 
 
@@ -32,7 +40,7 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
     # A silent node is given up after up to 1.25 times net_ticktime; until then, changes of metadata wait for it.
     stall_s = 1.25 * int(values["net_ticktime"]) + ELECTION_S
     to_sync = _to_sync(values)
-    return Promise(
+    promise = Promise(
         replicas=replicas,
         copies=replicas // 2 + 1 if values.has("client.confirms", "true") else 1,
         written=not _to_write(values),
@@ -50,6 +58,36 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
         operated_faults={"destroy": AS_OPERATOR},
         limits=_limits(values),
     )
+    return _with_mirrors(promise, values, node_count) if replica_count(values, node_count) > 1 else promise
+
+
+def _with_mirrors(promise: Promise, values: Resolved, node_count: int) -> Promise:
+    """A confirm waits for all mirrors that the leader has not given up, and these may be none. Even pause_minority
+    does not keep a node that was frozen from leading beside its successor."""
+    silence_s = 1.25 * int(values["net_ticktime"])
+    replicas = replica_count(values, node_count)
+    # An unsynchronised mirror may be barred from taking over, so that only the leader's return ends an outage.
+    may_wait = values.has(SYNC_MODE, "manual") and "when-synced" in (values[ON_SHUTDOWN], values[ON_FAILURE])
+    return replace(
+        promise,
+        replicas=replicas,
+        needs={**promise.needs, "replica": node_count if may_wait else node_count - replicas + 1},
+        restarted_need_leader=True,
+        successor="any",
+        may_split=True,
+        followers_restart_empty=values.has(SYNC_MODE, "manual"),
+        election_s=silence_s + ELECTION_S,
+        lag_s=silence_s,
+        stall_s=2 * silence_s + ELECTION_S,
+        operated_faults={"destroy": AS_OPERATOR, **dict.fromkeys(stays_split_after(values), JOINS_SIDES)},
+    )
+
+
+def stays_split_after(values: Resolved) -> tuple[str, ...]:
+    """Return the kinds of faults after which a mirrored queue may keep two leaders until an operator acts."""
+    if not is_mirrored(values) or values.has(PARTITION_HANDLING, "autoheal"):
+        return ()
+    return ("pause",) if values.has(PARTITION_HANDLING, "pause_minority") else ("pause", "partition")
 
 
 def ignores_overflow(values: Resolved) -> bool:
@@ -75,10 +113,14 @@ def _to_sync(values: Resolved) -> dict[str, str]:
 
 
 def _to_copy(values: Resolved, node_count: int) -> dict[str, str]:
-    wanted = {"client.confirms": "true", QUEUE_TYPE: "quorum"} if node_count > 1 else {}
-    if int(values.get(GROUP_SIZE) or values[DEFAULT_GROUP_SIZE]) < min(3, node_count):
-        wanted[GROUP_SIZE] = str(node_count)
-    return _lacking(values, wanted)
+    """Return what is missing for a quorum queue that serves without one node. Containers keep their number."""
+    nodes = max(node_count, FEWEST_NODES) if values.context.configures_servers else node_count
+    wanted = {"client.confirms": "true", QUEUE_TYPE: "quorum"} if nodes > 1 else {}
+    size = values[GROUP_SIZE if values.is_given(GROUP_SIZE) else DEFAULT_GROUP_SIZE]
+    if int(size) < min(FEWEST_NODES, nodes):
+        wanted[GROUP_SIZE] = str(nodes)
+    topology = {REPLICAS: str(nodes)} if nodes > node_count else {}
+    return Remedy(_lacking(values, wanted), topology=topology).to_table()
 
 
 def _silence_s(values: Resolved) -> float:
@@ -89,7 +131,7 @@ def _silence_s(values: Resolved) -> float:
 def _why_unreadable(values: Resolved, *, has_consumers: bool) -> str:
     """Return why the replicas cannot be read one by one; empty if they can."""
     if not is_quorum(values):
-        return "a classic queue has only one replica"
+        return "a mirror delivers no messages" if is_mirrored(values) else "a classic queue has only one replica"
     if values.get(DELIVERY_LIMIT) and not values.has(DELIVERY_LIMIT, "-1"):
         return "reading a replica would count towards x-delivery-limit"
     return "consumers take the messages out of the queue" if has_consumers else ""

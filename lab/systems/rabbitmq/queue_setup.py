@@ -8,10 +8,13 @@ from typing import Any, Final
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.rabbitmq import erlang
-from lab.systems.rabbitmq.policies import KINDS, MIRRORING, MIRRORING_REMOVED, POLICY, Policy, is_quorum
+from lab.systems.rabbitmq.modes import MIRRORING
+from lab.systems.rabbitmq.policies import KINDS, MIRRORING_REMOVED, POLICY, Policy, is_quorum
 from lab.systems.rabbitmq.settings import GROUP_SIZE
 
 TARGETS_BY_TYPE_SINCE: Final = (3, 12)
+ONLY_CLASSIC: Final = ("x-max-priority", "x-queue-mode", "x-queue-version")
+"""The servers refuse a quorum queue with these arguments, so one that replaces a classic queue goes without them."""
 WITHOUT_EFFECT: Final = {"alternate-exchange": "unused"}
 """Queues ignore this key. A policy that sets nothing still outranks others, but the servers refuse an empty one."""
 SET_POLICIES: Final = """
@@ -30,7 +33,8 @@ def typed(text: str) -> Any:
 
 def given_arguments(values: Resolved) -> dict[str, str]:
     """Return the settings of the topic that belong to no policy."""
-    return {key: text for key, text in values.table(Scope.TOPIC).items() if key.partition(".")[0] not in KINDS}
+    of_policies = (*KINDS, *MIRRORING)
+    return {key: text for key, text in values.table(Scope.TOPIC).items() if key.partition(".")[0] not in of_policies}
 
 
 def arguments_of(values: Resolved) -> dict[str, Any]:
@@ -38,6 +42,7 @@ def arguments_of(values: Resolved) -> dict[str, Any]:
     which `empty_node` restores."""
     arguments = {key: typed(text) for key, text in given_arguments(values).items()}
     if is_quorum(values):
+        arguments = {key: value for key, value in arguments.items() if key not in ONLY_CLASSIC}
         arguments[GROUP_SIZE.removeprefix("topic.")] = int(values[GROUP_SIZE])
     return arguments
 
@@ -49,6 +54,8 @@ def policy_body(policy: Policy, values: Resolved) -> dict[str, Any] | None:
         if any(key in MIRRORING for key in policy.unsupported_keys(values)):
             return None
         definition = {key: value for key, value in definition.items() if key not in MIRRORING}
+    if definition.get("ha-mode") == "all":  # the servers refuse a number that is left from another mode
+        definition.pop("ha-params", None)
     if not definition and policy.kind != POLICY:
         return None
     target = policy.text("apply-to", "all")

@@ -14,6 +14,18 @@ Home = node(amqqueue:get_pid(Queue)),
 Serves = {ok, Queue} == rabbit_amqqueue:lookup(Resource) andalso lists:member(Home, [node() | nodes()]),
 [case Serves andalso (Home =/= node() orelse is_process_alive(amqqueue:get_pid(Queue))) of
    true -> Home; false -> null end, 0, [Home], 0]"""
+# Any node may get a mirror, so all are members. While a mirror is missing, a node without one names no leader. The same
+# holds for a mirror that is still to be synchronised automatically.
+MIRRORED_STATUS = f"""
+[Leader | _] = begin {CLASSIC_STATUS} end,
+Policy = fun(Key) -> rabbit_policy:get(Key, Queue) end,
+Mirrors = [node(Pid) || Pid <- case Policy(<<"ha-sync-mode">>) of
+  <<"automatic">> -> amqqueue:get_sync_slave_pids(Queue);
+  _ -> amqqueue:get_slave_pids(Queue) end],
+HasAll = case Policy(<<"ha-mode">>) of
+  <<"exactly">> -> length(Mirrors) + 1 >= Policy(<<"ha-params">>);
+  Mode -> Mode =/= <<"all">> end,
+[case HasAll orelse lists:member(node(), [Leader | Mirrors]) of true -> Leader; false -> null end, 0, [], 0]"""
 QUORUM_OVERVIEW = """
 Overview = case application:get_key(ra, vsn) of % Ra 3, of RabbitMQ 4.3, takes no function
   {ok, Version} when Version >= "3" -> {rabbit_fifo, overview, []};

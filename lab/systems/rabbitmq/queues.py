@@ -12,13 +12,18 @@ from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading
 from lab.systems.inventory import TopicId
 from lab.systems.rabbitmq.exported_policies import (
     NO_SECOND_QUEUE,
+    QueueOfPolicy,
     apply_policies,
     leave_out_policies,
+    mirrored_labels,
     policy_matcher,
     queues_of_policies,
 )
-from lab.systems.rabbitmq.policies import is_number
+from lab.systems.rabbitmq.mirrors import HA_MODE, is_mirrored
+from lab.systems.rabbitmq.modes import MIRRORED, QUEUE_TYPES
+from lab.systems.rabbitmq.policies import MIRRORING_REMOVED, is_number, policy_value
 from lab.systems.rabbitmq.promise import ignores_overflow
+from lab.systems.rabbitmq.queue_setup import ONLY_CLASSIC
 
 DEFINITIONS_MARK: Final = re.compile(r'"(?:rabbit(?:mq)?_version"\s*:|(?:vhosts|queues)"\s*:\s*\[)')
 TYPE: Final = "x-queue-type"
@@ -35,7 +40,7 @@ OF_ALL_TYPES: Final = (
     "x-consumer-timeout",
 )
 ARGUMENTS: Final = {
-    "classic": (*OF_ALL_TYPES, "x-max-priority", "x-queue-mode", "x-queue-version"),
+    "classic": (*OF_ALL_TYPES, *ONLY_CLASSIC),
     "quorum": (*OF_ALL_TYPES, "x-delivery-limit", GROUP_SIZE, "x-max-in-memory-length", "x-max-in-memory-bytes"),
 }
 LEFT_OUT: Final = {
@@ -86,14 +91,16 @@ def definitions_of(reading: Reading, files: Sequence[TextFile]) -> Definitions:
 
 def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part]) -> None:
     """Put the arguments of the chosen queue into the plan, and the policies that match it. Without a queue, RabbitMQ's
-    defaults count."""
+    defaults count, and a policy that mirrors queues is taken to match."""
     queues = [pair for pair in definitions.objects.get("queues", ()) if isinstance(pair[0].get("name"), str)]
     counts = Counter(queue["name"] for queue, _ in queues)
     labels = [f"{one.get('vhost', '/')}/{one['name']}" if counts[one["name"]] > 1 else one["name"] for one, _ in queues]
     by_label = dict(zip(labels, queues, strict=True))
     last = [label for label in labels if not _is_lasting(by_label[label][0]) or re.search(r"(?i)dlq|dead|dlx", label)]
+    if not by_label:
+        by_label = queues_of_policies(definitions.objects)
+        labels = mirrored_labels(by_label) if reading.settings.version < MIRRORING_REMOVED else []
     label = reading.chosen([*sorted(labels, key=set(last).__contains__)], "queue")
-    by_label = by_label or queues_of_policies(definitions.objects)
     matching = policy_matcher(definitions.objects)
     topics = {TopicId(name): (_signature(queue), matching(queue)) for name, (queue, _) in by_label.items()}
 
@@ -121,10 +128,10 @@ def _apply_queue(
     kind = _take_type(
         reading, definitions, nodes, vhost, _members(queue, file).get("type") if file else None, arguments
     )
-    if queue is None or file is None:
+    if queue is None or isinstance(queue, QueueOfPolicy):
         reading.assumed.append(f"No definitions describe a queue, so it is a durable {kind} queue without arguments.")
-        leave_out_policies(reading, definitions.objects)
-    else:
+        leave_out_policies(reading, definitions.objects, queue)
+    if queue is not None and file is not None:
         where = file.where(queue.lines["name"])
         if not _is_lasting(queue):
             reading.cannot_build(where, f"the lab cannot build {queue['name']}, a transient or auto-delete queue")
@@ -134,9 +141,13 @@ def _apply_queue(
         part = Part(file, arguments)
         given = Part(file, {name: entry for name, entry in arguments.items() if name != TYPE})
         reading.apply("topic", [reading.applicable(given, rules)], rules)
-        for name in (TYPE, GROUP_SIZE):
+        for name in () if isinstance(queue, QueueOfPolicy) else (TYPE, GROUP_SIZE):
             reading.belongs(f"topic.{name}", [part], name)
         apply_policies(reading, definitions.objects, queue)
+    if is_mirrored(reading.settings) and policy_value("ha-mode", reading.settings):
+        reading.choose_mode(MIRRORED, reading.where(HA_MODE))
+    if kind == "classic" and (own := [name for name in ONLY_CLASSIC if name in arguments]):
+        reading.assumed.append(f"A quorum queue in its place has to go without {' and '.join(own)}.")
     if kind == "quorum":
         _fit_group_size(reading)
     if ignores_overflow(reading.settings):
@@ -171,8 +182,8 @@ def _take_type(
     member: Entry | None,
     arguments: dict[str, Entry],
 ) -> str:
-    """Put the queue's type into the plan, and return it. Its argument decides, or else the default of its virtual host
-    or of the nodes."""
+    """Put the queue's type into the plan, and return it. --mode decides, then its argument, and then the default of
+    its virtual host or of the nodes."""
     hosts = [pair for pair in definitions.objects.get("vhosts", ()) if pair[0].get("name") == vhost]
     tables = [_members(table, file) for host, file in hosts for table in (host.get("metadata"), host)]
     if not reading.is_overruled(DEFAULT_TYPE):
@@ -180,7 +191,11 @@ def _take_type(
     defaults = [table.get(DEFAULT_TYPE) for table in tables]
     given = (entry for entry in (arguments.get(TYPE), member, *defaults) if entry and entry.value != "undefined")
     entry = next(given, None)
-    if entry is not None:
+    wanted = QUEUE_TYPES.get(reading.wanted_mode)
+    if wanted and ("classic" if entry is None else entry.value) in ARGUMENTS.keys() - {wanted}:
+        reading.put("topic", TYPE, wanted)
+        reading.conditions.append(f"The queue is a {reading.wanted_mode} queue because --mode says so.")
+    elif entry is not None:
         reading.take("topic", TYPE, entry)
     elif default := reading.settings.value(DEFAULT_TYPE) or reading.settings.default(f"topic.{TYPE}"):
         reading.put("topic", TYPE, default.text)

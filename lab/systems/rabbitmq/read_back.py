@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from lab.settings.resolved import Resolved
+from lab.systems.rabbitmq.mirrors import HA_MODE, is_mirrored
 from lab.systems.rabbitmq.promise import ignores_overflow
 from lab.systems.rabbitmq.queue_state import QUORUM_OVERVIEW
 from lab.systems.rabbitmq.settings import (
@@ -54,7 +55,9 @@ Record = lists:keyfind(q, 1, tuple_to_list(sys:get_state(amqqueue:get_pid(Queue)
 [{_, Store}] = rabbit_amqqueue:info(Queue, [backing_queue_status]),
 InForce = [{'x-queue-version', Number} || {version, Number} <- Store]
   ++ [{Key, element(Position, Record)} || {Key, Position} <- [{'x-expires', 8}, {'x-message-ttl', 14},
-        {'x-max-length', 20}, {'x-max-length-bytes', 21}, {'x-overflow', 22}]]"""
+        {'x-max-length', 20}, {'x-max-length-bytes', 21}, {'x-overflow', 22}]]
+  ++ [{Key, Value} || {mirror_seen, _} <- Store, % only a queue that runs with mirroring has this
+        {<<"ha-", _/binary>> = Key, Value} <- rabbit_policy:effective_definition(Queue)]"""
 QUORUM_QUEUE: Final = QUORUM_OVERVIEW + _QUORUM_STATE + _ANSWER
 CLASSIC_QUEUE: Final = _CLASSIC_STATE + _ANSWER
 
@@ -68,6 +71,8 @@ def queue_settings(answer: Mapping[str, Any], values: Resolved) -> dict[str, str
     """Return the value of `QUORUM_QUEUE` or `CLASSIC_QUEUE` by the keys of a plan. A queue takes an argument that its
     type does not have, and ignores it; such a one is None."""
     found = {f"topic.{key}": str(value) for key, value in (answer["arguments"] | answer["running"]).items()}
+    if is_mirrored(values):
+        found.setdefault(HA_MODE, "none")
     if ignores_overflow(values) and found[OVERFLOW] == "drop-head":  # as the promise expects
         del found[OVERFLOW]
     if values.version >= (4,):

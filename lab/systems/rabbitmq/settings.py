@@ -8,6 +8,8 @@ from lab.settings.declared import Candidates, Computed, Declarations, Deviation,
 from lab.settings.resolved import Resolved
 from lab.systems.rabbitmq import policies
 from lab.systems.rabbitmq.download import SERVER
+from lab.systems.rabbitmq.mirrors import can_be_mirrored, is_mirrored
+from lab.systems.rabbitmq.modes import MIRRORED, QUEUE_TYPES
 from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_number, is_quorum
 from lab.systems.versions import version_numbers
 
@@ -23,6 +25,10 @@ _SECRETS: Final = ("default_pass", "anonymous_login_pass", "ssl_options.password
 _REPLICATED: Final = "to replicate the queue on all nodes"
 _CAREFUL: Final = "to send and consume as a careful application does"
 _OBSERVED: Final = "to connect from other hosts and to see what is consumed"
+_READ_BACK: Final = (
+    "since reading the queue back counts as a delivery, so no event shows that RabbitMQ 4 by default drops a message "
+    "after 20 redeliveries"
+)
 _LEAST: Final = "The least value among the argument and the policies that apply counts."
 
 
@@ -87,6 +93,26 @@ def _argument(
     )
 
 
+def _replicated_type(values: Resolved) -> str:
+    return QUEUE_TYPES.get(values.context.mode, "quorum")
+
+
+def _mirrors_on_all_nodes(values: Resolved) -> str | None:
+    lacks_policy = can_be_mirrored(values) and policies.policy_value("ha-mode", values) is None
+    return "all" if values.context.mode == MIRRORED and lacks_policy else None
+
+
+def _of_mirrors(key: str, default: str | None = None, lab: Deviation | None = None) -> Setting:
+    """Declare a key of the policy that mirrors the queue."""
+    return Setting(
+        f"topic.{key}",
+        default and (lambda values: default if is_mirrored(values) else None),
+        candidates=Candidates(policies.PREFIX + key, partial(policies.policy_value, key)),
+        lab=lab,
+        modes=(MIRRORED,),
+    )
+
+
 DECLARED: Final = Declarations(
     Setting("net_ticktime", "60", meaning=int),
     Setting(PARTITION_HANDLING, "ignore"),
@@ -100,7 +126,7 @@ DECLARED: Final = Declarations(
     Setting(
         QUEUE_TYPE,
         "classic",
-        lab=Deviation("quorum", _REPLICATED),
+        lab=Deviation(_replicated_type, _REPLICATED),
         overrides="default_queue_type",
         meaning=_type_name,
         note="The servers' default holds only for queues that are declared without a type.",
@@ -119,7 +145,7 @@ DECLARED: Final = Declarations(
     _argument(
         "delivery-limit",
         _default_delivery_limit,
-        lab=Deviation(_no_delivery_limit, "since reading the queue back counts as a delivery", with_files=True),
+        lab=Deviation(_no_delivery_limit, _READ_BACK, with_files=True),
         meaning=_deliveries,
     ),
     _argument(
@@ -129,6 +155,12 @@ DECLARED: Final = Declarations(
         note="The argument comes first, then an operator policy, a policy, and the servers' default.",
     ),
     _argument("consumer-timeout", overrides="consumer_timeout", note=f"{_LEAST} It overrides that of the servers."),
+    _of_mirrors("ha-mode", lab=Deviation(_mirrors_on_all_nodes, _REPLICATED, with_files=True)),
+    _of_mirrors("ha-params"),
+    _of_mirrors("ha-sync-mode", "manual"),
+    _of_mirrors("ha-sync-batch-size"),
+    _of_mirrors("ha-promote-on-shutdown", "when-synced"),
+    _of_mirrors("ha-promote-on-failure", "always"),
     Setting("client.confirms", "false", lab=Deviation("true", _CAREFUL, with_files=True)),
     Setting("client.mandatory", "false", lab=Deviation("true", _CAREFUL, with_files=True)),
     Setting("client.delivery_mode", "1", lab=Deviation("2", _CAREFUL, with_files=True)),

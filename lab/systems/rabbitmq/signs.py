@@ -18,8 +18,7 @@ SIGNS: Final = Signs(
         "CloudAMQP": r"cloudamqp_instance",
     },
     managed_note="Without rabbitmqctl, save the answer of https://HOST/api/definitions, and add --replicas.",
-    unbuilt={"mirrored queues": r"\bha-mode\b"},
-    copies=r"topic\.x-quorum-initial-group-size",
+    copies=r"topic\.x-quorum-initial-group-size|topic\.(.+\.)?ha-params",
     releases=("3.10.8", "3.12.13", "3.13.7", "4.1.3", "4.2.5"),
     current="4.2.5",
 )

@@ -1,4 +1,4 @@
-"""RabbitMQ 3.10 to 4.2, and untested 4.3: the topic is one quorum or classic queue. The client library is aio-pika.
+"""RabbitMQ 3.10 to 4.2, and untested 4.3: the topic is one quorum, classic or mirrored queue, used through aio-pika.
 
 The plan's table [broker] goes into rabbitmq.conf, [topic] has the queue's x-arguments and `policies`, and [client] has
 `confirms`, `mandatory`, the options of the connection, the properties of a message, and for consumers `auto_ack` and
@@ -17,13 +17,25 @@ from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Node, NoSuchTopic, Program, Promise, Settings, Status, Words
 from lab.systems.programs import Habit, ProgramGuide
-from lab.systems.rabbitmq import empty_node, erlang, members, programs, queue_setup, read_back, server, upgrades
+from lab.systems.rabbitmq import (
+    empty_node,
+    erlang,
+    members,
+    mirrors,
+    programs,
+    queue_setup,
+    read_back,
+    server,
+    split_cluster,
+    upgrades,
+)
 from lab.systems.rabbitmq.application_queues import DELETE_ALL, TOPICS, WHY_INCOMPLETE
 from lab.systems.rabbitmq.checks import check
 from lab.systems.rabbitmq.clients import CONNECTION_OPTIONS, PREFETCH_MAX, Client, Consumer
-from lab.systems.rabbitmq.policies import Policy, is_quorum, policies_in
-from lab.systems.rabbitmq.promise import ELECTION_S, promise_of
-from lab.systems.rabbitmq.queue_state import CLASSIC_STATUS, QUORUM_STATUS
+from lab.systems.rabbitmq.modes import MODES
+from lab.systems.rabbitmq.policies import Policy, is_quorum
+from lab.systems.rabbitmq.promise import ELECTION_S, promise_of, stays_split_after
+from lab.systems.rabbitmq.queue_state import CLASSIC_STATUS, MIRRORED_STATUS, QUORUM_STATUS
 from lab.systems.rabbitmq.server import COOKIE, PING
 from lab.systems.rabbitmq.settings import DECLARED
 from lab.systems.servers import server_folder
@@ -41,6 +53,7 @@ class System:
     positions = False
     other_settings = True
     virtual_host = "/"
+    modes = MODES
     declared_settings = DECLARED
     settings: Mapping[str, str] = DECLARED.fixed_values()
 
@@ -51,17 +64,19 @@ class System:
 
     def program(self, node: Node) -> Program:
         libraries = server_folder("rabbitmq", node.version) / "lib"
-        configuration = self.values(node.settings).table(Scope.SERVER, node.role)
+        values = self.values(node.settings)
+        configuration = values.table(Scope.SERVER, node.role)
         server.check_keys(configuration, libraries)
         server.write_files(node, configuration)
         before, beside = empty_node.commands(node, COOKIE, self.queue_arguments(node), self.policies_expression(node))
+        operator = [split_cluster.command(node.address, COOKIE)] if stays_split_after(values) else []
         return Program(
             [libraries / "rabbitmq/sbin/rabbitmq-server"],
             5672,
             PING,
             server.environment(node, libraries),
             before=[members.reset_command(node), before],
-            beside=[[libraries / "erlang/bin/epmd"], beside],
+            beside=[[libraries / "erlang/bin/epmd"], beside, *operator],
         )
 
     async def create(self, node: Node, topic: str) -> None:
@@ -78,7 +93,7 @@ class System:
 
     def new_policies(self, values: Resolved) -> list[Policy]:
         """Return the policies that the servers do not have when they first start."""
-        return policies_in(values)
+        return mirrors.all_policies(values)
 
     def policies_expression(self, node: Node) -> str:
         """Return the Erlang expression that sets them."""
@@ -105,7 +120,8 @@ class System:
     def status(self, node: Node, topic: str) -> Status:
         if server.has_stopped_raft(node):
             return Status(None, gave_up=True)
-        leader, term, voters, applied = self.about_queue(node, topic, QUORUM_STATUS, CLASSIC_STATUS)
+        if_classic = MIRRORED_STATUS if mirrors.is_mirrored(self.values(node.settings)) else CLASSIC_STATUS
+        leader, term, voters, applied = self.about_queue(node, topic, QUORUM_STATUS, if_classic)
         return Status(leader and self.node_named(leader), term, applied, sorted(map(self.node_named, voters)))
 
     async def replica(self, node: Node, topic: str) -> list[tuple[int, bytes]]:
@@ -187,7 +203,7 @@ class System:
 
     def evaluate(self, node: Node, expression: str) -> Any:
         """Return the value of an Erlang expression on a node."""
-        return erlang.evaluate(node.address, 25672, COOKIE, expression, EVALUATE_S)
+        return erlang.evaluate(node.address, erlang.DISTRIBUTION_PORT, COOKIE, expression, EVALUATE_S)
 
     async def connect(self, node: Node) -> Any:
         client = self.values(node.settings).table(Scope.CLIENT)

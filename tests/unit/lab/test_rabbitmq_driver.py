@@ -68,9 +68,9 @@ def promise(system, **changes):
     return system.promise(settings_of(system, **changes), 3)
 
 
-def settings_of(system, **changes):
+def settings_of(system, version="4.2.5", **changes):
     settings = Settings({**system.settings, **changes})
-    settings.version, settings.topic = "4.2.5", "lab"
+    settings.version, settings.topic = version, "lab"
     return settings
 
 
@@ -99,9 +99,9 @@ def test_the_queue_is_of_the_default_type_and_the_promise_follows_from_the_nodes
 
 def test_a_mirrored_queue_is_not_taken_for_a_classic_one(cluster):
     cluster.host["mirrored"] = True
-    assert cluster.survey().settings["topic.x-queue-type"] == "quorum"
-    with pytest.raises(ValueError, match="mirrored"):
-        promise(cluster.system(), **{"topic.x-queue-type": "classic"})
+    cluster.host["policies"] = {"policy": [{"name": "ha", "pattern": ".*", "apply-to": "all", "ha-mode": "all"}]}
+    assert cluster.survey().settings["topic.x-queue-type"] == "classic"
+    assert promise(cluster.system(), version="3.13.7").may_split
 
 
 def test_the_survey_has_no_password_and_the_system_finds_them_again(cluster):

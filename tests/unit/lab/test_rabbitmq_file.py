@@ -90,9 +90,12 @@ def test_the_promise_follows_from_queue_client_and_version(tables, copies, neede
     assert found.synced == (not to_sync)
 
 
-def test_a_classic_queue_is_advised_to_become_a_quorum_queue_only_in_a_cluster():
+def test_a_classic_queue_is_advised_to_become_a_quorum_queue_on_three_nodes():
     assert promise(topic=CLASSIC).to_copy == TO_QUORUM
-    assert promise(topic=CLASSIC, cluster={"replicas": 1}).to_copy == {}
+    assert promise(topic=CLASSIC, cluster={"replicas": 1}).to_copy == {
+        "topic.x-queue-type": "quorum",
+        "--replicas": "3",
+    }
 
 
 def test_stalls_and_needed_nodes_follow_from_the_settings_of_the_server():

@@ -117,7 +117,7 @@ def test_other_hosts_are_left_out_and_their_policy_keeps_its_rank(tmp_path):
         ("policy.a.pattern=[[:alpha:]]", "cannot read the pattern"),
         ("policy.a.max-length=5 policy.b.max-length=6", "topic.policy.b.priority=1"),
         ("operator_policy.a.overflow=drop-head", "3.12.7"),
-        (f"{CLASSIC} policy.a.ha-mode=all", "mirrored"),
+        (f"{CLASSIC} policy.a.ha-mode=exactly", "ha-params"),
     ],
 )
 def test_a_policy_that_cannot_be_built_is_refused(topic, words):

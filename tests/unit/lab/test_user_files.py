@@ -11,7 +11,6 @@ from lab.sources.user_files import configuration_of_files
 
 SECRET = "hunter2"
 QUEUE = {"name": "orders", "vhost": "/", "durable": True}
-MIRRORS = {"vhost": "/", "pattern": "^ord", "definition": {"ha-mode": "all"}}
 FILES = {
     "kafka": {
         "server.properties": "min.insync.replicas=2\nprocess.roles=broker,controller\n"
@@ -88,7 +87,6 @@ def test_files_give_their_settings_and_places_and_neither_password_nor_address(t
     [
         ({"server.properties": "zookeeper.connect=a:1\n", "p.properties": "acks=0\n"}, "2 mistakes.*ZooKeeper.*acks=0"),
         ({"redis.conf": "cluster-enabled yes\nappendonly ${AOF}\n"}, "redis.conf:1: .*Redis Cluster.*placeholder"),
-        ({"d.json": json.dumps({"queues": [QUEUE], "policies": [MIRRORS]})}, "mirrored queues"),
         ({"nats.conf": "include gone.conf\njetstream {\n"}, "gone.conf, which is not here.*not closed"),
         ({"a.conf": "brokerName=a\n", "b.conf": "brokerName=a\nbrokerIP1=b\n"}, "it has 2 masters"),
         ({"server.properties": 'node.id=1\nmin.insync.replicas="2"\n'}, "server.properties:2: .*the quotes"),

@@ -61,7 +61,7 @@ def survey_of(recognized: Mapping[str, Sequence[int]], running: Mapping[str, Run
     services = [one.service for one in nodes.values()]
     account, host = asyncio.run(_login(nodes[first], min(recognized[first]), services, first_facts["hosts"]))
     queue_type, remark = _queue_type(first_facts["hosts"][host], len(nodes))
-    shared = {"account": str(account), "virtual_host": host, "mirrored": str(first_facts["hosts"][host]["mirrored"])}
+    shared = {"account": str(account), "virtual_host": host}
     members = {}
     for name, (port, answer) in answers.items():
         own = {"erlang_name": answer["name"], "erlang_port": str(port)}
@@ -129,7 +129,10 @@ def _queue_type(host: Mapping[str, bool], node_count: int) -> tuple[str, str]:
     if host["quorum"]:
         return "quorum", "The lab tests a quorum queue, the default of the virtual host."
     if host["mirrored"]:
-        return "quorum", "A policy mirrors classic queues, which the lab cannot test. It tests a quorum queue."
+        return "classic", (
+            "The lab tests a classic queue. RabbitMQ 3 mirrors it if one of your policies matches its name, or with "
+            "--set topic.ha-mode=all."
+        )
     place = " and lives on one node" if node_count > 1 else ""
     return "classic", (
         f"The lab tests a classic queue, which is the default of the virtual host{place}. If your application declares "

@@ -13,7 +13,7 @@ from lab.systems.files.api import Node, Promise, Settings
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq import system as shipped
 from lab.systems.rabbitmq.compose.definitions import accounts, cookies, stored_cookies
-from lab.systems.rabbitmq.policies import QUEUE_TYPE, Policy
+from lab.systems.rabbitmq.policies import Policy
 
 
 def url_of(account: Login, address: str, port: int, virtual_host: str) -> str:
@@ -34,15 +34,12 @@ class System(shipped.System):
         self._names = {member.facts["erlang_name"]: name for name, member in survey.members.items()}
         facts = next(iter(survey.members.values())).facts
         self._account = accounts(services[name] for name in survey.members)[int(facts["account"])]
-        self._is_mirrored = facts["mirrored"] == str(True)
         self._cookie = ""  # the last one that a node has accepted
         self.virtual_host = facts["virtual_host"]
         self.settings = {**shipped.System.settings, **survey.settings}
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
-        """Return the promise of the shipped file. Raises ValueError for a queue that a policy may mirror."""
-        if self._is_mirrored and self.values(settings).has(QUEUE_TYPE, "classic"):
-            raise ValueError("a policy has ha-mode, and the lab cannot test mirrored classic queues")
+        """Return the promise of the shipped file."""
         return replace(super().promise(settings, node_count), operated_faults={})  # the containers start as they are
 
     def new_policies(self, values: Resolved) -> list[Policy]:

@@ -10,6 +10,7 @@ from lab.settings.formats.container_start import REFERENCE
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
 from lab.systems.container_servers import Images, Server, property_of
+from lab.systems.rabbitmq.scripted_policies import assumption, scripted_definitions
 
 MAJORS: Final = (3, 4, 5)
 FOLDERS: Final = ("/etc/rabbitmq", "/bitnami/rabbitmq/conf", "/opt/bitnami/rabbitmq/etc/rabbitmq")
@@ -35,6 +36,9 @@ def _read(server: Server) -> None:
     if terms:
         server.add_file("advanced.config", terms)
     _add_definitions(server, lines)
+    scripted = scripted_definitions(server.user_files, server.topics)
+    server.topics += scripted
+    server.conditions += map(assumption, scripted)
     _link(server, [*lines, *terms])
     _note_node_name(server)
     usual = "/bitnami/rabbitmq/mnesia" if _is_bitnami(server) else "/var/lib/rabbitmq/mnesia"

@@ -102,7 +102,7 @@ async def real_options(plan, folder, monkeypatch):
     }
 
 
-@pytest.mark.parametrize("name", [setting.name for setting in DECLARED if setting.name != "default_queue_type"])
+@pytest.mark.parametrize("name", [one.name for one in DECLARED if one.name != "default_queue_type" and not one.modes])
 @pytest.mark.slow
 def test_a_setting_has_one_value_everywhere(name, tmp_path, monkeypatch):
     setting, (value, other, promised) = DECLARED[name], VALUES[name]

@@ -1,0 +1,78 @@
+"""Causes of losses in systems whose replicas can diverge. They take messages that older and newer ones outlive."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import combinations, pairwise
+from typing import NamedTuple
+
+from checkers.explanation.formatting import at, joined
+from checkers.explanation.loss_evidence import BEHIND_NS, Loss, proven_faults
+from checkers.explanation.loss_sentences import pronoun, sent_text
+from checkers.explanation.loss_story import LossExplanation
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.leaderships import leaderships
+from checkers.facts.loss_causes import GRACE_NS
+from checkers.facts.serving_conditions import last_effect
+from checkers.history.meta import GroupMeta
+from checkers.remedy import Remedy
+
+
+class Overlap(NamedTuple):
+    """Two nodes both called themselves the leader from `begin` on, and one had stopped by `end`."""
+
+    nodes: tuple[str, str]
+    begin: int
+    end: int
+
+
+def split_brain(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """A partition or a pause left several leaders, and the messages were acknowledged before only one remained."""
+    meta = facts.history.meta
+    if not meta.claims.may_split:
+        return None
+    for fault in reversed(proven_faults(facts, [Effect.CUTS_NETWORK, Effect.FREEZES_PROCESS], group.nodes, 0)):
+        until = last_effect(fault) + GRACE_NS
+        overlaps = [one for one in _overlaps(facts, loss.group) if fault.inject_begin <= one.begin <= until]
+        end = max((one.end for one in overlaps), default=0)
+        if overlaps and fault.inject_begin <= loss.first_ack and loss.last_ack <= end + BEHIND_NS:
+            leaders = joined(sorted({node for one in overlaps for node in one.nodes}))
+            story = (
+                f"{sent_text(loss)}, after {fault.title} had split the cluster at {at(fault.inject_end)}.",
+                f"{leaders} each acted as the {meta.words.leader}, and the messages of only one side were kept.",
+            )
+            return LossExplanation("split-brain", story, meta.claims.to_copy or Remedy(), (fault,))
+    return None
+
+
+def _overlaps(facts: Facts, group: str) -> Iterator[Overlap]:
+    for earlier, later in combinations(leaderships(facts, group), 2):
+        if earlier.node != later.node and later.first <= earlier.last:
+            yield Overlap((earlier.node, later.node), later.first, min(earlier.before, later.before))
+
+
+def unsynchronised_successor(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """A follower discarded the messages at its restart, and took over when the leader that had them was stopped."""
+    meta = facts.history.meta
+    if not meta.claims.followers_restart_empty:
+        return None
+    ending, leaders = [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS], leaderships(facts, loss.group)
+    for former, leader in ((one, later) for one, later in pairwise(leaders) if one.node != later.node):
+        restarts = [
+            fault
+            for fault in proven_faults(facts, ending, [leader.node], 0)
+            if loss.last_ack - BEHIND_NS <= fault.heal_end <= former.last
+        ]
+        if not restarts or former.last > loss.missing_by:
+            continue
+        stops = proven_faults(facts, [*ending, Effect.FREEZES_PROCESS], [former.node], restarts[-1].heal_end)
+        if stops and stops[0].inject_begin <= leader.first:
+            story = (
+                f"{sent_text(loss)}, and {leader.node} came back from a restart at {at(restarts[-1].heal_end)}.",
+                f"A restarted {meta.words.follower} gets only new messages.",
+                f"At {at(leader.first)} it took over from {former.node} without {pronoun(loss)}.",
+            )
+            change = meta.claims.to_copy or Remedy()
+            return LossExplanation("unsynchronised-successor", story, change, (restarts[-1], stops[0]))
+    return None

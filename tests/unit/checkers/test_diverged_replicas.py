@@ -1,0 +1,35 @@
+"""Two leaders and an unsynchronised successor explain a loss only with the claim, and only within their times."""
+
+import pytest
+from msgspec.structs import replace
+
+from checkers.judgement import judge
+from tests.unit.checkers.partitioned import BROKERS, PartitionedStory
+
+
+def claiming(**claims):
+    return PartitionedStory(1, 2, claims=replace(PartitionedStory(1, 2).history().meta.claims, **claims).to_json())
+
+
+def causes(story):
+    return {cause.name: cause.messages for cause in judge(story.end().history()).causes}
+
+
+@pytest.mark.parametrize(
+    ("may_split", "leads", "lost", "count"),
+    [(True, True, 3, 1), (False, True, 3, None), (True, False, 3, None), (True, True, 0, None), (True, True, 5, None)],
+)
+def test_the_side_of_the_new_leader_is_discarded(may_split, leads, lost, count):
+    story = claiming(may_split=may_split).load(1, 2).at(3).cut("inject", *BROKERS[:2]).load(4, 7)
+    story.at(8).cut("heal", *BROKERS[:2]).load(10, 15, 17).forget(0, range(lost, lost + 1))
+    for event in story.events:
+        if leads and event.f == "status" and event.value["node"] == BROKERS[1] and 6e9 < event.time < 9e9:
+            event.value |= {"role": "leader", "serving": True, "leader": BROKERS[1]}
+    assert causes(story).get("split-brain") == count
+
+
+@pytest.mark.parametrize(("is_empty", "lost", "count"), [(True, 0, 1), (False, 0, None), (True, 2, None)])
+def test_a_restarted_follower_takes_over_without_the_older_messages(is_empty, lost, count):
+    story = claiming(followers_restart_empty=is_empty).load(1).strike("kill", BROKERS[1:2], 2).heal("kill", 3)
+    story.load(6, 8, 10).strike("pause", BROKERS[:1], 12).forget(0, range(lost, lost + 1), BROKERS[1])
+    assert causes(story.heal("pause", 14).load(15)).get("unsynchronised-successor") == count
