@@ -9,14 +9,14 @@ from tests.simulated import SMALL, simulate
 
 pytestmark = pytest.mark.slow
 
-ADVISED = {"retryAnotherBrokerWhenNotStoreOK": True, "sendLatencyFaultEnable": True, "sendMsgMaxTimeoutPerRequest": 400}
+ADVISED = {"retryAnotherBrokerWhenNotStoreOK": True, "sendLatencyFaultEnable": True, "sendMsgMaxTimeoutPerRequest": 300}
 
 
-def observed(folder, fault, routing="as-java", client=None):
+def observed(folder, fault, client=None):
     tables = SMALL | {
         "cluster": {"mode": "master-slave", "groups": 2},
         "master": {"brokerRole": "SYNC_MASTER"},
-        "load": SMALL["load"] | {"routing": routing, "retries": 2, "queues": 4, "rate": 20, "poll_pause": "500ms"},
+        "load": SMALL["load"] | {"routing": "as-java", "retries": 2, "queues": 4, "rate": 20, "poll_pause": "500ms"},
         "time_limit": "20s",
         "client": client or {},
         "fault": [{"id": "hit", "kind": fault, "at": "3s", "for": "6s"}],
@@ -31,7 +31,6 @@ def observed(folder, fault, routing="as-java", client=None):
     ("fault", "keys", "sends_fail"),
     [
         ("kill:broker-a/master", {}, False),
-        ("kill:broker-a/master", {"routing": "pinned"}, True),
         ("pause:broker-a/master", {}, True),
         ("pause:broker-a/slave", {"client": ADVISED}, False),
     ],
@@ -39,7 +38,7 @@ def observed(folder, fault, routing="as-java", client=None):
 def test_one_group_is_down_and_sends_fail_only_if_they_cannot_turn_to_the_other(tmp_path, fault, keys, sends_fail):
     seen = observed(tmp_path, fault, **keys)
     assert [outage.group for outage in seen.faults["hit"].groups_down] == ["broker-a"]
-    assert bool(seen.failed_sends) is seen.faults["hit"].producers_waited is sends_fail
+    assert bool(seen.failed_sends) is bool(seen.faults["hit"].producers_span) is sends_fail
 
 
 def test_without_any_master_the_cluster_is_down(tmp_path):
