@@ -138,6 +138,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """Some nodes return from a planned restart with an empty store, as replaced pods do."""
     consuming_removes: bool = False
     """The consumer group takes messages out of the queue, so the final read finds only those that are left."""
+    pops_singly: bool = False
+    """Each request of a consumer removes one message, and the server sends none ahead."""
     retention_setting: str = ""
     """The setting that says when old messages are deleted."""
     limits: list[Limit] = msgspec.field(default_factory=list)

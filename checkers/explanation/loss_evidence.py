@@ -16,9 +16,9 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.leaderships import Leadership, leaderships
-from checkers.facts.message_order import IN_FLIGHT_NS
+from checkers.facts.message_order import IN_FLIGHT_NS, receipts
 from checkers.facts.serving_conditions import merge_spans, surely_disconnected, surely_down
-from checkers.history.columns import NEVER, OK, Int, Mask, mask_of
+from checkers.history.columns import NEVER, OK, POLL, Int, Mask, mask_of
 
 BEHIND_NS: Final = 2_000_000_000
 """How far a connected replica may lag behind its leader. If it lacks older messages, slowness is not the reason."""
@@ -324,15 +324,27 @@ def proven_faults(facts: Facts, effects: Collection[Effect], nodes: Collection[s
     ]
 
 
+def _has_survivors(facts: Facts, group: str, fault: Window) -> bool:
+    """Tell whether a message from before a fault has outlasted it. Where consuming removes messages, one that consumers
+    last received before the node's return has not."""
+    history, time = facts.history, facts.history.events.time
+    rows = _survivors(facts, group)
+    rows = rows[time[history.sends.returned[rows]] < fault.inject_begin]
+    if not history.meta.claims.consuming_removes:
+        return bool(len(rows))
+    sent, read = receipts(history)
+    is_later = (history.reads.kind[read] == POLL) & (time[history.reads.returned[read]] > fault.heal_begin)
+    return bool((np.isin(rows, sent[is_later]) | facts.logs.drained[history.sends.value[rows]]).any())
+
+
 def emptying_restart(facts: Facts, loss: Loss, nodes: Sequence[str]) -> tuple[Window, str] | None:
     """Return a fault that ended a node's process, and that node, if it was the first to lead afterwards and nothing
     is left of all that the group had acknowledged before the fault. A node that reports how much it holds must have
     reported less, before a later fault ended it again."""
-    answered = facts.history.events.time[facts.history.sends.returned[_survivors(facts, loss.group)]]
     reporting = {status.node for status in facts.observed.of_group(loss.group) if status.end}
     for fault in reversed(faults_in_reach(facts, loss, [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS], nodes)):
         node = nodes[0] if len(nodes) == 1 else first_leader_after(facts, loss.group, fault)
-        if node not in fault.targets or not fault.heal_seen or (answered < fault.inject_begin).any():
+        if node not in fault.targets or not fault.heal_seen or _has_survivors(facts, loss.group, fault):
             continue
         later = proven_faults(facts, [Effect.ENDS_PROCESS], [node], fault.heal_end)
         until = min((window.inject_end for window in later), default=int(NEVER))

@@ -53,6 +53,7 @@ from checkers.explanation.loss_sentences import (
     takeover_text,
 )
 from checkers.explanation.loss_story import LossExplanation
+from checkers.explanation.popped_messages import may_have_been_delivered, popped_unanswered
 from checkers.explanation.responsible_settings import Weakness, responsible_settings
 from checkers.explanation.transaction_explanations import advice_for_transactions, has_only_delays
 from checkers.explanation.unsynced_followers import disk_and_power, successor_lost_power
@@ -75,8 +76,10 @@ def explain_loss(facts: Facts, loss: Loss) -> LossExplanation:
     messages before; without one, who held the last known copy."""
     meta = facts.history.meta
     group = meta.groups.get(loss.group)
-    if meta.flaws or _may_have_been_delivered(facts):
+    if meta.flaws:
         return unexplained(facts, loss)
+    if may_have_been_delivered(facts, loss):
+        return popped_unanswered(facts, loss) or unexplained(facts, loss)
     if group is None:  # a user's program need not say where a message went; all groups have the same settings
         proven = (allowed_by_setting(facts, loss, first) for first in list(meta.groups.values())[:1])
     else:
@@ -107,16 +110,9 @@ def unexplained(facts: Facts, loss: Loss) -> LossExplanation:
         return LossExplanation("planted-flaw", (f"{sent_text(loss)}{by}.",))
     story = (last_seen_text(facts, loss), *promised_to_programs(facts))
     faults = faults_in_reach(facts, loss, list(Effect), facts.history.meta.entry_nodes())
-    if faults and _may_have_been_delivered(facts):
+    if faults and may_have_been_delivered(facts, loss):
         story += (f"A delivery counts as consumed, so a fault may also have hit {pronoun(loss)} on the way.",)
     return _with_missing_topic(facts, loss, LossExplanation(UNKNOWN, story))
-
-
-def _may_have_been_delivered(facts: Facts) -> bool:
-    """Tell whether a delivery takes a message out of its queue. A fault of a broker then also loses what was on the way
-    to a consumer, and nothing tells that from what it took out of the store."""
-    claims = facts.history.meta.claims
-    return claims.consuming_removes and bool(claims.to_acknowledge_late)
 
 
 def _with_missing_topic(facts: Facts, loss: Loss, explanation: LossExplanation) -> LossExplanation:

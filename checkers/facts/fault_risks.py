@@ -68,7 +68,7 @@ class _Run:
             return RiskGap.NO_SEND_HELD
         if not claims.consuming_removes:
             return None
-        if claims.to_acknowledge_late:  # a backlog in the queue cannot be told from one in the buffer of a library
+        if claims.to_acknowledge_late and not claims.pops_singly:  # the backlog may be in the buffer of a library
             return None if self._has_unhandled() else RiskGap.REMOVED_BY_DELIVERY
         return None if self._least_backlogs[window.id] else RiskGap.EMPTY_QUEUE
 

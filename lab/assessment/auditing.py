@@ -86,7 +86,7 @@ def audit_of(
         version,
         inventory.noun,
         configuration.files,
-        [*configuration.conditions, *configuration.without_effect],
+        [*configuration.topic_lines, *configuration.conditions, *configuration.without_effect],
         judge=auditor.judge,
         judge_topic=auditor.judge_topic,
     )

@@ -26,7 +26,7 @@ QUORUM_RULES: Final = {
 def claim_findings(subject: Subject, forecasts: Sequence[Forecast], advise: Advise) -> Iterator[Finding]:
     """Yield a finding for each cause of a possible loss or of an outage in these forecasts."""
     forecasts = [forecast for forecast in forecasts if not forecast.gates_only_loss]
-    losing = [forecast for forecast in forecasts if forecast.loss is not Loss.NONE]
+    losing = [one for one in forecasts if one.loss is not Loss.NONE and not one.loses_only_deliveries]
 
     def having(failure: Failure) -> list[Forecast]:
         return [forecast for forecast in losing if failure in forecast.failures]

@@ -79,6 +79,7 @@ class Forecast:
     findings: tuple[str, ...] = ()  # the ids of the findings that make it worse than the claims alone
     failures: frozenset[Failure] = frozenset()
     gates_only_loss: bool = False  # as of its event
+    loses_only_deliveries: bool = False  # on their way to consumers; the cluster itself keeps every message
 
     @property
     def is_single_failure(self) -> bool:

@@ -43,7 +43,7 @@ class KnownTopics:
             views = await cluster.roles.ask_all()
             for group in cluster.topology.groups:
                 cluster.roles.learn_replicas(group, views[group.name])
-        if abilities.consuming_removes:
+        if abilities.consuming_removes or abilities.has_topic_kinds:
             topics = await described_topics(cluster)
             self._seen.update(topics)
             self._incomplete |= {name: reason for name, reason in topics.items() if reason}

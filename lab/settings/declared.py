@@ -101,12 +101,22 @@ class Setting:
             return False
 
 
+@dataclass(frozen=True, slots=True)
+class TopicKind:
+    """What holds the messages, in a system whose settings choose among several data structures."""
+
+    noun: str  # such as "list"
+    summary: str  # one short sentence for the first lines of a result, with the option that chooses another kind
+    has_positions: bool = True
+
+
 class Declarations:
     """The declared settings of one system. Raises ValueError if they contradict each other.
 
     ``version`` is assumed where a plan names none. ``usual_key`` maps the ways to write any key, declared or not, to
     one of them, for example by lowering its case. ``narrower_keys`` returns the keys that give a setting to only a part
-    of those whom this key reaches, so that --set replaces their values, too.
+    of those whom this key reaches, so that --set replaces their values, too. ``topic_kind`` returns the
+    `TopicKind` that the settings choose, if the system has several.
     """
 
     def __init__(
@@ -115,9 +125,10 @@ class Declarations:
         version: tuple[int, ...] = (),
         usual_key: Callable[[str], str] = str,
         narrower_keys: Callable[[str], Sequence[str]] = lambda key: (),
+        topic_kind: Callable[[Values], TopicKind] | None = None,
     ) -> None:
         self.version, self.usual_key = version, usual_key
-        self.narrower_keys = narrower_keys
+        self.narrower_keys, self.topic_kind = narrower_keys, topic_kind
         self._settings = settings
         self._by_key: dict[str, Setting] = {}
         self._overriding: dict[str, Setting] = {}

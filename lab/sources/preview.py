@@ -21,7 +21,8 @@ def configuration_text(configuration: Configuration) -> str:
         "Left out": configuration.left_out,
         "Missing on this machine": [*filter(None, [configuration.missing])],
     }
-    parts = ["\n".join([f"{configuration.name}: {_system(configuration)}", *map(printable, configuration.conditions)])]
+    first_lines = map(printable, (*configuration.topic_lines, *configuration.conditions))
+    parts = ["\n".join([f"{configuration.name}: {_system(configuration)}", *first_lines])]
     parts += [
         "\n".join([f"{title}:", *(f"  - {printable(line)}" for line in lines)])
         for title, lines in lists.items()

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.settings.assignments import Layer, Origins
-from lab.settings.declared import Scope
+from lab.settings.declared import Scope, TopicKind
 from lab.settings.deployment import Deployment
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import ShownSetting, shadowed_sentences, shown_settings
@@ -68,16 +68,23 @@ class Configuration:
     """What the audit needs beyond the cluster that the lab builds."""
     named: Named = field(default=Named(), compare=False, repr=False)
     """How to read it again, as a patch does to verify itself."""
+    topic_kind: TopicKind | None = None  # if the system has several
 
     @property
     def deciding_settings(self) -> list[ShownSetting]:
         """The settings on which durability, failover or consumption depends."""
         return [setting for setting in self.settings if setting.is_deciding]
 
+    @property
+    def topic_lines(self) -> list[str]:
+        """The sentence about the kind of topic with which each result begins, if the system has several."""
+        return [self.topic_kind.summary] if self.topic_kind else []
+
     def with_settings(self, settings: Resolved) -> "Configuration":
         """Return the configuration with what results say about these values."""
         shown = tuple(replace(one, is_assumed=self._is_assumed(one, settings)) for one in shown_settings(settings))
-        return replace(self, settings=shown, without_effect=shadowed_sentences(settings))
+        kind = settings.declared.topic_kind(settings) if settings.declared.topic_kind else None
+        return replace(self, settings=shown, without_effect=shadowed_sentences(settings), topic_kind=kind)
 
     def _is_assumed(self, setting: ShownSetting, settings: Resolved) -> bool:
         if self.form is None or setting.origin.layer > Layer.FILE:
@@ -93,6 +100,7 @@ class Configuration:
             "files": list(self.files),
             "form": None if self.form is None else self.form.name.lower(),
             "deployment": self.deployment.to_json(),
+            "topic_kind": self.topic_kind.noun if self.topic_kind else None,
             "scaled_from": self.scaled_from,
             "conditions": list(self.conditions),
             "settings": [setting.to_json() for setting in self.settings],

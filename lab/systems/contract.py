@@ -365,6 +365,8 @@ class Abilities:
     routes: Routes | None = None
     group_calls: GroupCalls | None = None
     consumer_groups: ConsumerGroups | None = None
+    has_topic_kinds: bool = False
+    """A program's topic may be of another kind than the lab's, so consuming may remove its messages in any case."""
     consuming_removes: bool = False
     """Whether a consumer group takes the messages that it acknowledges out of their queue."""
     election_logs: ElectionLogs | None = None

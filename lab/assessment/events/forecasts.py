@@ -21,6 +21,7 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
     promised, failures = event.promised(claims), frozenset(event.failures)
     loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(event, claims)
     forecast = Forecast(event.name, loss, _service(event, claims), extent, bound_s, promised.why)
+    forecast = replace(forecast, loses_only_deliveries=event.loses_only_deliveries(claims))
     return replace(forecast, failures=failures, gates_only_loss=event.gates_only_loss)
 
 
@@ -38,6 +39,8 @@ def with_findings(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:
 
 def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | None]:
     outlook, failures = claims.outlook, event.failures
+    if event.loses_only_deliveries(claims):
+        return Loss.BOUNDED, "one message for each consumer", None
     if Failure.CONSUMER_DOWN in failures:
         return Loss.BOUNDED, "what the consumer holds", None
     stays = claims.successor == "never" or (claims.successor == "by-hand" and event.operator is Operator.WAITS)

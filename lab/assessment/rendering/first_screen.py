@@ -48,7 +48,8 @@ def cautions(assessment: Assessment) -> list[str]:
             surprises.append(f"Another run of {listed(repeated)} had a different verdict; see the row's details.")
         if resumed := sum(row.is_resumed for row in candidate.rows):
             surprises.append(f"{many(resumed, 'row is', 'rows are')} from an interrupted call; --fresh starts over.")
-        for text in filter(None, (*_beyond_runs(candidate), *summary.conditions_of(candidate), *surprises)):
+        first = (*candidate.configuration.topic_lines, *_beyond_runs(candidate))
+        for text in filter(None, dict.fromkeys((*first, *summary.conditions_of(candidate), *surprises))):
             owners.setdefault(text, []).append(candidate.name)
     everyone = len(assessment.candidates)
     texts = [text if len(names) >= everyone else f"{listed(names)}: {text}" for text, names in owners.items()]
@@ -68,13 +69,17 @@ def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:
     """Return the `cautions` for which there is room above the table, and those that go below it."""
     room = WORDS_ABOVE_TABLE - len(one_sentence(assessment).split())
     above, below = [], cautions(assessment)
+    kinds = tuple(line for candidate in assessment.candidates for line in candidate.configuration.topic_lines)
+    of_topics = [text for text in below if text.endswith(kinds)]
+    below = [text for text in below if text not in of_topics]
+    room -= len(" ".join(of_topics).split())
     while below and (room := room - len(below[0].split())) >= 0:
         above.append(below.pop(0))
     if not above:  # there is always room for the name of what the runs cannot show
         findings = [finding for row in assessment.rows for finding in row.contradicted_by]
         findings += [one for candidate in assessment.candidates for one in candidate.findings if one.is_beyond_runs]
         above = [f"Audit: {finding.problem}." for finding in findings[:1]]
-    return above, below
+    return [*of_topics, *above], below
 
 
 def audit_counts(assessment: Assessment) -> str:

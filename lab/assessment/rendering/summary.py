@@ -140,7 +140,8 @@ def missing_results(candidate: Candidate) -> list[str]:
 
 def conditions_of(candidate: Candidate) -> list[str]:
     """Return sentences about what decides whether the table holds for the user."""
-    lines = [*upgrade_texts(candidate), *candidate.configuration.conditions, *candidate.configuration.without_effect]
+    given = candidate.configuration
+    lines = [*given.topic_lines, *upgrade_texts(candidate), *given.conditions, *given.without_effect]
     if overloaded := [row for row in candidate.rows if row.overload]:
         others = f" So it was in {many(len(overloaded) - 1, 'more event')}." if overloaded[1:] else ""
         lines.append(f"`{overloaded[0].event}`: {overloaded[0].overload}{others}")

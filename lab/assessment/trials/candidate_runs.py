@@ -278,7 +278,8 @@ class CandidateRuns:
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:
         settings = ", ".join(f"{key}={value}" for key, value in sorted(variant.changes.items()))
         column = f"{self.name} with {settings}" if settings else self.name
-        is_emptied = variant.claims.consuming_removes and variant.claims.to_acknowledge_late  # in every run alike
+        claims = variant.claims
+        is_emptied = claims.consuming_removes and claims.to_acknowledge_late and not claims.pops_singly  # in every run
         repeats = 0 if is_emptied and event.victim is not Victim.CONSUMER else event.repeats
         cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=repeats)
         cell = replace(cell, demand=demand_of(variant), is_alone=needs_all_cpus(variant, event, self._method.cpus))

@@ -103,6 +103,7 @@ class SystemOfFile:
             checkpoint=self._checkpoint if file.has("begin_checkpoint") else None,
             consumer_groups=self._group_progress(folder) if plan.load.consumes else None,
             consuming_removes=self.promise.consuming_removes,
+            has_topic_kinds=file.declared.topic_kind is not None,
             read_topic=self._read_topic,
             describe_topics=programs.describe_topics if file.has("topics") else None,
             guide=programs.guide,

@@ -231,6 +231,9 @@ class Promise:
     """A replica that was cut off or paused may lead beside the leader. The messages of one side are then discarded."""
     followers_restart_empty: bool = False
     """A follower that is restarted discards its copy, and gets only the messages that are sent from then on."""
+    pops_singly: bool = False
+    """With `consuming_removes` and `to_acknowledge_late`: each receive removes one message at most, and the server
+    sends none ahead. The lab can then tell a message that the cluster has lost from one that was lost on its way."""
 
 
 @dataclass(frozen=True, slots=True)

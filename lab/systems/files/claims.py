@@ -84,6 +84,7 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         vendor_advice=_texts(promise.vendor_advice),
         redelivery_s=promise.redelivery_s if consumes else None,
         consuming_removes=promise.consuming_removes and consumes,
+        pops_singly=bool(promise.pops_singly) and consumes,
         limits=_limits(promise, plan.load.message_bytes),
         to_copy=to_copy,
         to_copy_after_promotion=to_copy,

@@ -24,7 +24,7 @@ from lab.plans.plan import BROKER, DIGEST_KEY, SHIPPED_SYSTEMS, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import PROXY, has_effect, property_text
 from lab.settings.assignments import Assignment, Layer, Origin, Origins, assignments_in
-from lab.settings.declared import Declarations
+from lab.settings.declared import Declarations, TopicKind
 from lab.settings.resolved import Resolved
 from lab.systems.changes import changed_plan, rolled_plans, with_features
 from lab.systems.files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
@@ -136,14 +136,14 @@ def system_file_of(plan: Plan) -> "SystemFile":
     """
     path = path_of(plan)
     if (file := loaded.get((path, plan.versions.get(DIGEST_KEY, "")))) is not None:
-        return file.in_mode(named_mode(plan))
+        return file.in_mode(named_mode(plan)).with_topic_of(plan)
     if plan.cluster.names_compose_file:
         raise SetupError(f"{path.name} has not been read yet: only a checked plan knows its services")
     try:
         source = source_of(path)
         if (key := (path, digest_of(source))) not in loaded:
             loaded[key] = SystemFile(path, source)
-        return loaded[key].in_mode(named_mode(plan))
+        return loaded[key].in_mode(named_mode(plan)).with_topic_of(plan)
     except PlanError as error:
         if plan.cluster.system in SHIPPED_SYSTEMS and isinstance(error.__cause__, ImportError):
             from lab.systems.servers import missing_text
@@ -200,11 +200,25 @@ class SystemFile:
             copy.copy(self)._describe(mode)
         return self._by_mode[mode.name]
 
+    def with_topic_of(self, plan: Plan) -> "SystemFile":
+        """Return the file with the words and the positions of the kind of topic that a plan's settings choose."""
+        if self.declared.topic_kind is None:
+            return self
+        kind = self.declared.topic_kind(self.resolved(plan))
+        if kind == self.declared.topic_kind(Resolved(self.declared)):
+            return self
+        if kind not in self._by_topic_kind:
+            file = self._by_topic_kind[kind] = copy.copy(self)
+            file.has_positions = kind.has_positions
+            file.words = dataclasses.replace(self.words, topic=kind.noun, queue=kind.noun)
+        return self._by_topic_kind[kind]
+
     def _describe(self, mode: Mode | None) -> None:
         """Check the system of a mode, and take over its attributes."""
         self.mode = mode
         if mode is not None:
             self.system = self.call_now("in_mode", partial(system_in_mode, self._declaring_system, mode.name))
+        self._by_topic_kind: dict[TopicKind, SystemFile] = {}
         self._unusable: set[str] = set()
         self.is_partitioned = self._attribute("partitioned", False) is True
         methods = {name: arguments for name, arguments in METHODS.items() if self.needs_program or name != "program"}
@@ -222,7 +236,7 @@ class SystemFile:
         declared = self._attribute("declared_settings", None)
         self.declared = declared if isinstance(declared, Declarations) else Declarations()
         words, title = self._attribute("words", None), self._attribute("name", None)
-        self.words = words if isinstance(words, Words) else Words()
+        self.words: Words = words if isinstance(words, Words) else Words()
         self.title = title if isinstance(title, str) else ""
         if mode is not None:
             self._by_mode[mode.name] = self

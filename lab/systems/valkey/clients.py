@@ -1,4 +1,4 @@
-"""The lab's producers, readers and consumers of a stream."""
+"""The lab's producers and readers of streams and lists, and its consumers of a stream."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -12,12 +12,14 @@ from lab.systems.files.api import (
     NotStored,
     Stored,
 )
-from lab.systems.valkey.connections import PORT, connect, evicted_keys, stream_info
+from lab.systems.valkey.connections import PORT, connect, evicted_keys, keys_of_type, stream_info
+from lab.systems.valkey.lists import jobs_of, why_incomplete
 from lab.systems.valkey.options import connect_arguments, number
 
 
-class Client:
-    """See `lab.systems.files.api.Client`. The constructor raises RuntimeError unless the server is a master."""
+class MasterLink:
+    """What the clients of streams and of lists share. The constructor raises RuntimeError unless the server is a
+    master."""
 
     def __init__(self, master: str, values: Resolved, port: int = PORT, **login: str) -> None:
         self.replicas = number(values, "wait")
@@ -27,19 +29,8 @@ class Client:
             self.server.close()
             raise RuntimeError(f"{master} is not a master")
 
-    def send(self, topic: str, body: bytes, timeout_s: float) -> int:
-        commands = self.server.pipeline(transaction=False)  # WAIT counts what was written on its own connection
-        self.add(commands, topic, body)
-        return position_of(self.confirmed_id(commands, timeout_s))
-
-    def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, None]:
-        """The keys become further fields, and the server chooses the id."""
-        fields = {"body": body} | {f"key-{index}": key for index, key in enumerate(keys, 1)}
-        self.confirmed_id(self.server.pipeline(transaction=False).xadd(topic, fields, **self.trimming), timeout_s)
-        return 0, None
-
     def confirmed_id(self, commands: Any, timeout_s: float) -> Any:
-        """Execute an XADD, and return the entry's id when enough replicas have it."""
+        """Execute one write, and return its answer when enough replicas have it."""
         if self.replicas:
             commands.wait(self.replicas, int(timeout_s * 1000))
         name, *confirmed = commands.execute(raise_on_error=False)
@@ -51,27 +42,37 @@ class Client:
             raise TimeoutError(f"WAIT {self.replicas} was answered with {confirmed[0]}")
         return name
 
-    def add(self, commands: Any, topic: str, body: bytes) -> None:
-        commands.xadd(topic, {"body": body}, id="0-*", **self.trimming)  # such ids number the messages from 1 on
-
-    def ends(self, topic: str) -> tuple[int, int]:
-        last = self.server.xrevrange(topic, count=1)
-        return 1, position_of(last[0][0]) + 1 if last else 1
-
-    def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
-        return messages(self.server.xrange(topic, min=f"0-{position}", count=limit))
-
     def stored(self, topic: str) -> Iterator[Stored]:
+        """Yield the messages of a stream or a list, whichever a program has made of the topic."""
+        kind = self.server.type(topic)
+        if kind == b"list":  # `System.topics` tells whether workers have taken jobs
+            jobs = reversed(self.server.lrange(topic, 0, -1))
+            yield from (Stored(job, position=number) for number, job in enumerate(jobs, 1))
+            return
+        if kind != b"stream":
+            self._check_absence(topic, kind.decode())
+        yield from self._entries(topic)
+
+    def close(self) -> None:
+        self.server.close()
+
+    def _check_absence(self, topic: str, kind: str) -> None:
+        """Raise NeverComplete unless the lack of a stream or list means that the topic has no messages."""
+        if kind != "none":
+            raise NeverComplete(f"the lab reads only streams and lists, and {topic} is a {kind}")
+        if reason := why_incomplete(self.server):  # a list vanishes with its last job
+            raise NeverComplete(reason)
+        if databases := self.server.info("keyspace"):
+            names = sorted({*keys_of_type(self.server, "stream"), *keys_of_type(self.server, "list")})
+            known = f"; db0 has {', '.join(names[:5])}" if names else ""
+            raise NeverComplete(
+                f"db0 has no stream or list {topic}, and there are other keys in {', '.join(databases)}{known}"
+            )
+
+    def _entries(self, topic: str) -> Iterator[Stored]:
         """Yield the entries of a stream with any ids and fields. The keys are the id and the values; the body is the
         only field, the field "body", or else a line NAME=VALUE for each field."""
         start, count = b"-", 0
-        if (kind := self.server.type(topic)) != b"stream" and (databases := self.server.info("keyspace")):
-            other = f"{topic} is a {kind.decode()}" if kind != b"none" else f"db0 has no stream {topic}"
-            names = [name.decode(errors="replace") for name in self.server.scan_iter(count=10_000, _type="stream")]
-            streams = f"; db0 has the streams {', '.join(sorted(names)[:5])}" if names else ""
-            raise NeverComplete(
-                f"the lab reads only streams, {other}, and there are other keys in {', '.join(databases)}{streams}"
-            )
         while entries := self.server.xrange(topic, min=start, count=1000):
             for name, fields in entries:
                 lines = b"\n".join(b"=".join(field) for field in fields.items())
@@ -85,8 +86,46 @@ class Client:
         if evicted := evicted_keys(self.server):
             raise NeverComplete(f"the server has evicted {evicted} key(s) by its maxmemory-policy, perhaps {topic}")
 
-    def close(self) -> None:
-        self.server.close()
+
+class Client(MasterLink):
+    """The `lab.systems.files.api.Client` of a stream."""
+
+    def send(self, topic: str, body: bytes, timeout_s: float) -> int:
+        commands = self.server.pipeline(transaction=False)  # WAIT counts what was written on its own connection
+        self.add(commands, topic, body)
+        return position_of(self.confirmed_id(commands, timeout_s))
+
+    def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, None]:
+        """The keys become further fields, and the server chooses the id."""
+        fields = {"body": body} | {f"key-{index}": key for index, key in enumerate(keys, 1)}
+        self.confirmed_id(self.server.pipeline(transaction=False).xadd(topic, fields, **self.trimming), timeout_s)
+        return 0, None
+
+    def add(self, commands: Any, topic: str, body: bytes) -> None:
+        commands.xadd(topic, {"body": body}, id="0-*", **self.trimming)  # such ids number the messages from 1 on
+
+    def ends(self, topic: str) -> tuple[int, int]:
+        last = self.server.xrevrange(topic, count=1)
+        return 1, position_of(last[0][0]) + 1 if last else 1
+
+    def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
+        return messages(self.server.xrange(topic, min=f"0-{position}", count=limit))
+
+
+class ListClient(MasterLink):
+    """The `lab.systems.files.api.Client` of a list, whose jobs have neither positions nor keys."""
+
+    _jobs: Sequence[bytes] = ()  # as `ends` has found them
+
+    def send(self, topic: str, body: bytes, timeout_s: float) -> None:
+        self.confirmed_id(self.server.pipeline(transaction=False).lpush(topic, body), timeout_s)
+
+    def ends(self, topic: str) -> tuple[int, int]:
+        self._jobs = jobs_of(self.server, topic)
+        return 0, len(self._jobs)
+
+    def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
+        return list(enumerate(self._jobs[position : position + limit], position))
 
 
 class Consumer:

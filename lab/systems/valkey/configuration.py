@@ -32,7 +32,18 @@ from lab.systems.file_reading import (
 )
 from lab.systems.inventory import NodeValue, TopicId, node_values
 from lab.systems.servers import server_folder
-from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SENTINEL, UNWATCHED, usual_key
+from lab.systems.valkey.settings import (
+    BLMOVE,
+    BRPOP,
+    DECLARED,
+    OF_A_MASTER,
+    OF_THE_SERVER,
+    RECEIVE,
+    SENTINEL,
+    UNWATCHED,
+    XREADGROUP,
+    usual_key,
+)
 from lab.systems.valkey.signs import SIGNS
 
 USUAL_NODES: Final = 3
@@ -64,6 +75,11 @@ OF_THE_SENTINEL: Final = re.compile(r".*announce-.*|resolve-hostnames|myid|curre
 """The options behind the word "sentinel" that name no master."""
 KEYWORD: Final = re.compile(r"yes|no|always|everysec|noeviction|(allkeys|volatile)-\w+|disabled|swapdb", re.IGNORECASE)
 REPEATED: Final = ("save", "client-output-buffer-limit")  # further lines add to the first
+USAGE: Final = {
+    XREADGROUP: "Producers call XADD {}; consumers call XACK after they have handled a message.",
+    BRPOP: "Producers call LPUSH {}; workers take one job at a time with BRPOP.",
+    BLMOVE: "Producers call LPUSH {}; workers call BLMOVE, then LREM, and return the jobs of dead workers to the list.",
+}
 
 
 class Line(NamedTuple):
@@ -283,9 +299,8 @@ def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part])
         reading.assumed.append("The servers are Valkey, which continues Redis 7.2 and reads the same files.")
     waits = reading.value("wait")
     how = "without WAIT (--set wait=1 adds it)" if waits == "0" else f"with WAIT {waits}"
-    reading.assumed.append(
-        f"The topic is a stream. Producers call XADD {how}; consumers call XACK after they have handled a message."
-    )
+    if usage := USAGE.get(reading.value(RECEIVE).lower()):
+        reading.assumed.append(usage.format(how))
 
 
 def _known_by(version: str) -> Callable[[str], bool]:

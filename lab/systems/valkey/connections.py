@@ -7,9 +7,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from lab.systems.files.api import (
-    Node,
-)
+from lab.systems.files.api import Node, Status
 from lab.systems.valkey.settings import may_evict
 
 PORT, SENTINEL_PORT, PING = 6379, 26379, b"PING\r\n"
@@ -52,6 +50,20 @@ def stream_info(server: Any, topic: str) -> Any:
             raise
         info = {"length": 0}
     return {"entries-added": info["length"]} | info  # before Redis 7.0 there is no such count
+
+
+def topic_status(server: Any, topic: str, *, is_list: bool) -> Status:
+    """Return how much of a topic a server holds, without a leader. A program's topic may be a list in any case."""
+    kind, evictions = server.type(topic), evicted_keys(server)
+    if kind == b"list" or (is_list and kind == b"none"):
+        return Status(None, end=server.llen(topic), evictions=evictions)
+    stream = stream_info(server, topic)
+    return Status(None, end=stream["length"], position=stream["entries-added"] + 1, evictions=evictions)
+
+
+def keys_of_type(server: Any, kind: str) -> list[str]:
+    """Return the names of all streams or of all lists."""
+    return sorted({name.decode(errors="replace") for name in server.scan_iter(count=10_000, _type=kind)})
 
 
 def evicted_keys(server: Any) -> int:

@@ -54,4 +54,12 @@ KNOWN_LOSSES: Final = (
         remedies=(Remedy({"client.noack": "false"}),),
         source="Redis' manual, `XREADGROUP`",
     ),
+    KnownLoss(
+        "the job that a killed worker had taken from a list with `BRPOP`",
+        "valkey-brpop",
+        seen_in=("9.1.0",),
+        affects=BY_DESIGN,
+        remedies=(Remedy({"client.receive": "blmove"}), Remedy({"client.receive": "xreadgroup"})),
+        source="Redis' manual, `LMOVE`",
+    ),
 )

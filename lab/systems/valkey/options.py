@@ -21,7 +21,7 @@ RESERVED: Final = (  # the settings that the lab must set itself, or that would 
     "client.port client.db client.retry client.connection_pool client.unix_socket_path client.decode_responses "
     "client.protocol"
 )
-OF_THE_LABS_CLIENTS: Final = ("wait", "maxlen", "noack", "count", "min-idle-time")
+OF_THE_LABS_CLIENTS: Final = ("receive", "wait", "maxlen", "noack", "count", "min-idle-time")
 """All other settings of [client] are arguments of redis.Redis."""
 
 
@@ -74,7 +74,7 @@ def _check(assignment: Assignment) -> None:
     key, name = assignment.key, DECLARED.name_of(assignment.key)
     table, _, own_name = name.partition(".")
     if table == "topic":
-        raise ValueError(f"{key}: a stream has no settings; client.maxlen trims it")
+        raise ValueError(f"{key}: a stream has no settings; client.maxlen trims it, and receive=brpop uses a list")
     if name in RESERVED.split() or not f"{name}{assignment.text}".isprintable():
         raise ValueError(f"{key}: the lab cannot run Valkey with this setting")
     if assignment.role == SENTINEL and not is_of_sentinel(name):

@@ -12,7 +12,7 @@ from lab.systems.files.api import Promise
 from lab.systems.files.outlook import WRITEBACK_S, hazards_of
 from lab.systems.valkey.options import number
 from lab.systems.valkey.promise import connected_replicas, needed_sentinels, never_promoted, promise_of
-from lab.systems.valkey.settings import SENTINEL, UNWATCHED, normalized
+from lab.systems.valkey.settings import RECEIVE, SENTINEL, UNWATCHED, normalized, uses_list
 
 EVERYSEC_S: Final = 2.0  # a write waits for so long while the last sync is under way
 SCALED_MEMORY: Final = 8 * 2**20
@@ -25,6 +25,7 @@ SOURCES: Final = {
     "limits": "valkey-doc, topics/lru-cache.md and commands/xadd.md",
     "consumers": "valkey-doc, commands/xreadgroup.md",
 }
+SOURCES_OF_LISTS: Final = {"consumers": "valkey-doc, commands/lmove.md"}
 
 
 def stated(values: Resolved) -> tuple[Promise, Outlook]:
@@ -44,8 +45,8 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         quorums=tuple(_quorums(values, nodes)),
         hazards=tuple(_hazards(values, promise)),
         rests_on=("appendonly", "appendfsync", "wait") if nodes > 1 else ("appendonly", "appendfsync"),
-        consumers_rest_on=("client.noack",),
-        sources=SOURCES,
+        consumers_rest_on=(RECEIVE,) if uses_list(values) else (RECEIVE, "client.noack"),
+        sources=SOURCES | (SOURCES_OF_LISTS if uses_list(values) else {}),
     )
 
 

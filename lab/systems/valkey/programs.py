@@ -10,9 +10,16 @@ from lab.systems.programs import Habit, ProgramGuide
 LENGTH: Final = re.compile(rb"[*$]([0-9]{1,10})\r\n")
 WRITES: Final = (b"XADD", b"LPUSH", b"RPUSH", b"ZADD", b"EVAL", b"EVALSHA", b"FCALL")
 OTHER_WRITES: Final = (*WRITES[1:], b"SET", b"HSET", b"SADD", b"PUBLISH", b"SPUBLISH")
-POPS: Final = (b"LPOP", b"RPOP", b"BLPOP", b"BRPOP", b"LMPOP", b"BLMPOP", b"ZPOPMIN", b"BZPOPMIN", b"SPOP")
+PUSHES: Final = (b"LPUSH", b"RPUSH")
+POPS_OF_LISTS: Final = (b"LPOP", b"RPOP", b"BLPOP", b"BRPOP", b"LMPOP", b"BLMPOP")
+MOVES: Final = (b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH")
+REMOVALS_FROM_LISTS: Final = (*POPS_OF_LISTS, *MOVES, b"LREM", b"LTRIM", b"LSET")
+POPS: Final = (*POPS_OF_LISTS, b"ZPOPMIN", b"BZPOPMIN", b"SPOP")
 EARLY: Final = "read a stream from the id 0, and not from $"
-LATE: Final = "read with XREADGROUP, call XACK after the handling, and claim pending entries with XAUTOCLAIM"
+LATE: Final = (
+    "from a list, take jobs with BLMOVE, call LREM after the handling, and return the jobs of dead workers; from a "
+    "stream, read with XREADGROUP, call XACK after the handling, and claim pending entries with XAUTOCLAIM"
+)
 
 
 def guide(
@@ -53,15 +60,19 @@ def _places(commands: Sequence[tuple[bytes, list[bytes]]]) -> Iterator[Habit]:
     """Yield where messages went. A list that was emptied, and a stream that was deleted, leave no trace on a server."""
     deleted: set[bytes] = set()  # a program that writes to a stream afterwards has only cleaned up before its work
     for name, words in commands:
-        if name == b"XADD" and words:
+        if name in (b"XADD", *PUSHES) and words:
             deleted.discard(words[0])
-            yield Habit("reaches", "XADD", words[0].decode(errors="replace"))
-        elif name in OTHER_WRITES:
-            yield Habit("bypasses", f"the lab reads only streams, and a program wrote with {name.decode()}")
+            yield Habit("reaches", name.decode(), words[0].decode(errors="replace"))
+        if name in OTHER_WRITES:
+            yield Habit("bypasses", f"a program wrote with {name.decode()}, and not to a stream or list of this name")
+        elif name in (*REMOVALS_FROM_LISTS, b"RENAME", b"RENAMENX"):
+            for key in words if name in POPS_OF_LISTS else words[:1]:  # a pop may name several lists
+                if topic := key.decode(errors="replace"):
+                    yield Habit("removes", f"a program has taken messages out of it with {name.decode()}", topic)
         elif name in (b"DEL", b"UNLINK"):
             deleted.update(words)
     for key in sorted(deleted - {b""}):
-        yield Habit("removes", "a program has deleted the stream", key.decode(errors="replace"))
+        yield Habit("removes", "a program has deleted its key", key.decode(errors="replace"))
 
 
 def _commands(sent: bytes) -> Iterator[list[bytes]]:

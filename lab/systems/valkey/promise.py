@@ -9,15 +9,17 @@ from lab.systems.files.api import (
     Promise,
 )
 from lab.systems.valkey.options import number
-from lab.systems.valkey.settings import SENTINEL, may_evict
+from lab.systems.valkey.settings import BLMOVE, BRPOP, RECEIVE, SENTINEL, TOPIC_KINDS, may_evict, uses_list
 
 VOTES_S: Final = 23.0  # for a failover, after the Sentinels have given up the master
 SYNCED: Final = {"appendonly": "yes", "appendfsync": "always", "no-appendfsync-on-rewrite": "no"}
 VENDOR_ADVICE: Final = {
+    RECEIVE: "No file has this setting: workers take each job with BLMOVE, remove it with LREM when it is done, and "
+    "return the jobs of dead workers to the queue. A job may then run twice.",
     "appendfsync": "Valkey's sample file recommends everysec, and calls always very slow.",
     **dict.fromkeys(
         ("wait", "client.wait"),
-        "No file has this setting: producers call WAIT after each XADD. Valkey's manual warns that a failover may lose "
+        "No file has this setting: producers call WAIT after each send. Valkey's manual warns that a failover may lose "
         "a message even then.",
     ),
 }
@@ -25,8 +27,8 @@ VENDOR_ADVICE: Final = {
 
 def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Promise:
     """Return the promise of so many servers with Sentinels. Raises ValueError for settings that cannot work."""
-    if values["noack"] not in ("true", "false") or not number(values, "count"):
-        raise ValueError("write true or false for noack, and at least 1 for count")
+    _check_consumers(values)
+    pops = values.has(RECEIVE, BRPOP)
     replicas, to_sync = number(values, "wait"), values.lacking(SYNCED)
     return Promise(
         copies=1 + replicas,
@@ -42,8 +44,10 @@ def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Pr
         leads_after_restart=True,
         lag_s=number(values, "min-replicas-max-lag") if connected_replicas(values) else 0,
         vendor_advice=VENDOR_ADVICE,
-        redelivery_s=number(values, "min-idle-time") / 1000 + 1,
-        to_acknowledge_late=values.lacking({"noack": "false"}),
+        redelivery_s=number(values, "min-idle-time") / 1000 + (2 if uses_list(values) else 1),
+        consuming_removes=uses_list(values),
+        pops_singly=pops,
+        to_acknowledge_late=values.lacking({RECEIVE: BLMOVE} if pops else {"noack": "false"}),
         limits=[Limit(f"maxlen={values['maxlen']}", number(values, "maxlen"))] if values.get("maxlen") else [],
         to_stop_eviction={"maxmemory-policy": "noeviction"} if may_evict(values["maxmemory-policy"]) else {},
     )
@@ -84,6 +88,15 @@ def needed_sentinels(values: Resolved, sentinels: int) -> int:
     """Return how many of so many Sentinels a failover needs: the quorum, and a majority."""
     has_quorum = values.context.configures_servers or values.get("quorum")  # a compose file may have no Sentinel
     return max(sentinels // 2 + 1, number(values, "quorum") if has_quorum else 0)
+
+
+def _check_consumers(values: Resolved) -> None:
+    if values["noack"] not in ("true", "false") or not number(values, "count"):
+        raise ValueError("write true or false for noack, and at least 1 for count")
+    if values[RECEIVE].lower() not in TOPIC_KINDS:
+        raise ValueError(f"receive={values[RECEIVE]}: write xreadgroup for a stream, or brpop or blmove for a list")
+    if uses_list(values) and (values.get("maxlen") or values.has("noack", "true")):
+        raise ValueError(f"receive={values[RECEIVE]} uses a list, and maxlen and noack are options of a stream")
 
 
 def _needs(values: Resolved, node_count: int) -> dict[str, int]:

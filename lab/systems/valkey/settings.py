@@ -3,7 +3,7 @@
 import re
 from typing import Any, Final
 
-from lab.settings.declared import Declarations, Deviation, Scope, Setting
+from lab.settings.declared import Declarations, Deviation, Scope, Setting, TopicKind
 from lab.settings.resolved import Resolved
 from lab.systems.valkey.download import SERVER
 from lab.systems.versions import version_numbers
@@ -15,6 +15,14 @@ OF_A_MASTER: Final = (
     "notification-script", "client-reconfig-script", "auth-pass", "auth-user",
 )  # fmt: skip
 """What a Sentinel sets for each master. The names of its other settings begin with "sentinel."."""
+RECEIVE: Final = "client.receive"
+XREADGROUP, BRPOP, BLMOVE = "xreadgroup", "brpop", "blmove"
+TOPIC_KINDS: Final = {
+    XREADGROUP: TopicKind("stream", "Assessed as a stream; for a list, `--set receive=brpop` or `blmove`."),
+    BRPOP: TopicKind("list", "Assessed as a list with BRPOP; for a stream, `--set receive=xreadgroup`.", False),
+    BLMOVE: TopicKind("list", "Assessed as a list with BLMOVE; for a stream, `--set receive=xreadgroup`.", False),
+}
+"""By the command with which consumers receive."""
 
 _BYTES: Final = {"k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30, "b": 1}
 _SYNONYMS: Final = {"true": "yes", "false": "no", "slave": "replica"}
@@ -43,6 +51,15 @@ def normalized(value: str) -> str:
 def may_evict(policy: str) -> bool:
     """Return whether this maxmemory-policy deletes keys without a time to live, and so whole streams."""
     return policy.lower().startswith("allkeys-")
+
+
+def uses_list(values: Resolved) -> bool:
+    """Return whether the lab's clients use a list in place of a stream."""
+    return values[RECEIVE].lower() in (BRPOP, BLMOVE)
+
+
+def _topic_kind(values: Resolved) -> TopicKind:
+    return TOPIC_KINDS[values[RECEIVE].lower() if uses_list(values) else XREADGROUP]
 
 
 def _majority_of_sentinels(settings: Resolved) -> str:
@@ -87,7 +104,8 @@ DECLARED: Final = Declarations(
     _sentinel("down-after-milliseconds", "30000", lab=Deviation("2000", _FOR_SPEED)),
     _sentinel("failover-timeout", "180000", lab=Deviation("5000", _FOR_SPEED)),
     # Clients
-    Setting("wait", "0", spellings=["client.wait"], scope=Scope.CLIENT),  # WAIT for so many replicas after each XADD
+    Setting(RECEIVE, XREADGROUP, spellings=["receive"]),  # brpop and blmove make the topic a list
+    Setting("wait", "0", spellings=["client.wait"], scope=Scope.CLIENT),  # WAIT for so many replicas after each send
     Setting("client.maxlen", spellings=["maxlen"]),  # XADD trims the stream to this length
     Setting("client.noack", "false", spellings=["noack"]),  # true: a delivery counts as the acknowledgement
     Setting("client.count", "10", spellings=["count"], deciding=False),  # how many messages a consumer takes at once
@@ -103,6 +121,7 @@ DECLARED: Final = Declarations(
     _secret("client.password"),
     version=version_numbers(SERVER.default_version),
     usual_key=usual_key,
+    topic_kind=_topic_kind,
 )
 OF_THE_SERVER: Final = tuple(
     setting.name

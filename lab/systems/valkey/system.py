@@ -1,12 +1,14 @@
-"""Valkey streams: a master, its replicas and Sentinels. The client library is redis-py.
+"""Valkey streams and lists: a master, its replicas and Sentinels. The client library is redis-py.
 
 A Sentinel runs beside each server, unless the plan has `roles = {sentinel = 3}`. The table [broker] takes the settings
 of valkey.conf and those of sentinel.conf for a master; the Sentinels' other settings begin with "sentinel.". The table
 [client] takes `wait`, `maxlen` for XADD, the arguments of redis.Redis, and for consumers `noack`, `count` and
-`min-idle-time`.
+`min-idle-time`. With `receive` set to brpop or blmove, the topic is a list.
 """
 
+import contextlib
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -24,23 +26,24 @@ from lab.systems.files.api import (
 )
 from lab.systems.programs import Habit, ProgramGuide
 from lab.systems.valkey import programs
-from lab.systems.valkey.clients import Client, Consumer, messages
+from lab.systems.valkey.clients import Client, Consumer, ListClient, messages
 from lab.systems.valkey.connections import (
     PORT,
     SENTINEL_PORT,
     connect,
-    evicted_keys,
     is_failing_over,
+    keys_of_type,
     master_at,
     sentinels_of,
     server_of,
-    stream_info,
+    topic_status,
 )
-from lab.systems.valkey.options import checked_values
+from lab.systems.valkey.lists import MovingWorker, PoppingWorker, jobs_of, why_incomplete
+from lab.systems.valkey.options import checked_values, number
 from lab.systems.valkey.promise import election_s, promise_of
 from lab.systems.valkey.read_back import reported_settings
 from lab.systems.valkey.servers import node_program, why_unsupported
-from lab.systems.valkey.settings import DECLARED
+from lab.systems.valkey.settings import BLMOVE, BRPOP, DECLARED, RECEIVE, uses_list
 
 __all__ = ["Client", "Consumer", "System"]
 
@@ -58,6 +61,7 @@ class System:
 
     def __init__(self) -> None:
         self._led_in: dict[Path, int] = {}  # by each master's folder: the last epoch in which its Sentinel named it
+        self._topics: set[str] = set()  # those that the lab was told to create
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         return promise_of(checked_values(settings), node_count, self.election_s or 0.0)
@@ -66,7 +70,12 @@ class System:
         return node_program(node)
 
     def create(self, node: Node, topic: str) -> None:
-        """A stream begins with its first message; but no failover works before the Sentinels know all nodes."""
+        """A stream or a list begins with its first message."""
+        self._topics.add(topic)
+        self.check_sentinels(node)
+
+    def check_sentinels(self, node: Node) -> None:
+        """Raise RuntimeError until the Sentinels know all nodes, since no failover works before that."""
         for address in (sentinels := sentinels_of(node)):
             master = master_at(address)
             if master["num-slaves"] < len(node.peers) - 1 or master["num-other-sentinels"] < len(sentinels) - 1:
@@ -80,12 +89,22 @@ class System:
             replicas = len(node.peers) - 1
             if server.pipeline(transaction=False).flushall().wait(replicas, 10_000).execute()[1] < replicas:
                 raise TimeoutError("not all replicas have deleted their keys")
-            if evicted_keys(server):
-                server.config_resetstat()  # the next test has lost nothing by those evictions
+        self._topics.clear()
+        for peer in self.peers_of(node):
+            with server_of(peer) as server:
+                if why_incomplete(server):
+                    server.config_resetstat()  # the next test has lost nothing by those pops and evictions
+
+    def peers_of(self, node: Node) -> list[Node]:
+        """Return all servers, as far as `server_of` needs them."""
+        return [replace(node, name=name, address=address) for name, address in node.peers.items()]
 
     def topics(self, node: Node) -> dict[str, str]:
+        """A topic without a key may be a list that workers have emptied."""
         with server_of(node) as server:
-            return {name.decode(errors="replace"): "" for name in server.scan_iter(count=10_000, _type="stream")}
+            streams, lists = keys_of_type(server, "stream"), keys_of_type(server, "list")
+            reason = why_incomplete(server)
+        return dict.fromkeys([*lists, *(self._topics if reason else ())], reason) | dict.fromkeys(streams, "")
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         changed = {name: value.text for name, value in nodes[0].settings.resolved(DECLARED).deviations().items()}
@@ -96,9 +115,7 @@ class System:
         return programs.habits(sent, has_replicas=settings.roles["broker"] > 1)
 
     def status(self, node: Node, topic: str) -> Status:
-        with connect(node.address, PORT) as server:
-            replication, stream = server.info("replication"), stream_info(server, topic)
-            evictions = evicted_keys(server)
+        replication, held = self.server_state(node, topic)
         leader: str | None = node.address
         if replication["role"] != "master":
             leader = replication["master_host"] if replication["master_link_status"] == "up" else None
@@ -115,11 +132,16 @@ class System:
                 epoch = self._led_in[node.folder]
             else:
                 leader = None
-        return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1, evictions=evictions)
+        return replace(held, leader=leader, term=epoch)
+
+    def server_state(self, node: Node, topic: str) -> tuple[Any, Status]:
+        """Return a server's answer to INFO REPLICATION, and how much of the topic it holds."""
+        with server_of(node) as server:
+            return server.info("replication"), topic_status(server, topic, is_list=_has_list(node))
 
     def replica(self, node: Node, topic: str) -> list[tuple[int, bytes]]:
         with server_of(node, socket_timeout=60) as server:
-            return messages(server.xrange(topic))
+            return list(enumerate(jobs_of(server, topic))) if _has_list(node) else messages(server.xrange(topic))
 
     def begin_checkpoint(self, node: Node) -> str:
         """Without an append-only file, a server uses its disk only for snapshots."""
@@ -159,28 +181,38 @@ class System:
     def read_settings(self, node: Node, topic: str) -> dict[str, str]:
         return reported_settings(node)
 
-    def client(self, nodes: Sequence[Node]) -> Client:
-        """Connect to the master that a Sentinel names. One beside a server is that of the first node; of Sentinels
-        with hosts of their own the next is asked if one does not answer."""
-        node, values = nodes[0], nodes[0].settings.resolved(DECLARED)
+    def client(self, nodes: Sequence[Node]) -> Client | ListClient:
+        kind = ListClient if _has_list(nodes[0]) else Client
+        return kind(self.master_for(nodes[0]), nodes[0].settings.resolved(DECLARED))
+
+    def master_for(self, node: Node) -> str:
+        """Return the address of the master that a Sentinel names. One beside a server is that of this node; of
+        Sentinels with hosts of their own the next is asked if one does not answer."""
         if not node.roles["sentinel"]:
-            return Client(master_at(node.address)["ip"], values)
+            return str(master_at(node.address)["ip"])
         sentinels = sentinels_of(node)
         first = list(node.peers).index(node.name) % len(sentinels)
         for address in (*sentinels[first:], *sentinels[:first]):
-            try:
-                master = master_at(address, timeout_s=0.5)["ip"]
-            except redis.RedisError:
-                continue
-            return Client(master, values)
+            with contextlib.suppress(redis.RedisError):
+                return str(master_at(address, timeout_s=0.5)["ip"])
         raise ConnectionError("no Sentinel answers")
 
-    def consumer(self, nodes: Sequence[Node], topic: str, group: str, name: str) -> Consumer:
-        server = self.client(nodes).server
+    def consumer(
+        self, nodes: Sequence[Node], topic: str, group: str, name: str
+    ) -> Consumer | PoppingWorker | MovingWorker:
+        server, values = self.client(nodes).server, nodes[0].settings.resolved(DECLARED)
+        if values.has(RECEIVE, BRPOP):
+            return PoppingWorker(server, topic)
+        if values.has(RECEIVE, BLMOVE):
+            return MovingWorker(server, topic, name, number(values, "min-idle-time"))
         try:
             server.xgroup_create(topic, group, id="0", mkstream=True)
         except redis.RedisError as error:
             if "BUSYGROUP" not in str(error):  # that one means that the group exists
                 server.close()
                 raise
-        return Consumer(server, topic, group, name, nodes[0].settings.resolved(DECLARED))
+        return Consumer(server, topic, group, name, values)
+
+
+def _has_list(node: Node) -> bool:
+    return uses_list(node.settings.resolved(DECLARED))

@@ -15,10 +15,11 @@ from lab.systems.files.api import REPLICA, Node, Promise, Settings, Status
 from lab.systems.programs import ProgramGuide
 from lab.systems.valkey import programs
 from lab.systems.valkey import system as shipped
+from lab.systems.valkey.clients import ListClient
 from lab.systems.valkey.compose.passwords import login_arguments, logins
-from lab.systems.valkey.connections import connect, evicted_keys, is_failing_over, server_of, stream_info
+from lab.systems.valkey.connections import connect, is_failing_over
 from lab.systems.valkey.promise import failover_s, stall_s
-from lab.systems.valkey.settings import DECLARED
+from lab.systems.valkey.settings import DECLARED, uses_list
 
 SENTINEL_S: Final = 0.4  # for one Sentinel's answer
 SENTINELS_S: Final = 1.3  # for those of all, within the time that status() has
@@ -33,6 +34,7 @@ class ValkeyInContainers(shipped.System):
     message_files = "**/*.aof"
 
     def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
+        super().__init__()
         self.name, _, self._version = survey.product.partition(" ")
         self.settings = dict(survey.settings)
         self._services = services
@@ -64,8 +66,12 @@ class ValkeyInContainers(shipped.System):
         longest_s = stall_s(values, RESYNCHRONIZE_S) if waits else RECONNECT_S
         return replace(promise, needs={REPLICA: node_count}, stall_s=longest_s, election_s=None)
 
-    def create(self, node: Node, topic: str) -> None:
-        """A stream begins with its first message; but no failover works before the Sentinels know all nodes."""
+    def peers_of(self, node: Node) -> list[Node]:
+        """Return all servers, each with its own port and login."""
+        return [replace(peer, access=self.access_by_node[peer.name]) for peer in super().peers_of(node)]
+
+    def check_sentinels(self, node: Node) -> None:
+        """Raise RuntimeError until the Sentinels know all nodes."""
         for name in self._sentinels:
             view = self._view(node, name)
             if view["num-slaves"] < len(node.peers) - 1 or view["num-other-sentinels"] < len(self._sentinels) - 1:
@@ -73,9 +79,7 @@ class ValkeyInContainers(shipped.System):
 
     def status(self, node: Node, topic: str) -> Status:
         """Return the master that a server follows, unless the Sentinels that it reaches name another."""
-        with server_of(node) as server:
-            replication, stream = server.info("replication"), stream_info(server, topic)
-            evictions = evicted_keys(server)
+        replication, held = self.server_state(node, topic)
         leader: str | None = node.name
         if replication["role"] != "master":
             followed = self._server_at(node, replication["master_host"], replication["master_port"])
@@ -89,7 +93,7 @@ class ValkeyInContainers(shipped.System):
                 self._epochs[named] = int(newest["config-epoch"])
             leader = leader if leader == named else None
         epoch = self._epochs.get(leader or "", 0)
-        return Status(leader, epoch, stream["length"], position=stream["entries-added"] + 1, evictions=evictions)
+        return replace(held, leader=leader, term=epoch)
 
     read_settings = None  # type: ignore[assignment]  # the servers' settings are surveyed, and never changed
 
@@ -104,19 +108,21 @@ class ValkeyInContainers(shipped.System):
         passwords = dict.fromkeys(names, login.get("password", ""))
         return replace(guide, environment={**guide.environment, **passwords})
 
-    def client(self, nodes: Sequence[Node]) -> shipped.Client:
+    def client(self, nodes: Sequence[Node]) -> shipped.Client | ListClient:
         """Connect to the master that the first Sentinel names which answers; without Sentinels, to the only master."""
         node, masters = nodes[0], [one.name for one in nodes]
         if self._sentinels:
             if (view := next(self._views(node), None)) is None:
                 raise ConnectionError("no Sentinel answers")
             masters = [self._server_at(node, view["ip"], view["port"]) or ""]
-        kind = shipped.Client if int(self._version.partition(".")[0]) >= 7 else _ClientBefore7
+        values = node.settings.resolved(DECLARED)
+        of_stream = shipped.Client if int(self._version.partition(".")[0]) >= 7 else _ClientBefore7
+        kind = ListClient if uses_list(values) else of_stream
         failure: Exception = ConnectionError("the Sentinel names a master that is not a service of the file")
         for master in filter(None, masters):
             access = self.access_by_node[master]
             try:
-                return kind(node.peers[master], node.settings.resolved(DECLARED), access["port"], **access["login"])
+                return kind(node.peers[master], values, access["port"], **access["login"])
             except (redis.RedisError, RuntimeError) as error:
                 failure = error
         raise failure
