@@ -13,6 +13,7 @@ pytestmark = [pytest.mark.live, pytest.mark.thorough]
     ("system", "plan", "advice"),
     [
         ("valkey", "valkey-noack", "client.noack=false"),
+        ("valkey", "valkey-brpop", "client.receive=blmove"),
         ("nats", "nats-no-ack", "client.ack_policy=explicit"),
         ("rabbitmq", "rabbitmq-auto-ack", "client.auto_ack=false"),
     ],

@@ -10,7 +10,6 @@ from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import many
 from lab.errors import SetupError
-from lab.settings.assignments import Assignment
 from lab.settings.deployment import BROKER
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.file_reading import (
@@ -32,6 +31,7 @@ from lab.systems.file_reading import (
 )
 from lab.systems.inventory import NodeValue, TopicId, node_values
 from lab.systems.servers import server_folder
+from lab.systems.valkey.modes import WITH_SENTINELS, WITHOUT_SENTINELS
 from lab.systems.valkey.settings import (
     BLMOVE,
     BRPOP,
@@ -40,7 +40,6 @@ from lab.systems.valkey.settings import (
     OF_THE_SERVER,
     RECEIVE,
     SENTINEL,
-    UNWATCHED,
     XREADGROUP,
     usual_key,
 )
@@ -75,6 +74,13 @@ OF_THE_SENTINEL: Final = re.compile(r".*announce-.*|resolve-hostnames|myid|curre
 """The options behind the word "sentinel" that name no master."""
 KEYWORD: Final = re.compile(r"yes|no|always|everysec|noeviction|(allkeys|volatile)-\w+|disabled|swapdb", re.IGNORECASE)
 REPEATED: Final = ("save", "client-output-buffer-limit")  # further lines add to the first
+SENTINELS_ASSUMED: Final = (
+    "No file describes a Sentinel, so one with the defaults is assumed beside each server; "
+    f"`--mode {WITHOUT_SENTINELS}` has none."
+)
+OPERATOR_ASSUMED: Final = (
+    "No Sentinel was found, so an operator must promote a replica; add sentinel.conf if you have one."
+)
 USAGE: Final = {
     XREADGROUP: "Producers call XADD {}; consumers call XACK after they have handled a message.",
     BRPOP: "Producers call LPUSH {}; workers take one job at a time with BRPOP.",
@@ -211,7 +217,7 @@ def _set_nodes(
     """Count servers and Sentinels. One file may stand for several; a Sentinel that has run lists the others."""
     for server in servers:
         if server.value("cluster-enabled") == "yes":
-            words = "the lab cannot build Redis Cluster, only Sentinel, which `lab assess --system valkey` shows"
+            words = "the lab cannot build Redis Cluster, only one master, as in `lab assess --system valkey`"
             reading.refuse(server.where("cluster-enabled"), words)
             reading.set_nodes(1, "Redis Cluster is not built.")
             return
@@ -232,6 +238,9 @@ def _set_nodes(
     why = "as the files show" if count == told else NOT_TOLD
     count, why = reading.node_count(count, why, is_guess=count != told)
     reading.set_nodes(count, f"There are a master and {many(count - 1, 'replica')}, {why}.")
+    if reading.wanted_mode == WITHOUT_SENTINELS:
+        reading.choose_mode(WITH_SENTINELS, sentinels[0].file.where() if sentinels else str(reading.source))
+        return
     quorum = (
         reading.value("quorum") if reading.is_overruled("quorum") or not sentinels else sentinels[0].value("quorum")
     )
@@ -251,18 +260,19 @@ def _set_nodes(
 
 
 def _set_unwatched_nodes(reading: Reading, replicas: Sequence[Part]) -> None:
-    count, why = reading.node_count(1, "since no file of a Sentinel was found", is_guess=True)
+    shown = "as the files show" if replicas else "since no file of a replica or a Sentinel was found"
+    count, why = reading.node_count(1 + len(replicas), shown, is_guess=True)
     deployed = reading.deployment.count()
-    if reading.replicas is None and (replicas or count > 1):
+    if replicas and reading.replicas is None and count == 1:  # the manifest of a replica alone
+        count, why = 1 + len(replicas), shown
+    if count > 1 and (replicas or (deployed and deployed.value > 1)):
         where = replicas[0].where("replicaof") if replicas else str(deployed and deployed.place)
-        advice = "add sentinel.conf if you have one, or assess the master alone with --replicas 1"
-        reading.cannot_build(where, f"the lab cannot build replicas without Sentinels; {advice}")
-        reading.inventory.unbuilt.left_out.append(Assignment(UNWATCHED, "yes", slot=("broker", UNWATCHED)))
-        count = max(count, 1 + len(replicas))
-    elif count > 1:
-        reading.conditions.append(
-            "No file describes a Sentinel, so one with the defaults is assumed beside each server."
-        )
+        reading.choose_mode(WITHOUT_SENTINELS, where)
+    if count == 2 and reading.wanted_mode == WITH_SENTINELS:
+        reading.tables["cluster"]["roles"] = {SENTINEL: USUAL_NODES}
+        reading.assumed.append(f"{USUAL_NODES} Sentinels run on hosts of their own, since two cannot spare one.")
+    if count > 1 and not reading.wanted_mode:
+        reading.conditions.append(SENTINELS_ASSUMED if reading.mode == WITH_SENTINELS else OPERATOR_ASSUMED)
     reading.set_nodes(count, f"There {'is one server' if count == 1 else f'are {count} servers'}, {why}.")
 
 
@@ -283,12 +293,19 @@ def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part])
     for name in ("appendonly", "appendfsync", "no-appendfsync-on-rewrite", "min-replicas-to-write"):
         reading.belongs(name, parts)
     rules = replace(RULES, is_known=OF_A_MASTER.__contains__, unknown="the lab's Sentinels do not take this setting")
+    if reading.mode == WITHOUT_SENTINELS:
+        rules = replace(rules, left_out={f"the mode {WITHOUT_SENTINELS} has no Sentinels": ".*"})
     reading.apply("broker", [reading.applicable(sentinel, rules) for sentinel in sentinels], rules)
     if not sentinels and reading.tables["cluster"]["replicas"] == 1:  # the vendor's timers would only prolong events
         for name in ("down-after-milliseconds", "failover-timeout"):
             reading.put("broker", name, reading.value(name))
     reading.keep_vendors_defaults()
-    if not reading.is_overruled("replica-priority") and "," in reading.value("replica-priority"):
+    if reading.mode == WITHOUT_SENTINELS:
+        reading.assumed.append(
+            "The operator promotes any replica, and directs new connections to it. The former master becomes a replica "
+            "when it restarts or can be reached again."
+        )
+    elif not reading.is_overruled("replica-priority") and "," in reading.value("replica-priority"):
         reading.assumed.append(
             "Each server has the replica-priority of its file, the master first. Sentinel promotes the replica with "
             "the lowest priority above 0, even if another has more messages."

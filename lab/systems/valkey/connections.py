@@ -26,6 +26,8 @@ def server_of(node: Node, **arguments: Any) -> Any:
 
 def sentinels_of(node: Node) -> list[str]:
     """Return the addresses of all Sentinels of a node's cluster."""
+    if "sentinel" not in node.roles:
+        return []
     return list((node.roles["sentinel"] or node.roles["broker"]).values())
 
 

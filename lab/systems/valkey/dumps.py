@@ -32,7 +32,7 @@ def _read(dump: Dump) -> None:
     masters = _masters_of([one for one in watched if "quorum" in one], servers, infos)
     for info in infos:
         if sign := info.get("cluster_state") or (text_of(info, "cluster_enabled") == "1" and info["cluster_enabled"]):
-            dump.mistakes.append(f"{sign.place}: the lab cannot build Redis Cluster, only Sentinel")
+            dump.mistakes.append(f"{sign.place}: the lab cannot build Redis Cluster, only one master with its replicas")
         if "master_replid" in info:
             dump.identify("replication id", info["master_replid"].value, info["master_replid"].place)
     _read_version(dump, infos)
@@ -132,6 +132,8 @@ def _read_servers(dump: Dump, servers: Sequence[Values], infos: Sequence[Values]
 def _settings_in(info: Values) -> Values:
     appends = info["aof_enabled"]
     values = {name: info[field] for field, name in VALUES_IN_INFO.items() if field in info}
+    if text_of(info, "role") == "slave":
+        values["replicaof"] = Fact("master 6379", info["role"].place)
     return {"appendonly": Fact("yes" if appends.value == "1" else "no", appends.place)} | values
 
 
@@ -173,14 +175,11 @@ def _count_without_sentinels(
     dump.nodes.append(NodeSet("servers", count=count))
     if any(text_of(server, "cluster-enabled") == "yes" for server in servers):
         return
-    has_replicas = (count is not None and count.value > 1) or any(text_of(server, "replicaof") for server in servers)
-    has_others = (
-        is_watched
-        or len(servers) > 1
-        or any(text_of(info, "role") == "slave" or "sentinel_masters" in info for info in infos)
-    )
-    if has_replicas or has_others or count is None:  # the reader itself refuses replicas without Sentinels
-        dump.lacks_servers(MASTERS, _is_sentinel, stops=has_others and not has_replicas)
+    has_replicas = (count is not None and count.value > 1) or any("replicaof " in file.text for file in dump.servers)
+    shows_sentinels = is_watched or any("sentinel_masters" in info for info in infos)
+    has_others = len(servers) > 1 or any(text_of(info, "role") == "slave" for info in infos)
+    if has_replicas or shows_sentinels or has_others or count is None:
+        dump.lacks_servers(MASTERS, _is_sentinel, stops=shows_sentinels or (has_others and not has_replicas))
 
 
 def _count(replies: Sequence[Values], others: str) -> Fact[int] | None:

@@ -12,7 +12,7 @@ from lab.systems.files.api import Promise
 from lab.systems.files.outlook import WRITEBACK_S, hazards_of
 from lab.systems.valkey.options import number
 from lab.systems.valkey.promise import connected_replicas, needed_sentinels, never_promoted, promise_of
-from lab.systems.valkey.settings import RECEIVE, SENTINEL, UNWATCHED, normalized, uses_list
+from lab.systems.valkey.settings import RECEIVE, SENTINEL, has_sentinels, normalized, uses_list
 
 EVERYSEC_S: Final = 2.0  # a write waits for so long while the last sync is under way
 SCALED_MEMORY: Final = 8 * 2**20
@@ -33,7 +33,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
     work."""
     nodes = values.context.roles["broker"]
     promise = promise_of(values, nodes, 0.0)
-    if values.get(UNWATCHED):
+    if not has_sentinels(values):
         promise = replace(promise, successor="by-hand")
     lag_s = number(values, "min-replicas-max-lag")
     to_bound = {"min-replicas-to-write": "1", "min-replicas-max-lag": str(lag_s or 10)}
@@ -71,7 +71,7 @@ def _quorums(values: Resolved, nodes: int) -> Iterator[Quorum]:
     setting = max(awaited, key=awaited.__getitem__)
     fewer = Remedy({key: str(nodes - 2) for key, count in awaited.items() if count > nodes - 2 > 0})
     yield Quorum(Purpose.SENDS, "server", nodes, awaited[setting] + 1, setting if awaited[setting] else "", fewer)
-    if nodes == 1 or values.get(UNWATCHED):
+    if nodes == 1 or not has_sentinels(values):
         return
     own_hosts = values.context.roles.get(SENTINEL, 0)
     sentinels, role = own_hosts or nodes, SENTINEL if own_hosts else "broker"

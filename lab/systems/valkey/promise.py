@@ -9,9 +9,20 @@ from lab.systems.files.api import (
     Promise,
 )
 from lab.systems.valkey.options import number
-from lab.systems.valkey.settings import BLMOVE, BRPOP, RECEIVE, SENTINEL, TOPIC_KINDS, may_evict, uses_list
+from lab.systems.valkey.settings import (
+    BLMOVE,
+    BRPOP,
+    RECEIVE,
+    SENTINEL,
+    TOPIC_KINDS,
+    has_sentinels,
+    may_evict,
+    uses_list,
+)
 
 VOTES_S: Final = 23.0  # for a failover, after the Sentinels have given up the master
+RECONNECT_S: Final = 10.0  # without Sentinels: until replicas follow their master again
+RESYNCHRONIZE_S: Final = 25.0  # without Sentinels: until they also confirm writes again
 SYNCED: Final = {"appendonly": "yes", "appendfsync": "always", "no-appendfsync-on-rewrite": "no"}
 VENDOR_ADVICE: Final = {
     RECEIVE: "No file has this setting: workers take each job with BLMOVE, remove it with LREM when it is done, and "
@@ -26,7 +37,7 @@ VENDOR_ADVICE: Final = {
 
 
 def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Promise:
-    """Return the promise of so many servers with Sentinels. Raises ValueError for settings that cannot work."""
+    """Return the promise of so many servers. Raises ValueError for settings that cannot work."""
     _check_consumers(values)
     pops = values.has(RECEIVE, BRPOP)
     replicas, to_sync = number(values, "wait"), values.lacking(SYNCED)
@@ -38,8 +49,8 @@ def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Pr
         to_sync=to_sync or {"appendfsync": "always"},
         to_copy={values.key_to_change("wait"): str(node_count - 1)},
         needs=_needs(values, node_count),
-        stall_s=stall_s(values, failover_s(values)),
-        election_s=max(least_election_s, election_s(values)),
+        stall_s=stall_s(values, failover_s(values)) if has_sentinels(values) else stall_without_sentinels_s(values),
+        election_s=max(least_election_s, election_s(values)) if has_sentinels(values) else None,
         successor="any",
         leads_after_restart=True,
         lag_s=number(values, "min-replicas-max-lag") if connected_replicas(values) else 0,
@@ -70,6 +81,12 @@ def stall_s(values: Resolved, without_master_s: float) -> float:
         return without_master_s
     retransmission_s = number(values, "repl-timeout") / 2  # after a cut, TCP may wait so long before it sends again
     return max(without_master_s, retransmission_s) + number(values, "repl-diskless-sync-delay")
+
+
+def stall_without_sentinels_s(values: Resolved) -> float:
+    """Return the longest downtime that the timers explain once a master runs."""
+    needs_replicas = number(values, "wait") or connected_replicas(values)
+    return stall_s(values, RESYNCHRONIZE_S) if needs_replicas else RECONNECT_S
 
 
 def connected_replicas(values: Resolved) -> int:
@@ -106,6 +123,8 @@ def _needs(values: Resolved, node_count: int) -> dict[str, int]:
         raise ValueError(f"wait={awaited}: {node_count} nodes have {node_count - 1} replicas to wait for")
     if connected >= node_count:
         raise ValueError(f"min-replicas-to-write={connected}: {node_count} nodes have {node_count - 1} replicas")
+    if not has_sentinels(values):
+        return {REPLICA: max(awaited, connected) + 1}
     own_hosts = values.context.roles.get(SENTINEL, 0)
     sentinels = own_hosts or node_count
     voters = needed_sentinels(values, sentinels)

@@ -5,7 +5,7 @@ from lab.systems.files.api import (
 )
 from lab.systems.valkey.connections import master_at, server_of
 from lab.systems.valkey.options import server_options, values_of
-from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SENTINEL, normalized
+from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SENTINEL, has_sentinels, normalized
 
 
 def reported_settings(node: Node) -> dict[str, str]:
@@ -15,7 +15,7 @@ def reported_settings(node: Node) -> dict[str, str]:
         with server_of(node) as server:
             reported |= server.config_get(*{*OF_THE_SERVER, *server_options(values)})
         reported.pop("notify-keyspace-events", None)  # its letters are reported in another order
-    if node.role == SENTINEL or not node.roles[SENTINEL]:
+    if has_sentinels(values) and (node.role == SENTINEL or not node.roles[SENTINEL]):
         reported |= {name: str(value) for name, value in master_at(node.address).items() if name in OF_A_MASTER}
     for name, text in reported.items():
         # The lab knows the units of declared settings only, and compares all others as strings.

@@ -14,8 +14,9 @@ from lab.systems.files.api import (
 )
 from lab.systems.servers import server_folder
 from lab.systems.valkey.connections import PING, PORT, SENTINEL_PORT
+from lab.systems.valkey.manual_failover import ROLE_FILE, follower_command, write_role
 from lab.systems.valkey.options import OF_THE_LABS_CLIENTS, sentinel_options, server_options, similar, values_of
-from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, SENTINEL
+from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, SENTINEL, has_sentinels
 from lab.systems.versions import version_numbers
 
 REDIS: Final = "redis-"  # in front of a version, for Redis in place of Valkey
@@ -34,6 +35,10 @@ def node_program(node: Node) -> Program:
     # Without an append-only file the store may stay empty, and then nothing would show that it was destroyed.
     mark: list[str | Path] = ["sh", "-c", 'touch "$0" || true', node.store / "started"]
     before = [] if values.has("appendonly", "yes") else [mark]
+    if not has_sentinels(values):
+        if not (node.folder / ROLE_FILE).exists():
+            write_role(node.folder, node.address, PORT, [_first_master(node)])
+        return Program(argv, PORT, PING, before=before, beside=[follower_command(node.folder, node.address, PORT)])
     if node.roles[SENTINEL]:
         return Program(argv, PORT, PING, before=before)
     state = written(node.folder / "sentinel.conf", _sentinel_lines(node, values))
@@ -95,7 +100,9 @@ def _first_master(node: Node) -> str:
 def _server_lines(node: Node, values: Resolved) -> list[str]:
     lines = [f"bind {node.address}", f"dir {json.dumps(str(node.store), ensure_ascii=False)}"]
     lines += [f"{name} {text or json.dumps('')}" for name, text in server_options(values).items()]
-    if node.address != _first_master(node):
+    if not has_sentinels(values):
+        lines.append(f"include {json.dumps(str(node.folder / ROLE_FILE), ensure_ascii=False)}")
+    elif node.address != _first_master(node):
         lines.append(f"replicaof {_first_master(node)} {PORT}")
     return lines
 

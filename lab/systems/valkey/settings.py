@@ -6,10 +6,10 @@ from typing import Any, Final
 from lab.settings.declared import Declarations, Deviation, Scope, Setting, TopicKind
 from lab.settings.resolved import Resolved
 from lab.systems.valkey.download import SERVER
+from lab.systems.valkey.modes import WITH_SENTINELS, WITHOUT_SENTINELS
 from lab.systems.versions import version_numbers
 
 SENTINEL: Final = "sentinel"
-UNWATCHED: Final = "without-sentinels"  # the audit's name for replicas that no Sentinel promotes
 OF_A_MASTER: Final = (
     "quorum", "down-after-milliseconds", "failover-timeout", "parallel-syncs", "master-reboot-down-after-period",
     "notification-script", "client-reconfig-script", "auth-pass", "auth-user",
@@ -26,6 +26,7 @@ TOPIC_KINDS: Final = {
 
 _BYTES: Final = {"k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30, "b": 1}
 _SYNONYMS: Final = {"true": "yes", "false": "no", "slave": "replica"}
+_SENTINEL_MODES: Final = (WITH_SENTINELS, "")  # containers have no mode
 _FOR_AOF: Final = "to store messages in an append-only file instead of snapshots"
 _FOR_SPEED: Final = "to fail over and resynchronize within seconds"
 
@@ -53,6 +54,11 @@ def may_evict(policy: str) -> bool:
     return policy.lower().startswith("allkeys-")
 
 
+def has_sentinels(values: Resolved) -> bool:
+    """Return whether the cluster's mode is one in which Sentinels may run."""
+    return values.context.mode != WITHOUT_SENTINELS
+
+
 def uses_list(values: Resolved) -> bool:
     """Return whether the lab's clients use a list in place of a stream."""
     return values[RECEIVE].lower() in (BRPOP, BLMOVE)
@@ -74,7 +80,7 @@ def _server(name: str, default: str, **details: Any) -> Setting:
 
 
 def _sentinel(name: str, default: str | None = None, **details: Any) -> Setting:
-    return Setting(name, default, spellings=[f"sentinel.{name}"], role=SENTINEL, **details)
+    return Setting(name, default, spellings=[f"sentinel.{name}"], role=SENTINEL, modes=_SENTINEL_MODES, **details)
 
 
 def _secret(name: str, *spellings: str) -> Setting:
@@ -99,7 +105,7 @@ DECLARED: Final = Declarations(
     _server("repl-diskless-sync-delay", "5", lab=Deviation("0", _FOR_SPEED), deciding=False),
     _server("repl-timeout", "60", deciding=False),
     # Failover
-    _server("replica-priority", "100", per_node=True),
+    _server("replica-priority", "100", per_node=True, modes=_SENTINEL_MODES),
     _sentinel("quorum", lab=Deviation(_majority_of_sentinels, "where a value is required", with_files=True)),
     _sentinel("down-after-milliseconds", "30000", lab=Deviation("2000", _FOR_SPEED)),
     _sentinel("failover-timeout", "180000", lab=Deviation("5000", _FOR_SPEED)),

@@ -23,8 +23,8 @@ SIGNS: Final = Signs(
         "Google Memorystore": r"google_redis_(?:instance|cluster)|google_memorystore_instance",
         "Aiven for Valkey": r"aiven_(?:valkey|redis)\"",
     },
-    managed_note="Where the provider forbids CONFIG, write its parameters into a redis.conf. The lab cannot build "
-    "replicas without Sentinels, which such services have.",
+    managed_note="Where the provider forbids CONFIG, write its parameters into a redis.conf. Such services have "
+    "replicas without Sentinels: add --mode no-sentinel --replicas N, and the lab promotes in the provider's place.",
     unbuilt={"Redis Cluster": r"cluster-enabled\s+yes"},
     copies=r"wait\w*|min-replicas-to-write",
     releases=("9.0.3", "9.1.0", "redis-6.2.6", "redis-7.0.12", "redis-7.2.11", "redis-7.4.7", "redis-8.6.2"),

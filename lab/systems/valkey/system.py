@@ -1,4 +1,4 @@
-"""Valkey streams and lists: a master, its replicas and Sentinels. The client library is redis-py.
+"""Valkey streams and lists: a master, its replicas and perhaps Sentinels. The client library is redis-py.
 
 A Sentinel runs beside each server, unless the plan has `roles = {sentinel = 3}`. The table [broker] takes the settings
 of valkey.conf and those of sentinel.conf for a master; the Sentinels' other settings begin with "sentinel.". The table
@@ -39,6 +39,8 @@ from lab.systems.valkey.connections import (
     topic_status,
 )
 from lab.systems.valkey.lists import MovingWorker, PoppingWorker, jobs_of, why_incomplete
+from lab.systems.valkey.manual_failover import masters_in, write_role
+from lab.systems.valkey.modes import MODES, WITHOUT_SENTINELS
 from lab.systems.valkey.options import checked_values, number
 from lab.systems.valkey.promise import election_s, promise_of
 from lab.systems.valkey.read_back import reported_settings
@@ -54,7 +56,8 @@ class System:
     name = "Valkey"
     words = Words(leader="master", follower="replica", term="epoch", topic="stream", queue="stream")
     roles = (Role("broker"), Role("sentinel", after=["broker"], reports_settings=True))
-    election_s = election_s(Resolved(DECLARED))  # with the lab's timers; promise() follows those of the plan
+    modes = MODES
+    election_s: float | None = election_s(Resolved(DECLARED))  # promise() follows the timers of the plan
     other_settings = True
     declared_settings = DECLARED
     settings: Mapping[str, str] = DECLARED.fixed_values()
@@ -62,6 +65,9 @@ class System:
     def __init__(self) -> None:
         self._led_in: dict[Path, int] = {}  # by each master's folder: the last epoch in which its Sentinel named it
         self._topics: set[str] = set()  # those that the lab was told to create
+
+    def in_mode(self, mode: str) -> "System":
+        return WithoutSentinels() if mode == WITHOUT_SENTINELS else self
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         return promise_of(checked_values(settings), node_count, self.election_s or 0.0)
@@ -109,16 +115,15 @@ class System:
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         changed = {name: value.text for name, value in nodes[0].settings.resolved(DECLARED).deviations().items()}
         sentinels = [f"{address}:{SENTINEL_PORT}" for address in sentinels_of(nodes[0])]
-        return programs.guide(f"{nodes[0].address}:{PORT}", {}, sentinels, "lab", changed)
+        master = nodes[0].address if sentinels else self.master_for(nodes[0])
+        return programs.guide(f"{master}:{PORT}", {}, sentinels, "lab", changed)
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
         return programs.habits(sent, has_replicas=settings.roles["broker"] > 1)
 
     def status(self, node: Node, topic: str) -> Status:
         replication, held = self.server_state(node, topic)
-        leader: str | None = node.address
-        if replication["role"] != "master":
-            leader = replication["master_host"] if replication["master_link_status"] == "up" else None
+        leader = _followed(node, replication)
         epoch = 0  # only Sentinels know it
         if not node.roles["sentinel"]:
             master = master_at(node.address)
@@ -212,6 +217,39 @@ class System:
                 server.close()
                 raise
         return Consumer(server, topic, group, name, values)
+
+
+class WithoutSentinels(System):
+    """The lab promotes a replica as an operator would. New connections then go to that one, as after a change of DNS,
+    and open ones stay where they are."""
+
+    election_s = None
+    step_down = None  # type: ignore[assignment]
+
+    def promote(self, node: Node, topic: str) -> None:
+        masters = [*masters_in(node.folder), node.address]
+        for name, address in node.peers.items():
+            write_role(node.folder.with_name(name), address, PORT, masters)
+        with server_of(node) as server:
+            server.execute_command("REPLICAOF", "NO", "ONE")
+
+    def status(self, node: Node, topic: str) -> Status:
+        """The epoch of a master is the number of its last promotion."""
+        replication, held = self.server_state(node, topic)
+        epochs = {master: epoch for epoch, master in enumerate(masters_in(node.folder))}
+        named = replication.get("master_host", node.address)
+        return replace(held, leader=_followed(node, replication), term=epochs.get(named, 0))
+
+    def master_for(self, node: Node) -> str:
+        """Return the address of the server that was promoted last."""
+        return masters_in(node.folder)[-1]
+
+
+def _followed(node: Node, replication: Mapping[str, str]) -> str | None:
+    """Return the address of a server's master, which may be itself; None while its link is down."""
+    if replication["role"] == "master":
+        return node.address
+    return replication["master_host"] if replication["master_link_status"] == "up" else None
 
 
 def _has_list(node: Node) -> bool:

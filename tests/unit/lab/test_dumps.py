@@ -122,6 +122,7 @@ def test_no_password_is_shown(system, old, added, read):
         ("rabbitmq", "definitions.json", [rabbitmq.DEFINITIONS]),
         ("rocketmq", "", [rocketmq.CLUSTER_LIST]),
         ("valkey", "info.txt", [valkey.INFO]),
+        ("valkey", "masters.txt", [valkey.MASTERS]),
     ],
 )
 def test_a_missing_output_is_named_with_its_command(system, without, commands, read):
@@ -138,7 +139,7 @@ def test_a_missing_output_is_named_with_its_command(system, without, commands, r
         ("rocketmq", {"list": CLUSTER_LIST}, rocketmq.BROKERS),
         ("rocketmq", dump_of("rocketmq") | {"list": f"{CLUSTER_LIST}depot west 0 192.0.2.3:10911"}, rocketmq.BROKERS),
         ("valkey", dump_of("valkey", without="config.txt"), valkey.CONFIG),
-        ("valkey", dump_of("valkey", without="masters.txt"), valkey.MASTERS),
+        ("valkey", dump_of("valkey") | {"masters.txt": "sentinel_masters:1\n"}, valkey.MASTERS),
     ],
 )
 def test_a_dump_that_would_give_another_cluster_is_refused(system, files, command, read):

@@ -74,8 +74,8 @@ def test_a_replaced_master_of_valkey_leads_in_its_old_epoch_until_it_is_a_replic
 
     def status(role, named, epoch):
         info = {"role": role, "master_host": named, "master_link_status": "up"}
-        server = SimpleNamespace(info=lambda section: info, exists=lambda topic: False)
-        monkeypatch.setattr(valkey, "connect", lambda *_: contextlib.nullcontext(server))
+        server = SimpleNamespace(info=lambda section: info, exists=lambda topic: False, type=lambda topic: b"none")
+        monkeypatch.setattr(valkey, "server_of", lambda *_: contextlib.nullcontext(server))
         monkeypatch.setattr(valkey, "master_at", lambda _: {"ip": named, "config-epoch": epoch})
         return (answer := system.status(node, "orders")).leader, answer.term
 
@@ -210,10 +210,10 @@ def test_valkey_reads_entries_with_any_ids_and_fields():
 def test_valkey_takes_neither_a_trimmed_stream_nor_a_misnamed_one_for_complete():
     with pytest.raises(NeverComplete, match="trimmed or deleted 4 entries"):
         list(valkey_client([(b"17-0", {b"order": b"a"})], added=5).stored("orders"))
-    with pytest.raises(NeverComplete, match=r"reads only streams, .* other keys in db1; db0 has the streams order"):
+    with pytest.raises(NeverComplete, match=r"other keys in db1; db0 has order"):
         list(valkey_client([], keyspace=["db1"]).stored("orders"))
-    with pytest.raises(NeverComplete, match="orders is a list"):
-        list(valkey_client([], keyspace=["db0"], kind=b"list").stored("orders"))
+    with pytest.raises(NeverComplete, match="orders is a hash"):
+        list(valkey_client([], keyspace=["db0"], kind=b"hash").stored("orders"))
     assert list(valkey_client([]).stored("orders")) == []
 
 

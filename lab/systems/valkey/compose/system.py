@@ -18,13 +18,11 @@ from lab.systems.valkey import system as shipped
 from lab.systems.valkey.clients import ListClient
 from lab.systems.valkey.compose.passwords import login_arguments, logins
 from lab.systems.valkey.connections import connect, is_failing_over
-from lab.systems.valkey.promise import failover_s, stall_s
+from lab.systems.valkey.promise import failover_s, stall_without_sentinels_s
 from lab.systems.valkey.settings import DECLARED, uses_list
 
 SENTINEL_S: Final = 0.4  # for one Sentinel's answer
 SENTINELS_S: Final = 1.3  # for those of all, within the time that status() has
-RECONNECT_S: Final = 10.0  # without Sentinels: until replicas follow their master again
-RESYNCHRONIZE_S: Final = 25.0  # without Sentinels: until they also confirm writes again
 ADD_NEXT: Final = "return redis.call('XADD', KEYS[1], '0-' .. (redis.call('XLEN', KEYS[1]) + 1), 'body', ARGV[1])"
 
 
@@ -52,7 +50,7 @@ class ValkeyInContainers(shipped.System):
             self.step_down = None  # type: ignore[assignment]
         self._epochs: dict[str, int] = {}  # the last in which a Sentinel has named each server as the master
         timers = Resolved(DECLARED, assignments_in({"broker": survey.settings}))
-        self.election_s = failover_s(timers) if self._sentinels else None  # type: ignore[assignment]
+        self.election_s = failover_s(timers) if self._sentinels else None
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         """Return the shipped promise. Without Sentinels any node may be the master, and none replaces it."""
@@ -62,9 +60,7 @@ class ValkeyInContainers(shipped.System):
         promise = super().promise(settings, node_count)
         if self._sentinels:
             return promise
-        waits = promise.copies > 1 or not values.has("min-replicas-to-write", "0")
-        longest_s = stall_s(values, RESYNCHRONIZE_S) if waits else RECONNECT_S
-        return replace(promise, needs={REPLICA: node_count}, stall_s=longest_s, election_s=None)
+        return replace(promise, needs={REPLICA: node_count}, stall_s=stall_without_sentinels_s(values), election_s=None)
 
     def peers_of(self, node: Node) -> list[Node]:
         """Return all servers, each with its own port and login."""

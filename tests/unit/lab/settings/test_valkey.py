@@ -14,7 +14,9 @@ from lab.sources.reading import configuration_of
 from lab.systems.files.changes import FileChanges
 from lab.systems.files.system_file import system_file_of
 from lab.systems.valkey import clients, read_back, servers
+from lab.systems.valkey.lists import MovingWorker, PoppingWorker
 from lab.systems.valkey.settings import DECLARED, is_of_sentinel
+from lab.systems.valkey.system import System
 from tests.unit.lab.settings.each_setting import plans_with
 from tests.unit.lab.settings.without_servers import configured_node, plan_of, promised
 
@@ -45,6 +47,7 @@ VALUES = {  # a value, another one, and what the first promises
     "down-after-milliseconds": ("7000", "9000", {"election_s": 30}),
     "failover-timeout": ("10000", "20000", {"stall_s": 45}),
     "wait": ("2", "1", {"copies": 3}),
+    "client.receive": ("brpop", "blmove", {"consuming_removes": True, "pops_singly": True}),
     "client.maxlen": ("50", "60", {}),
     "client.noack": ("true", "false", {"to_acknowledge_late": {"client.noack": "false"}}),
     "client.count": ("3", "4", {}),
@@ -75,6 +78,9 @@ def files_with(key, value):
 
 def option_of(node, name):
     """Return a setting as the node's files or a client has it."""
+    if name == "client.receive":
+        (system := System()).master_for = lambda node: node.address
+        return {PoppingWorker: "brpop", MovingWorker: "blmove"}[type(system.consumer([node], "jobs", "g", "c"))]
     if DECLARED.scope_of(name) is Scope.CLIENT:
         values = node.settings.resolved(DECLARED)
         client, consumer = clients.Client(node.address, values), clients.Consumer(None, "orders", "g", "c", values)
