@@ -10,6 +10,8 @@ from lab.systems.valkey.settings import is_of_sentinel
 
 _IN_CODE: Final = {
     "wait": "Let producers call `WAIT {0} TIMEOUT` after each send, and send again if it returns less than {0}.",
+    "client.receive": "Let workers take each job with BLMOVE into a list of their own, remove it there with LREM when "
+    "it is done, and return the jobs of dead workers to the queue. A job may then run twice.",
     "client.noack": "Let consumers read without NOACK, and call XACK after they have handled a message.",
 }
 _CLIENT: Final = ("redis-cli", "-h", "HOST")  # Valkey installs it under this name, too

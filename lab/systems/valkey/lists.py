@@ -33,7 +33,7 @@ class PoppingWorker:
 
 
 class MovingWorker:
-    """Takes each job with BLMOVE. It counts as dead when it has asked for none for ``idle_ms``."""
+    """Takes each job with BLMOVE. Its heartbeat lasts for ``idle_ms``, and is renewed between two jobs."""
 
     def __init__(self, server: Any, topic: str, name: str, idle_ms: int) -> None:
         self.server, self.topic, self.idle_ms = server, topic, max(1, idle_ms)
@@ -41,10 +41,10 @@ class MovingWorker:
         self._next_recovery = 0.0
 
     def receive(self, timeout_s: float) -> list[Delivery]:
-        self.server.set(_heartbeat_of(self.processing), 1, px=self.idle_ms)
         if time.monotonic() >= self._next_recovery:
+            self.server.set(_heartbeat_of(self.processing), 1, px=self.idle_ms)
             self._recover()
-            self._next_recovery = time.monotonic() + RECOVERY_INTERVAL_S
+            self._next_recovery = time.monotonic() + min(RECOVERY_INTERVAL_S, self.idle_ms / 1000 / 3)
         job = self.server.blmove(self.topic, self.processing, _block_s(timeout_s), "RIGHT", "LEFT")
         return [] if job is None else [Delivery(job)]
 

@@ -25,8 +25,6 @@ RECONNECT_S: Final = 10.0  # without Sentinels: until replicas follow their mast
 RESYNCHRONIZE_S: Final = 25.0  # without Sentinels: until they also confirm writes again
 SYNCED: Final = {"appendonly": "yes", "appendfsync": "always", "no-appendfsync-on-rewrite": "no"}
 VENDOR_ADVICE: Final = {
-    RECEIVE: "No file has this setting: workers take each job with BLMOVE, remove it with LREM when it is done, and "
-    "return the jobs of dead workers to the queue. A job may then run twice.",
     "appendfsync": "Valkey's sample file recommends everysec, and calls always very slow.",
     **dict.fromkeys(
         ("wait", "client.wait"),
