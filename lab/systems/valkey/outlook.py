@@ -5,11 +5,12 @@ from dataclasses import replace
 from typing import Final
 
 from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
-from checkers.remedy import Remedy
+from checkers.remedy import MODE, REPLICAS, Remedy
 from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise
 from lab.systems.files.outlook import WRITEBACK_S, hazards_of
+from lab.systems.valkey.modes import WITH_SENTINELS
 from lab.systems.valkey.options import number
 from lab.systems.valkey.promise import connected_replicas, needed_sentinels, never_promoted, promise_of
 from lab.systems.valkey.settings import RECEIVE, SENTINEL, has_sentinels, normalized, uses_list
@@ -46,8 +47,16 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         hazards=tuple(_hazards(values, promise)),
         rests_on=("appendonly", "appendfsync", "wait") if nodes > 1 else ("appendonly", "appendfsync"),
         consumers_rest_on=(RECEIVE,) if uses_list(values) else (RECEIVE, "client.noack"),
+        to_keep_serving=_to_fail_over(values, nodes),
         sources=SOURCES | (SOURCES_OF_LISTS if uses_list(values) else {}),
     )
+
+
+def _to_fail_over(values: Resolved, nodes: int) -> Remedy:
+    """Return the move to a Sentinel beside each of at least three servers, for a cluster that has none."""
+    if has_sentinels(values):
+        return Remedy()
+    return Remedy(topology={MODE: WITH_SENTINELS} | ({REPLICAS: "3"} if nodes < 3 else {}))
 
 
 def _snapshot_intervals(values: Resolved) -> list[int]:
