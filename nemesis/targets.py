@@ -166,7 +166,8 @@ def has_leader(word: str, roles: Mapping[str, RoleReport]) -> bool:
     named = {part.strip().rpartition("/")[0] for part in word.split("+")} - {""}
     brokers = in_each_group(report for report in roles.values() if report.group)
     groups = named or {report.group for report in brokers if report.role is not Role.UNKNOWN}
-    leading = [report for report in in_each_group(roles.values()) if report.role is Role.MASTER and report.alive]
+    members = in_each_group([*roles.values(), *_in_hosted_role(roles.values())])
+    leading = [report for report in members if report.role is Role.MASTER and report.alive]
     return bool(leading) and groups <= {name for report in leading for name in (report.group, report.kind)}
 
 
@@ -177,6 +178,11 @@ def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
         for report in reports
         for part in report.parts or (Part(report.group, report.role, report.epoch),)
     ]
+
+
+def _in_hosted_role(reports: Iterable[RoleReport]) -> list[RoleReport]:
+    """The brokers as members of a role that they fill themselves."""
+    return [replace(report, group=report.hosted.group, parts=(report.hosted,)) for report in reports if report.hosted]
 
 
 def resolve(word: str, roles: Mapping[str, RoleReport], rng: random.Random) -> tuple[str, ...]:
@@ -197,12 +203,16 @@ def _resolve_part(part: str, roles: Mapping[str, RoleReport], rng: random.Random
         return [part]
     for inside in {one.group for report in roles.values() if report.role is Role.NAME_SERVER for one in report.parts}:
         part = re.sub(rf"^{inside}(?=s?$|/)", "namesrv", part)  # RocketMQ's controllers run in its name servers
+    reports, hosting = list(roles.values()), _in_hosted_role(roles.values())
+    if any(part == report.group for report in hosting) and all(part != report.kind for report in reports):
+        part += "/leader"  # the controller is the broker that is active in that role
     group, slash, word = part.rpartition("/")
-    reports = list(roles.values())
     if slash:
         of_kind = [
             report for report in reports if report.kind == group and report.role in (Role.OTHER, Role.NAME_SERVER)
         ]
+        if ROLE_WORDS.get(word) is Role.MASTER:  # it is not known which of the other brokers have the role
+            of_kind += [report for report in hosting if report.group == group]
         reports = [replace(report, role=Role.UNKNOWN, group=group) for report in of_kind] or [
             report for report in reports if group in (report.kind, report.site)
         ]

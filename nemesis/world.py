@@ -112,6 +112,7 @@ class RoleReport:
     clients: tuple[str, ...] = ()  # of a client host: "producer" and "consumer", if it runs any
     end: int | None = None  # of its log, if it has a single one and has just told that
     coordinates: bool = False  # the consumer group of the load; known only if a fault needs it
+    hosted: Part | None = None  # what a broker is in a role that the brokers fill themselves, such as "controller"
 
 
 class Processes(Protocol):

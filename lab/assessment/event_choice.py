@@ -36,6 +36,6 @@ def _events_of_roles(configuration: Configuration, asked: Sequence[str]) -> Iter
     plan = plan_to_show(configuration.tables, NOWHERE)
     if product_of(plan).knows_nodes(plan):
         topology = topology_of(plan)
-        yield from (f"kill-{role}" for role in topology.roles if role != topology.broker_role)
+        yield from (f"kill-{role}" for role in topology.further_roles)
     else:
         yield from (name for name in asked if name.startswith("kill-"))

@@ -78,7 +78,7 @@ def _harmful_reboot(subject: Subject) -> frozenset[Failure]:
 
 def _of_containers(subject: Subject, nodes: NodeSet) -> Iterator[Finding]:
     storage, names = nodes.storage, nodes.has_stable_names
-    if storage is not None and not storage.value.outlives_pod and {BROKER, "controller"} & {*nodes.roles}:
+    if storage is not None and not storage.value.outlives_pod and {BROKER, "controller", "zookeeper"} & {*nodes.roles}:
         problem = f"{nodes.name} keeps its store {_STORAGE_TEXT[storage.value]}"
         found = at_places(finding(subject, "ephemeral-store", Severity.LOSS, problem), [storage.place])
         yield replace(

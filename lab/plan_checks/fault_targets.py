@@ -83,5 +83,6 @@ def _drawn_roles(
             known = brokers.get(node, RoleReport(node, node, group.name, part.role, kind=topology.broker_role))
             role = Role.MASTER if not place else known.role
             brokers[node] = replace(known, role=role, parts=(*known.parts, part))
-    reports += brokers.values()
+    active = rng.choice([*brokers]) if topology.hosted_role else None
+    reports += (replace(report, hosted=topology.hosted_part(leads=node == active)) for node, report in brokers.items())
     return {report.node: replace(report, site=topology.site_of(report.host)) for report in reports}

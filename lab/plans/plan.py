@@ -154,6 +154,9 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     broker_role: Annotated[
         str, key_doc("added by a run: what the system file calls the nodes that hold messages", "nsqd")
     ] = BROKER
+    hosted_role: Annotated[
+        str, key_doc("added by a run: a role that the brokers fill themselves, and of which one leads", "controller")
+    ] = ""
     services: Annotated[
         dict[str, tuple[str, ...]],
         key_doc("added by a run: the services of a compose file, by their role", {"broker": ["kafka1", "kafka2"]}),

@@ -81,12 +81,22 @@ class Topology:
     broker_role: str = BROKER
     helpers: tuple[str, ...] = ()  # the services of a compose file that run beside the cluster, and are no nodes of it
     has_controllers: bool = False  # each name server has a controller in it
+    hosted_role: str = ""  # one that the brokers fill themselves
 
     @property
     def roles(self) -> dict[str, tuple[str, ...]]:
         """The nodes that start with the cluster, by their role; roles without nodes are left out."""
         roles = {NAMESRV: self.namesrvs, self.broker_role: self.brokers, PROXY: self.proxies}
         return {role: nodes for role, nodes in (*roles.items(), *self.others.items()) if nodes}
+
+    @property
+    def further_roles(self) -> list[str]:
+        """The roles beside that of the brokers, including the hosted one."""
+        return [role for role in dict.fromkeys((*self.roles, self.hosted_role)) if role not in ("", self.broker_role)]
+
+    def hosted_part(self, *, leads: bool) -> Part | None:
+        """Return what a broker is in the hosted role, if there is one."""
+        return Part(self.hosted_role, Role.MASTER if leads else Role.SLAVE) if self.hosted_role else None
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -114,7 +124,8 @@ class Topology:
         """What faults may name beside hosts: groups, data centres, and roles in the singular and the plural."""
         roles = (word for role in (self.broker_role, *self.others) for word in (role, plural(role)) if role != BROKER)
         of_namesrvs = [NAMESRV] * bool(self.namesrvs) + [CONTROLLER, plural(CONTROLLER)] * self.has_controllers
-        return [*(group.name for group in self.groups), *self.sites, *roles, *of_namesrvs]
+        hosted = [self.hosted_role] if self.hosted_role else []
+        return [*(group.name for group in self.groups), *self.sites, *roles, *of_namesrvs, *hosted]
 
     @property
     def role_counts(self) -> dict[str, int]:
@@ -175,6 +186,7 @@ def topology_of(plan: Plan) -> Topology:
         broker_role=cluster.broker_role,
         helpers=cluster.services.get(HELPER, ()),
         has_controllers=cluster.mode == CONTROLLER and not cluster.has_system_file,
+        hosted_role=cluster.hosted_role if cluster.has_system_file else "",
     )
 
 

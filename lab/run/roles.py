@@ -152,6 +152,7 @@ class Roles:
                 parts=parts,
                 end=own.end if (own := answers.get(node, {}).get(group)) else None,
                 coordinates=node in coordinators,
+                hosted=topology.hosted_part(leads=self.leads_hosted_role(node)) if node in brokers else None,
             )  # fmt: skip
         for client in client_reports(self._cluster.plan, topology):
             state = self.client_state(client.node)
@@ -159,6 +160,10 @@ class Roles:
                 client, alive=state is NodeState.RUNNING, running=state is not NodeState.DEAD
             )
         return reports
+
+    def leads_hosted_role(self, node: str) -> bool:
+        """Return whether a broker has last said that it is the active one of the role that the brokers fill."""
+        return any(view.leads_hosted_role for view in self.last.get(node, {}).values())
 
     async def _leading_controller(self, awake: Sequence[str]) -> str | None:
         ask = self._cluster.system.abilities.leading_controller

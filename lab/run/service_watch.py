@@ -90,8 +90,9 @@ class ServiceWatch:
 
     def leaders(self) -> frozenset[tuple[str, str]]:
         """See `Service`."""
-        answers = self._cluster.roles.last
-        return frozenset((name, node) for node, views in answers.items() for name, view in views.items() if view.leads)
+        roles, hosted_role = self._cluster.roles, self._cluster.topology.hosted_role
+        of_groups = {(name, node) for node, views in roles.last.items() for name, view in views.items() if view.leads}
+        return frozenset(of_groups | {(hosted_role, node) for node in roles.last if roles.leads_hosted_role(node)})
 
     async def reaction(
         self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int

@@ -149,7 +149,7 @@ class Resolved:
         deviations = {}
         for setting in self.declared:
             value = self._deviation(setting)
-            if value is not None and value == self.in_force(setting.name):
+            if value is not None and value == self.in_force(setting.name) and self.applies(setting.name):
                 deviations[setting.name] = value
         return deviations
 

@@ -97,6 +97,7 @@ class View:
     event: Mapping[str, Any] = field(default_factory=dict)  # the fields of the history's status event
     detail: Any = None  # for the system's own abilities
     stray_followers: tuple[tuple[str, str], ...] = ()  # of a leader: who copies from another node, and from which
+    leads_hosted_role: bool = False  # the broker is the active one of `Topology.hosted_role`
 
 
 Views = Mapping[str, View]

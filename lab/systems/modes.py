@@ -16,6 +16,9 @@ class Mode:
     roles: Mapping[str, int] = field(default_factory=dict)
     """Its roles beside the first one, each with its default number of nodes. A role that only other modes name does not
     exist in this one."""
+    hosted_role: str = ""
+    """A role that the brokers fill themselves, such as "controller". ``leads`` tells which broker is the active one,
+    and ``controller/leader`` is then a target of faults."""
     default_version: str = ""  # for a plan without a version, if the system's default one lacks this mode
     since: str = ""  # the first version that has it
     removed_in: str = ""  # the first version that has it no longer

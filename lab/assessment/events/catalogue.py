@@ -30,12 +30,16 @@ class Family:
 
 
 def _of_roles(family: Family, target: Target, _: Upgrade | None) -> Iterator[Event]:
-    for role in (role for role in target.topology.roles if role != target.topology.broker_role):
+    for role in target.topology.further_roles:
+        if role == target.topology.hosted_role:
+            yield _of_hosted_role(family, role)
+            continue
         noun = "name server" if role == NAMESRV else role
+        article = "An" if noun[0] in "aeiou" else "A"
         yield Event(
             name=f"kill-{role}",
             role=role,
-            title=f"{'An' if noun[0] in 'aeiou' else 'A'} {noun} is killed",
+            title=f"{'The leading' if role in target.led_roles else article} {noun} is killed",
             help=family.help,
             faults=partial(faults.killed_node, role),
             promise=promises.always(f"No {noun} holds a message."),
@@ -43,6 +47,21 @@ def _of_roles(family: Family, target: Target, _: Upgrade | None) -> Iterator[Eve
             operator=Operator.WAITS,
             may_share_cluster=True,
         )
+
+
+def _of_hosted_role(family: Family, role: str) -> Event:
+    """The node is also a broker, and may lead partitions."""
+    return Event(
+        name=f"kill-{role}",
+        failures=(Failure.BROKER_DOWN, Failure.PROCESS_ENDS),
+        title=f"The active {role} is killed",
+        help=family.help,
+        faults=partial(faults.killed_host, role),
+        promise=promises.on_one_node(faults.KILL),
+        evidence=_OF_FAILOVER,
+        operator=Operator.WAITS,
+        may_share_cluster=True,
+    )
 
 
 def _of_upgrade(family: Family, _: Target, upgrade: Upgrade | None, *, goes_back: bool = False) -> Iterator[Event]:
@@ -211,7 +230,11 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         repeats=3,  # about one kill in five falls between two batches
     ),
     CONSUMER_AWAY,
-    Family("kill-ROLE", "one node of each further role is killed: controller, sentinel, namesrv, …", _of_roles),
+    Family(
+        "kill-ROLE",
+        "of each further role the leader, or else one node, is killed: controller, zookeeper, sentinel, namesrv, …",
+        _of_roles,
+    ),
     Event(
         name="lag-then-lose-leader",
         failures=(Failure.BROKER_DOWN, Failure.DISK_LOST, Failure.LEADER_ALONE, Failure.SECOND_FAILURE),

@@ -218,6 +218,11 @@ def killed_node(role: str, target: Target) -> list[Step]:
     return [first_step("node", f"kill:{role}", **lasting)]
 
 
+def killed_host(role: str, target: Target) -> list[Step]:
+    """The broker is killed that is the active one of a role, until another has taken over."""
+    return [_first(LEADER, KILL.format(f"{role}/leader"), until=FAILOVER, **{"for": _duration(target.failover_s)})]
+
+
 def rolling_restart(_: Target) -> list[Step]:
     """A roll that changes nothing."""
     return [first_step(ROLL, ROLL)]

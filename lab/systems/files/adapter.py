@@ -198,6 +198,8 @@ class SystemOfFile:
             if (role := self._topology.role_of(node)) != self._topology.broker_role:
                 return await self._other_views(node, role)
             views = await self._broker_views(node, topic)
+            if self._topology.hosted_role and await self._leads_hosted_role(node):
+                views = {name: replace(view, leads_hosted_role=True) for name, view in views.items()}
         except CallFailedError as failure:
             self.failures[node] = failure
             return None
@@ -446,6 +448,14 @@ class SystemOfFile:
             node, leads, True, leader, status.term, end=status.position, amount=status.end,
             voters=tuple(map(self._name_of, status.members)) or None, gave_up=bool(status.gave_up), event=event,
         )  # fmt: skip
+
+    async def _leads_hosted_role(self, broker: str) -> bool:
+        try:
+            return await self._call(broker, "leads", STATUS_S) is True
+        except CallFailedError as failure:
+            if failure.is_mistake:
+                raise
+            return False  # its status still counts
 
     async def _other_views(self, node: str, role: str) -> Views | None:
         spec = self._specs[node]

@@ -26,7 +26,8 @@ def with_mode_defaults(plan: Plan, mode: Mode | None) -> Plan:
         return plan
     roles = {role: count for role, count in mode.roles.items() if count} | plan.cluster.roles
     version = plan.cluster.version or mode.default_version
-    return replace(plan, cluster=replace(plan.cluster, roles=roles, version=version))
+    hosted_role = mode.hosted_role or plan.cluster.hosted_role
+    return replace(plan, cluster=replace(plan.cluster, roles=roles, version=version, hosted_role=hosted_role))
 
 
 def roles_in(mode: Mode, modes: Sequence[Mode], declared: Sequence[Role]) -> list[Role]:
@@ -54,6 +55,7 @@ def remove_other_modes(tables: dict[str, Any], name: str, modes: Sequence[Mode],
         return
     if mode.version_refusal(str(cluster.get("version", ""))):
         del cluster["version"]
+    cluster.pop("hosted_role", None)
     absent = absent_roles(modes, mode)
     for key in ("roles", "ephemeral"):
         if isinstance(cluster.get(key), dict):

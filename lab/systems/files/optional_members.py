@@ -99,7 +99,7 @@ class OptionalMethods(Protocol):
 
     def leads(self, node: Node) -> bool:
         """Return whether a node of a further role leads that role. This enables targets such as
-        ``zookeeper/leader``."""
+        ``zookeeper/leader``. With a `Mode.hosted_role`, brokers are asked about that role."""
         ...
 
     def coordinates(self, node: Node, topic: str, group: str) -> bool:

@@ -128,7 +128,7 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
     if not is_known:
         return
     file.promise(plan)
-    refused = refused_faults(file, plan)
+    refused, led = refused_faults(file, plan), (*others, plan.cluster.hosted_role)
     faults: dict[Place, str] = {("nemesis", "faults", number): text for number, text in enumerate(plan.nemesis.faults)}
     for number, step in enumerate(plan.fault):
         options = (f"{key}={value}" for key, value in step.options.items())
@@ -138,7 +138,7 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(reason, place)
         elif not file.has_leaders and (found := _NEEDS_LEADER.search(without_pattern(text))):
             yield Mistake(f"{text}: {found[1]!r} needs a leader, and no node of {file.name} leads", place)
-        elif not file.has("leads") and (found := _LEADER_OF_ROLE.search(text)) and found[1] in others:
+        elif not file.has("leads") and (found := _LEADER_OF_ROLE.search(text)) and found[1] in led:
             yield Mistake(f"{text}: {file.name} has no method leads(), which tells the leading {found[1]}", place)
 
 

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from lab.settings.deployment import Fact, NodeSet
 from lab.settings.formats.command_output import Output
-from lab.settings.formats.text_files import Place, TextFile, places_text
+from lab.settings.formats.text_files import Place, TextFile
 from lab.systems.dump_reading import Dump, Values, text_of, unwrap_dumps, without_minor_defaults
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, Kind, kind_of
 from lab.systems.kafka.dump_commands import BROKERS, CONTROLLERS, FEATURE_LEVELS, QUORUM, TOPICS
@@ -68,9 +68,11 @@ def _read(dump: Dump) -> None:
     nodes = _nodes(dump, sections)
     holders = _read_topics(dump, sections, has_brokers=bool(nodes))
     _read_servers(dump, nodes, sections)
-    _count_nodes(dump, nodes, holders, is_listing=any(section.entity == "brokers" for section in sections))
+    has_zookeeper = any("zookeeper.connect" in one.values and "process.roles" not in one.values for one in nodes)
+    count = _count_brokers if has_zookeeper else _count_nodes
+    count(dump, nodes, holders, is_listing=any(section.entity == "brokers" for section in sections))
     has_features = _read_features(dump)
-    if nodes and not has_features:
+    if nodes and not has_features and not has_zookeeper:
         dump.lacks(Lack.DETAIL, FEATURE_LEVELS)
 
 
@@ -195,6 +197,15 @@ def _description(topic: Section) -> Iterator[tuple[str, Place]]:
     yield from ((f"{head} {name}={one.value}", one.place) for name, one in topic.values.items())
 
 
+def _count_brokers(dump: Dump, nodes: Sequence[Section], holders: set[str], *, is_listing: bool) -> None:
+    """Count the brokers of a cluster with ZooKeeper. One that is down is not listed, but holds replicas."""
+    count = len({*(node.name for node in nodes), *holders})
+    is_known = is_listing or count > 1
+    dump.nodes.append(NodeSet("brokers", (BROKER,), Fact(count, nodes[0].place) if is_known else None))
+    if not is_known:
+        dump.lacks(Lack.NODES, BROKERS)
+
+
 def _count_nodes(dump: Dump, nodes: Sequence[Section], holders: set[str], *, is_listing: bool) -> None:
     """A broker that is down is missing from a listing of all brokers, but holds replicas or has a vote."""
     voters, observers = _quorum(dump)
@@ -207,11 +218,13 @@ def _count_nodes(dump: Dump, nodes: Sequence[Section], holders: set[str], *, is_
         return
     place = next(iter((brokers or observers or voters).values()))
     are_all_known = is_listing or len(brokers) > 1 or bool(observers)
-    if brokers.keys() & controllers.keys() or not (brokers or observers):
-        dump.nodes += [NodeSet("nodes", (BROKER, CONTROLLER), _count(controllers) if voters or are_all_known else None)]
-        if voters and (others := {*brokers, *observers, *holders} - controllers.keys()):
-            words = "the lab cannot build a cluster in which some nodes have both roles and others are only brokers"
-            dump.mistakes.append(f"{place}: {words} (the ids {places_text(sorted(others))})")
+    if {*brokers, *holders} & controllers.keys() or not (brokers or observers):
+        separate = {node.name: node.place for node in nodes if BROKER not in node.roles} if brokers else {}
+        combined = {name: at for name, at in controllers.items() if name not in separate}
+        plain = dict.fromkeys({*brokers, *observers, *(holders if voters else ())} - controllers.keys(), place)
+        dump.nodes.append(NodeSet("nodes", (BROKER, CONTROLLER), _count(combined) if voters or are_all_known else None))
+        for role, members in ((BROKER, plain), (CONTROLLER, separate)):
+            dump.nodes += [NodeSet(f"{role}s", (role,), _count(members))] if members else []
         if not voters and not are_all_known:
             dump.lacks(Lack.NODES, QUORUM)
         return

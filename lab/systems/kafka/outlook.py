@@ -20,10 +20,12 @@ from lab.systems.kafka.settings import (
     FLUSH,
     MIN_IN_SYNC,
     REPLICAS,
+    ZOOKEEPER,
     ZOOKEEPER_SERVERS,
     is_java,
     number,
 )
+from lab.systems.kafka.voters import voters_of
 
 EARLY_STORE: Final = "enable.auto.offset.store"  # a file that has it is librdkafka's, whichever client the lab runs
 OFFSETS_RETENTION: Final = "offsets.retention.minutes"
@@ -71,13 +73,14 @@ def _quorums(values: Resolved, promise: Promise) -> Iterator[Quorum]:
     """Consumers see a message only when min.insync.replicas have it, whatever the producer waits for."""
     brokers, replicas = values.context.roles[BROKER], promise.replicas or 1
     yield _of_topic(Purpose.SENDS, values, replicas, number(values, MIN_IN_SYNC), REPLICAS, MIN_IN_SYNC)
-    separate = values.context.roles.get(CONTROLLER, 0)
-    if values.get(ZOOKEEPER_SERVERS):
-        if size := int(values[ZOOKEEPER_SERVERS]):
-            yield Quorum(Purpose.FAILOVER, "ZooKeeper", size, majority(size), ZOOKEEPER_SERVERS, role="zookeeper")
-    elif separate or brokers > 1:
-        voters, role = separate or brokers, CONTROLLER if separate else BROKER
-        yield Quorum(Purpose.FAILOVER, "controller", voters, majority(voters), role=role)
+    voters = voters_of(values)
+    if voters.role == ZOOKEEPER:
+        remedy = Remedy(topology={f"role.{ZOOKEEPER}": "3"} if voters.total < 3 else {})
+        needed = majority(voters.total)
+        yield Quorum(Purpose.FAILOVER, "ZooKeeper server", voters.total, needed, ZOOKEEPER_SERVERS, remedy, ZOOKEEPER)
+    elif voters.separate or brokers > 1:
+        role = BROKER if voters.combined else CONTROLLER
+        yield Quorum(Purpose.FAILOVER, "controller", voters.total, majority(voters.total), role=role)
     for purpose, factor, least in (
         (Purpose.PROGRESS, "offsets.topic.replication.factor", MIN_IN_SYNC),
         (Purpose.TRANSACTIONS, "transaction.state.log.replication.factor", "transaction.state.log.min.isr"),

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+import re
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Load
 from lab.systems.files.product import ShippedProduct
+from lab.systems.kafka.modes import NOT_IN_KRAFT, USUAL_ENSEMBLE
+from lab.systems.kafka.settings import COMBINED, CONTROLLER, KRAFT, ZOOKEEPER
 from lab.systems.product import ARCHIVED_START
 
 if TYPE_CHECKING:
@@ -16,6 +19,15 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from lab.plans.plan import Plan
+
+REMOVED: Final = (
+    "Kafka 4.0 has removed ZooKeeper; `--mode zookeeper,kraft` shows your settings in both modes. A new controller "
+    "reads all partitions from ZooKeeper, so with thousands of them your failover takes longer than the lab's."
+)
+SUPERVISED: Final = (
+    "A broker exits if it starts before its last session with ZooKeeper has expired. The lab then starts it again, as "
+    "systemd or Kubernetes would."
+)
 
 
 class Kafka(ShippedProduct):
@@ -29,6 +41,24 @@ class Kafka(ShippedProduct):
         from lab.systems.kafka.setting_names import class_archive
 
         class_archive(plan.cluster.version).make(node_folders, say)
+
+    def with_needs(self, plan: Plan) -> Plan:
+        """If only some brokers are controllers, faults must be able to name the active one."""
+        plan = super().with_needs(plan)
+        return replace(plan, cluster=replace(plan.cluster, hosted_role=CONTROLLER)) if COMBINED in plan.broker else plan
+
+    def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
+        """As in a migration, separate controllers take the place of ZooKeeper's servers."""
+        cluster = tables.get("cluster")
+        if name == KRAFT and isinstance(cluster, dict) and cluster.get("mode") == ZOOKEEPER:
+            if isinstance(roles := cluster.get("roles", {}), dict):
+                cluster["roles"] = roles | {CONTROLLER: roles.get(ZOOKEEPER, USUAL_ENSEMBLE)}
+            if isinstance(settings := tables.get("broker"), dict):
+                tables["broker"] = {key: text for key, text in settings.items() if not re.fullmatch(NOT_IN_KRAFT, key)}
+        super().move_to_mode(tables, name)
+
+    def assessment_notes(self, plan: Plan) -> Sequence[str]:
+        return (REMOVED, SUPERVISED) if plan.cluster.mode == ZOOKEEPER else ()
 
     def for_programs(self, plan: Plan) -> Plan:
         """Programs get Kafka's defaults. Only a run of the lab must neither create a lost topic again, nor see a leader

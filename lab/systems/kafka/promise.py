@@ -7,7 +7,6 @@ from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.log_limits import limits_of, why_unreadable
 from lab.systems.kafka.settings import (
     BROKER,
-    CONTROLLER,
     DECLARED,
     FACTOR,
     FAILOVER_TIMERS,
@@ -21,10 +20,15 @@ from lab.systems.kafka.settings import (
     UNCLEAN,
     caps_min_in_sync,
     has_eligible_replicas,
+    has_zookeeper,
     is_java,
     is_on,
     number,
 )
+from lab.systems.kafka.voters import election_ms, fencing_ms, voters_of
+
+NEW_CONTROLLER_S = 15.0
+"""For a broker to become the controller, read all metadata from ZooKeeper, and appoint the leaders."""
 
 
 def promise_of(settings: Settings, brokers: int) -> Promise:
@@ -32,20 +36,21 @@ def promise_of(settings: Settings, brokers: int) -> Promise:
     values = settings.resolved(DECLARED)
     waits, is_unclean = _waits_for_all(values, is_transactional(settings)), is_on(values, UNCLEAN)
     replicas, in_sync, candidates = replica_count(values), _min_in_sync(values), _leader_candidates(values)
-    voter_role = CONTROLLER if settings.roles[CONTROLLER] else BROKER
+    voters = voters_of(values)
     flush = values.key_to_change(FLUSH)
     return Promise(
         copies=in_sync if waits else 1,
         synced=number(values, FLUSH) == 1,
         to_sync={flush: "1"},
         to_copy=_to_copy(values, brokers),
-        needs={REPLICA: max(in_sync, replicas - candidates + 1), voter_role: settings.roles[voter_role] // 2 + 1},
+        needs={REPLICA: max(in_sync, replicas - candidates + 1), **voters.needs(brokers)},
         stall_s=_longest_stall_s(values, has_consumers=bool(settings.group)),
         successor="any" if is_unclean else "in-sync",
         replicas=replicas,
         all_in_sync=waits,
         lag_s=1.5 * number(values, "replica.lag.time.max.ms") / 1000,
-        replication_port=PORTS[BROKER] if voter_role == BROKER else None,
+        replication_port=PORTS[BROKER] if voters.combined or has_zookeeper(values) else None,
+        election_s=fencing_ms(values) / 1000 + NEW_CONTROLLER_S if has_zookeeper(values) else None,
         vendor_advice={flush: "Kafka's manual advises against this setting, and relies on replication instead."},
         leads_after_restart=False,
         spreads_leaders=True,
@@ -134,11 +139,11 @@ def _longest_stall_s(values: Resolved, *, has_consumers: bool) -> float:
     """Add up the timers that may run one after the other: the controllers elect their leader, a dead broker or a silent
     follower leaves the in-sync set, a request on a connection that was cut times out, and clients find the leader."""
     ms = {name.removesuffix(".ms"): number(values, name) for name in FAILOVER_TIMERS}
-    election = 1.5 * ms["controller.quorum.fetch.timeout"] + 2 * ms["controller.quorum.election.timeout"]
-    fencing = ms["broker.session.timeout"] + ms["broker.heartbeat.interval"]
+    election, fencing = election_ms(values), fencing_ms(values)
     shrinking = 1.5 * ms["replica.lag.time.max"]  # the leader looks for lagging followers twice in that time
     hanging_request = max(ms["replica.socket.timeout"], ms["controller.socket.timeout"])
-    unclean_election = ms["unclean.leader.election.interval"] if is_on(values, UNCLEAN) else 0
+    waits_for_unclean = is_on(values, UNCLEAN) and not has_zookeeper(values)
+    unclean_election = ms["unclean.leader.election.interval"] if waits_for_unclean else 0
     stale_leader = _stale_leader_ms(values, has_consumers=has_consumers)
     return (election + max(fencing, shrinking) + hanging_request + unclean_election + stale_leader) / 1000
 

@@ -3,6 +3,7 @@ node's own view of leaders, offsets and messages."""
 
 import contextlib
 import gzip
+import json
 import socket
 import struct
 from collections.abc import Iterator, Sequence
@@ -15,6 +16,8 @@ from confluent_kafka import KafkaError, KafkaException
 
 from lab.systems.files.api import Node, NoSuchTopic
 from lab.systems.kafka.settings import PORTS as PORTS
+from lab.systems.kafka.settings import ZOOKEEPER
+from lab.systems.kafka.zookeeper import znode
 
 FIRST_IDS = {"broker": 0, "controller": 100}
 API_VERSIONS, DESCRIBE_CONFIGS = 18, 32
@@ -128,12 +131,23 @@ def configs(node: Node, resource: int, name: str) -> dict[str, Config]:
     return found
 
 
-def metadata(node: Node, topic: str) -> list[Partition]:
-    """Return what this broker knows of each partition (Metadata, version 7)."""
-    answer = ask(node, 3, 7, only_topic(topic) + b"\0")
+def _metadata_answer(node: Node, topics: bytes) -> Answer:
+    """Return the answer to Metadata, version 7, from the controller's id on."""
+    answer = ask(node, 3, 7, topics + b"\0")
     for _ in range(answer.numbers("ii")[1]):  # brokers
         answer.numbers("i"), answer.string(), answer.numbers("i"), answer.string()
     answer.string()  # the cluster's id
+    return answer
+
+
+def controlling_broker(node: Node) -> int:
+    """Return the id of the broker that this one takes for the controller in mode zookeeper; -1 if it knows none."""
+    return _metadata_answer(node, bytes(4)).numbers("i")[0]
+
+
+def metadata(node: Node, topic: str) -> list[Partition]:
+    """Return what this broker knows of each partition."""
+    answer = _metadata_answer(node, only_topic(topic))
     if (error := answer.numbers("iih")[2]) == KafkaError.UNKNOWN_TOPIC_OR_PART:
         raise NoSuchTopic(topic)
     if error:
@@ -261,6 +275,13 @@ def coordinator(node: Node, group: str) -> int | None:
     return None if error else answer.numbers("i")[0]
 
 
+def _still_leads(leader: Node, topic: str, partition: int) -> bool:
+    if leader.settings.mode != ZOOKEEPER:
+        return active_controller(leader) is not None
+    state = znode(leader, f"/brokers/topics/{topic}/partitions/{partition}/state")
+    return state is not None and json.loads(state)["leader"] == node_id(leader)
+
+
 def log_ends(nodes: Sequence[Node], topic: str) -> list[int]:
     """Return the end of each partition's log on its leader. Raises an exception unless it is certain who leads: a
     broker that is cut off takes itself for the leader long after it was replaced."""
@@ -277,7 +298,7 @@ def log_ends(nodes: Sequence[Node], topic: str) -> list[int]:
         if newest.leader not in views:
             raise ConnectionError(f"partition {index} has no leader that answers")
         leader = brokers[newest.leader]
-        if not views.keys() >= set(newest.replicas) and active_controller(leader) is None:
+        if not views.keys() >= set(newest.replicas) and not _still_leads(leader, topic, index):
             raise ConnectionError(f"{leader.name} reaches no active controller, so it may have been replaced as leader")
         # ListOffsets, version 4. With this replica id it tells the log's end in place of the high watermark.
         body = struct.pack(">ib", ANY_REPLICA, 0) + only_topic(topic)

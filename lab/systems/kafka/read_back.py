@@ -20,8 +20,9 @@ from lab.systems.kafka.protocol import (
 )
 from lab.systems.kafka.servers import server_properties
 from lab.systems.kafka.setting_names import parsed
-from lab.systems.kafka.settings import BROKER, DECLARED, FEATURES, MIN_IN_SYNC, REPLICAS, number
+from lab.systems.kafka.settings import BROKER, DECLARED, FEATURES, MIN_IN_SYNC, REPLICAS, ZOOKEEPER, number
 from lab.systems.kafka.topics import topic_config
+from lab.systems.kafka.zookeeper import ensemble_settings
 
 PATIENCE_S: Final = 15.0  # for a node that has just started, or has not heard of the new topic yet
 Report = dict[str, str | None]
@@ -41,6 +42,8 @@ def reported_settings(node: Node, topic: str) -> Report:
 
 def _report(node: Node, topic: str) -> Report:
     values, report = node.settings.resolved(DECLARED), Report()
+    if node.role == ZOOKEEPER:
+        return ensemble_settings(node)
     if node.role == BROKER:  # the topic comes first: a broker that knows it also knows the cluster's earlier records
         report |= _replicas(node, topic, values) | _topic_settings(node, topic, values)
         levels = feature_levels(node, FINALIZED)

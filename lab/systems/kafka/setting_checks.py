@@ -12,13 +12,23 @@ from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.java.process import java_command
 from lab.systems.kafka.servers import chosen_features, server_properties
 from lab.systems.kafka.setting_names import USUAL_OF_CLIENT, documented_names, jvm, with_hint
-from lab.systems.kafka.settings import DECLARED, FEATURES, JAVA
+from lab.systems.kafka.settings import (
+    COMBINED,
+    DECLARED,
+    ENSEMBLE_SETTINGS,
+    FEATURES,
+    JAVA,
+    ZOOKEEPER,
+    has_zookeeper,
+    number,
+)
 from lab.systems.kafka.topics import topic_config
 
 RESERVED = {  # the settings that the lab must set itself
     "broker": "process.roles node.id broker.id listeners advertised.listeners listener.security.protocol.map "
     "controller.listener.names inter.broker.listener.name security.inter.broker.protocol controller.quorum.voters "
-    "controller.quorum.bootstrap.servers log.dir log.dirs metadata.log.dir zookeeper.connect",
+    "controller.quorum.bootstrap.servers log.dir log.dirs metadata.log.dir zookeeper.connect "
+    "control.plane.listener.name",
     "client": "bootstrap.servers metadata.broker.list security.protocol transactional.id delivery.report.only.error "
     "group.id enable.partition.eof",
 }
@@ -37,6 +47,7 @@ def check_settings(settings: Settings, role: str) -> None:
         if not is_declared_for_version:
             _check_name(key, settings.version)
     _check_features(values)
+    _check_mode(values)
     _check_client(settings)
 
 
@@ -48,6 +59,18 @@ def _check_name(key: str, version: str) -> None:
     known = [*documented_names(version, "broker"), *of_topic, *USUAL_OF_CLIENT.split(), *FEATURES]
     hint = "".join(f"; did you mean {near}?" for near in difflib.get_close_matches(key, known, 1))
     raise ValueError(f"Kafka has no setting {key!r}{hint}")
+
+
+def _check_mode(values: Resolved) -> None:
+    for one in values.assignments:
+        if one.key in (*ENSEMBLE_SETTINGS, COMBINED) and not values.applies(one.key):
+            raise ValueError(f"{one.key} needs --mode {DECLARED[one.key].modes[0]}")
+        if one.role == ZOOKEEPER and one.key not in ENSEMBLE_SETTINGS:
+            raise ValueError(f"{one.key}: of ZooKeeper's settings the lab takes {', '.join(ENSEMBLE_SETTINGS)}")
+    if has_zookeeper(values):
+        number(values, "initLimit")
+        if values["forceSync"] not in ("yes", "no"):
+            raise ValueError(f"forceSync={values['forceSync']}: write yes or no")
 
 
 def _check_features(values: Resolved) -> None:

@@ -15,6 +15,7 @@ from lab.systems.kafka.settings import DECLARED
 from lab.systems.rocketmq.apache.release import UNVERIFIED
 from lab.systems.servers import server_folder
 from lab.systems.toolchains.jdk import java_program
+from lab.systems.versions import version_numbers
 
 JVM = ("-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", *UNVERIFIED)
 
@@ -51,6 +52,8 @@ def with_hint(refusal: str) -> str:
 def documented_names(version: str, kind: str) -> list[str]:
     """Return the names of the settings of a "broker" or a "topic", from the manual that Kafka's classes print."""
     main = {"broker": "kafka.server.KafkaConfig", "topic": "org.apache.kafka.storage.internals.log.LogConfig"}[kind]
+    if kind == "topic" and () < version_numbers(version) < (3, 5):
+        main = "kafka.log.LogConfig"
     manual = subprocess.run([*java(version), main], capture_output=True, text=True, timeout=120, check=True).stdout
     return re.findall(rf'id="{kind}configs_([^"]+)"', manual)
 

@@ -9,6 +9,8 @@ from lab.systems.kafka.client_keys import ALIASES, SIDES, keys_of_sides, usual_k
 
 DEFAULT_VERSION: Final = (4, 1, 0)
 BROKER, CONTROLLER = "broker", "controller"
+KRAFT: Final = "kraft"
+ZOOKEEPER: Final = "zookeeper"  # a mode, and the role of its servers
 PORTS: Final = {BROKER: 9092, CONTROLLER: 9093}
 JAVA: Final = "java"
 TRANSACTIONAL_WORKLOADS: Final = ("transactions", "pipeline")
@@ -23,7 +25,8 @@ FLUSH: Final = "log.flush.interval.messages"
 ELIGIBLE_REPLICAS: Final = "eligible.leader.replicas.version"
 TRANSACTION_VERSION: Final = "transaction.version"
 ZOOKEEPER_SESSION: Final = "zookeeper.session.timeout.ms"
-ZOOKEEPER_SERVERS: Final = "zookeeper.servers"  # the audit's name for the length of zookeeper.connect; 0 is unknown
+ZOOKEEPER_SERVERS: Final = "zookeeper.servers"  # the audit's name for the size of the ensemble
+COMBINED: Final = "combined.nodes"  # the lab's name for the number of brokers that are controllers too
 IN_FLIGHT: Final = "max.in.flight.requests.per.connection"
 
 
@@ -43,6 +46,11 @@ def is_on(values: Resolved, key: str) -> bool:
 def is_java(values: Resolved) -> bool:
     """Return whether the load uses Kafka's Java client, and not librdkafka."""
     return values.context.library == JAVA
+
+
+def has_zookeeper(values: Resolved) -> bool:
+    """Return whether the cluster is in mode zookeeper."""
+    return values.context.mode == ZOOKEEPER
 
 
 def has_eligible_replicas(values: Resolved) -> bool:
@@ -85,10 +93,12 @@ def _fewer(most: int) -> Deviation:
     return Deviation(_brokers_up_to(most), "so that groups and transactions work with so few brokers", with_files=True)
 
 
+_OF_KRAFT: Final = (KRAFT, "")  # containers and older system files have no mode
+
 _FEATURES: Final = (  # the defaults are those of a cluster that was created with the version
-    Setting(ELIGIBLE_REPLICAS, ByVersion({(): "0", (4, 1): "1"}), feature=True, meaning=int),
-    _minor(TRANSACTION_VERSION, ByVersion({(): "0", (4, 0): "2"}), feature=True),
-    _minor("group.version", ByVersion({(): "0", (4, 0): "1"}), feature=True),
+    Setting(ELIGIBLE_REPLICAS, ByVersion({(): "0", (4, 1): "1"}), feature=True, meaning=int, modes=_OF_KRAFT),
+    _minor(TRANSACTION_VERSION, ByVersion({(): "0", (4, 0): "2"}), feature=True, modes=_OF_KRAFT),
+    _minor("group.version", ByVersion({(): "0", (4, 0): "1"}), feature=True, modes=_OF_KRAFT),
 )
 FEATURES: Final = tuple(setting.name for setting in _FEATURES)
 
@@ -120,15 +130,40 @@ _DURABILITY: Final = (
 
 _FAILOVER_TIMERS: Final = (
     Setting("replica.lag.time.max.ms", ByVersion({(): "10000", (2, 5): "30000"}), role=BROKER, meaning=int),
-    Setting("broker.session.timeout.ms", "9000", role=CONTROLLER, meaning=int),
-    _minor(UNCLEAN_INTERVAL, "300000", role=CONTROLLER, lab=Deviation("2000", "to keep runs short")),
+    Setting("broker.session.timeout.ms", "9000", role=CONTROLLER, modes=_OF_KRAFT, meaning=int),
+    _minor(UNCLEAN_INTERVAL, "300000", role=CONTROLLER, modes=_OF_KRAFT, lab=Deviation("2000", "to keep runs short")),
     _minor("replica.socket.timeout.ms", "30000"),
-    _minor("broker.heartbeat.interval.ms", "2000"),
+    _minor("broker.heartbeat.interval.ms", "2000", modes=_OF_KRAFT),
     _minor("controller.socket.timeout.ms", "30000"),
-    _minor("controller.quorum.fetch.timeout.ms", "2000", role=CONTROLLER),
-    _minor("controller.quorum.election.timeout.ms", "1000", role=CONTROLLER),
+    _minor("controller.quorum.fetch.timeout.ms", "2000", role=CONTROLLER, modes=_OF_KRAFT),
+    _minor("controller.quorum.election.timeout.ms", "1000", role=CONTROLLER, modes=_OF_KRAFT),
 )
 FAILOVER_TIMERS: Final = tuple(setting.name for setting in _FAILOVER_TIMERS)
+
+
+def _of_ensemble(name: str, default: Callable[[Resolved], object], meaning: Callable[[str], object] = int) -> Setting:
+    """Return a setting of zoo.cfg."""
+
+    def in_mode(values: Resolved) -> str | None:
+        return str(default(values)) if has_zookeeper(values) else None
+
+    return _minor(name, in_mode, meaning, role=ZOOKEEPER, modes=(ZOOKEEPER,), note="It belongs in zoo.cfg.")
+
+
+def _ticks(count: int) -> Callable[[Resolved], int]:
+    """`number` refuses a wrong tickTime later, so that this default raises nothing."""
+    return lambda values: count * int(values["tickTime"]) if values["tickTime"].isdecimal() else count
+
+
+_ENSEMBLE: Final = (
+    _of_ensemble("tickTime", lambda _: 3000),
+    _of_ensemble("initLimit", lambda _: 10),  # an ensemble must set both limits; these are those of zoo_sample.cfg
+    _of_ensemble("syncLimit", lambda _: 5),
+    _of_ensemble("minSessionTimeout", _ticks(2)),
+    _of_ensemble("maxSessionTimeout", _ticks(20)),
+    _of_ensemble("forceSync", lambda _: "yes", str),
+)
+ENSEMBLE_SETTINGS: Final = tuple(setting.name for setting in _ENSEMBLE)
 
 _LOGS: Final = (
     _minor("log.cleanup.policy", "delete", _words),
@@ -145,7 +180,8 @@ _LOGS: Final = (
 
 _SERVERS: Final = (
     _minor(PARTITIONS, "1", role=CONTROLLER, note=_CREATED_TOPICS),
-    _minor(ZOOKEEPER_SESSION, ByVersion({(): "6000", (2, 5): "18000", (4, 0): None})),
+    _minor(ZOOKEEPER_SESSION, ByVersion({(): "6000", (2, 5): "18000", (4, 0): None}), modes=(ZOOKEEPER, "")),
+    _minor(COMBINED, modes=_OF_KRAFT, note="The lab's name for how many brokers are controllers too."),
     _minor("group.consumer.session.timeout.ms", "45000"),
     _minor("group.consumer.heartbeat.interval.ms", "5000"),
     _minor(
@@ -252,6 +288,7 @@ DECLARED: Final = Declarations(
     *_DURABILITY,
     *_FEATURES,
     *_FAILOVER_TIMERS,
+    *_ENSEMBLE,
     *_LOGS,
     *_SERVERS,
     *_CLIENTS,

@@ -23,7 +23,6 @@ SIGNS: Final = Signs(
         "Azure HDInsight": r"azurerm_hdinsight_kafka_cluster",
         "ApsaraMQ for Kafka": r"alicloud_alikafka_instance",
     },
-    unbuilt={"Kafka with ZooKeeper": r"zookeeper[._]connect|^zookeeper::"},
     copies=r".*replication\.factor|topic\.replicas",
     releases=("3.3.2", "3.4.1", "3.5.2", "3.6.2", "3.7.2", "3.8.1", "3.9.1", "4.0.0", "4.1.0", "4.4.0"),
 )

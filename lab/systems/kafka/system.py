@@ -1,26 +1,30 @@
-"""Apache Kafka in KRaft mode, with the client library confluent-kafka (librdkafka).
+"""Apache Kafka with KRaft or ZooKeeper, with the client library confluent-kafka (librdkafka).
 
-Every broker is also a controller, unless the plan has `roles = {controller = 3}`. The tables [broker], [topic] and
-[client] take the settings of Kafka's servers, of its topics and of librdkafka. With load.client = "java" the producer
-and the consumer group use Kafka's Java client, and [client] has its settings.
+In mode kraft every broker is also a controller, unless the plan has `roles = {controller = 3}` or `combined.nodes`.
+
+The tables [broker], [topic] and [client] take the settings of Kafka's servers, of its topics and of librdkafka. With
+load.client = "java" the producer and the consumer group use Kafka's Java client, and [client] has its settings.
 """
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 
-from lab.systems.files.api import Node, Program, Promise, Role, Settings, Status, Words
-from lab.systems.kafka import programs, reassignment, topics
+from lab.systems.files.api import Node, NoSuchTopic, Program, Promise, Role, Settings, Status, Words
+from lab.systems.kafka import programs, reassignment, topics, zookeeper
 from lab.systems.kafka.clients import Client as Client
 from lab.systems.kafka.clients import Member, client_settings, java_client, options
 from lab.systems.kafka.features import FINALIZED, METADATA_VERSION, feature_levels, raise_all_features
 from lab.systems.kafka.java.clients import JavaMember, JavaTransactor
+from lab.systems.kafka.modes import MODES
 from lab.systems.kafka.promise import promise_of
-from lab.systems.kafka.protocol import active_controller, coordinator, node_id
+from lab.systems.kafka.protocol import active_controller, controlling_broker, coordinator, names_by_id, node_id
 from lab.systems.kafka.read_back import reported_settings
 from lab.systems.kafka.servers import server_program
 from lab.systems.kafka.setting_checks import check_settings
-from lab.systems.kafka.settings import DECLARED, JAVA
+from lab.systems.kafka.settings import DECLARED, JAVA, PORTS, ZOOKEEPER
 from lab.systems.kafka.transactions import Transactor
+from lab.systems.kafka.voters import voters_of
 from lab.systems.programs import Habit, ProgramGuide
 
 
@@ -28,6 +32,7 @@ class System:
     name = "Kafka"
     words = Words(term="leader epoch", queue="partition", position="offset")
     roles = (Role("broker", after=["controller"]), Role("controller", reports_settings=True))
+    modes = MODES
     partitioned = True
     election_s = 30.0  # the controllers elect their own leader, and then wait 9 s for the broker's heartbeat
     start_s = 120.0
@@ -37,6 +42,9 @@ class System:
     other_settings = True
     declared_settings = DECLARED
     settings: Mapping[str, str] = DECLARED.fixed_values()
+
+    def in_mode(self, mode: str) -> "System":
+        return WithZooKeeper() if mode == ZOOKEEPER else self
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
         return promise_of(settings, node_count)
@@ -77,6 +85,10 @@ class System:
         reassignment.remove_replicas(leader, topics.all_topics(leader), node_id(node))
 
     def leads(self, node: Node) -> bool:
+        if node.role == "broker":  # it would forward the request, and wait if there is no active controller
+            if node_id(node) >= voters_of(node.settings.resolved(DECLARED)).combined:
+                return False
+            node = replace(node, access={"id": node_id(node), "port": PORTS["controller"]})
         return active_controller(node) == node_id(node)
 
     def coordinates(self, node: Node, topic: str, group: str) -> bool:
@@ -106,3 +118,49 @@ class System:
         if nodes[0].settings.library == JAVA:
             return JavaTransactor(*java_client(nodes), name, timeout_s)
         return Transactor(options(nodes) | client_settings(nodes[0].settings), name, timeout_s)
+
+
+class WithZooKeeper(System):
+    """A broker exits if it starts before its last session has expired, so it needs a supervisor."""
+
+    roles = (Role("broker", after=[ZOOKEEPER], restarts=True), Role(ZOOKEEPER, reports_settings=True))
+    election_s = 40.0
+    features = finalize = None  # type: ignore[assignment]  # a roll raises inter.broker.protocol.version
+
+    def program(self, node: Node) -> Program:
+        return zookeeper.zookeeper_program(node) if node.role == ZOOKEEPER else super().program(node)
+
+    def status(self, node: Node, topic: str) -> list[Status]:
+        try:
+            return super().status(node, topic)
+        except NoSuchTopic:
+            if zookeeper.znode(node, f"/brokers/topics/{topic}") is None:
+                raise
+            raise LookupError(f"the controller has not told {node.name} of the topic yet") from None
+
+    def hand_over(self, leader: Node, node: Node, topic: str) -> None:
+        super().hand_over(_controller(leader), node, topic)
+
+    def add_member(self, leader: Node, node: Node, topic: str) -> None:
+        super().add_member(_controller(leader), node, topic)
+
+    def remove_member(self, leader: Node, node: Node, topic: str) -> None:
+        super().remove_member(_controller(leader), node, topic)
+
+    def leads(self, node: Node) -> bool:
+        return zookeeper.is_leader(node) if node.role == ZOOKEEPER else controlling_broker(node) == node_id(node)
+
+    def version(self, node: Node) -> str:
+        """For ZooKeeper, return the release of Kafka whose jars it has logged as its class path."""
+        if node.role != ZOOKEEPER:
+            return super().version(node)
+        log = (node.folder / "stderr").read_text(errors="replace")
+        return str(re.findall(r"/kafka_2\.\d+-(\d+(?:\.\d+)+)", log)[-1])
+
+
+def _controller(broker: Node) -> Node:
+    """Return the broker that takes administrative requests, which only KRaft forwards."""
+    if (controller := controlling_broker(broker)) < 0:
+        raise ConnectionError(f"{broker.name} knows no controller")
+    name = names_by_id(broker)[controller]
+    return replace(broker, name=name, address={**broker.peers, **broker.spares}[name])

@@ -17,6 +17,7 @@ from lab.systems.kafka.compose.survey import ZOOKEEPER_PING, access
 from lab.systems.kafka.protocol import active_controller
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, ZOOKEEPER_SESSION
 from lab.systems.kafka.topics import placement, topic_config
+from lab.systems.kafka.voters import Voters
 from lab.systems.versions import version_numbers
 
 
@@ -74,10 +75,7 @@ class KafkaInContainers(shipped.System):
         """Return how many nodes of each role must work, whichever they are, so that a majority of the voters does."""
         apart = [member.role for member in self._members.values() if member.role != "broker"]
         combined = sum(member.facts.get("is_voter") == "True" for member in self._members.values())
-        spare = (len(apart) + combined - 1) // 2
-        if not combined:
-            return {apart[0]: len(apart) - spare}
-        return {"broker": len(self._brokers) - min(spare, len(self._brokers))} | dict.fromkeys(apart, len(apart))
+        return Voters(self.roles[1].name, len(apart), combined).needs(len(self._brokers))
 
     def create(self, node: Node, topic: str) -> None:
         """Ask one broker after the other to create the topic."""

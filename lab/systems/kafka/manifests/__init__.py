@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from lab.settings.formats.kubernetes_resources import Resources
 from lab.systems.container_clusters import container_clusters
+from lab.systems.kafka.manifests.ensembles import with_ensemble
 from lab.systems.kafka.manifests.images import IMAGES
 from lab.systems.kafka.manifests.strimzi import strimzi_clusters
 from lab.systems.unwrapping import SourceFiles, Unwrapped
@@ -11,5 +12,5 @@ from lab.systems.unwrapping import SourceFiles, Unwrapped
 
 def unwrap(files: SourceFiles) -> Iterator[Unwrapped]:
     """Yield the clusters of containers, and those of Strimzi."""
-    yield from container_clusters(files, IMAGES)
+    yield from (with_ensemble(cluster, files) for cluster in container_clusters(files, IMAGES))
     yield from strimzi_clusters(files.parsed(Resources))

@@ -9,7 +9,8 @@ from lab.settings.deployment import Ready
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, defaults
 from lab.systems.container_servers import Images, Server, property_of, version_in
-from lab.systems.kafka.configuration.servers import DEFAULT_STORE, QUORUM_KEYS
+from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS
+from lab.systems.kafka.configuration.servers import DEFAULT_STORE
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED
 
 MAJORS: Final = range(2, 6)
@@ -41,7 +42,9 @@ def _read(server: Server) -> None:
     if "$" in roles:
         raise FormatError(str(server.place), "process.roles is filled in at the start; assess a dump of the cluster")
     server.roles = tuple(role for role in (BROKER, CONTROLLER) if role in roles or not roles)
-    server.link = property_of(lines, "zookeeper.connect") if not roles else _quorum(voters)
+    server.link = _quorum(voters) if roles else _ensemble(property_of(lines, CONNECT))
+    if server.link and not roles:
+        server.roles = (BROKER,)
     if roles and not server.link and not IMAGES.doubts(start):
         server.run_alone("each is the only voter of its quorum")
     server.peers = len(voters.split(","))
@@ -53,6 +56,12 @@ def _read(server: Server) -> None:
     server.stores = [folder.strip() for folder in (metadata or logs).split(",")]
     server.add_file("node.properties", lines)
     _take_version(server)
+
+
+def _ensemble(connect: str) -> str:
+    """Return the same text for all brokers that name the same servers and path, in whatever order."""
+    servers, slash, path = connect.partition("/")
+    return ",".join(sorted(one.strip() for one in servers.split(","))) + slash + path
 
 
 def _quorum(voters: str) -> str:
@@ -106,7 +115,7 @@ def _refuse_missing_settings(server: Server, paths: Sequence[str]) -> None:
 def _beside_file(server: Server, variables: Sequence[Placed]) -> Iterator[Placed]:
     """Yield those variables that tell the shape of the cluster. With a file, Bitnami's image applies none."""
     for line in variables:
-        if line.text.startswith(("process.roles=", *QUORUM_KEYS)):
+        if line.text.startswith(("process.roles=", f"{CONNECT}=", *QUORUM_KEYS)):
             yield line
         else:
             server.left_out.append(f"{line.place.key} ({line.place}): the image ignores it, since a file is mounted.")

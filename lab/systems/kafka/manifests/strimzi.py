@@ -18,14 +18,15 @@ from lab.settings.formats.yaml_tables import Table
 from lab.systems.container_clusters import grouped, operator_clusters, topics_alone, with_strays
 from lab.systems.container_servers import version_in
 from lab.systems.kafka.manifests.images import MAJORS
-from lab.systems.kafka.settings import BROKER, CONTROLLER
+from lab.systems.kafka.settings import BROKER, CONTROLLER, ZOOKEEPER
 from lab.systems.unwrapping import Form, Unwrapped
 
 GROUP: Final = "kafka.strimzi.io"
 STRIMZI: Final = "Strimzi"
 CLUSTER_LABEL: Final = "strimzi.io/cluster"
 FORBIDDEN: Final = re.compile(
-    r"(broker|controller|advertised)\.|listener|node\.id|process\.roles|(metadata\.)?log\.dir|zookeeper\."
+    r"(broker|controller|advertised)\.|listener|node\.id|process\.roles|(metadata\.)?log\.dir"
+    r"|zookeeper\.(connect$|set\.acl|ssl|clientCnxnSocket|metadata)"
 )
 TIMERS: Final = re.compile(
     r"controller\.(quorum\.(election\.(backoff\.max|timeout)|fetch\.timeout)|socket\.timeout)\.ms"
@@ -82,6 +83,10 @@ def _cluster(resource: Resource, pools: Sequence[Resource], topics: Sequence[Res
     for role in (BROKER,) if has_zookeeper else (BROKER, CONTROLLER):
         if not any(role in one.roles for one in nodes):
             raise FormatError(str(kafka.place), f"no KafkaNodePool has a {role} of {resource.name}; {ALL_RESOURCES}")
+    if has_zookeeper:
+        ensemble, name = resource.spec.table(ZOOKEEPER), f"{resource.name}-{ZOOKEEPER}"
+        nodes.append(replace(_nodes(name, ensemble, ensemble), roles=(ZOOKEEPER,), readiness=None))
+        servers.append(_zoo_cfg(name, ensemble))
     image = kafka.text("image")
     tag = image.placed.with_text(image.rpartition("-kafka-")[2])
     return Unwrapped(
@@ -109,6 +114,13 @@ def _nodes(name: str, pool: Table, kafka: Table) -> NodeSet:
         readiness=Fact("the broker runs", pool.place, STRIMZI),
     )
     return with_pod_facts(nodes, (pool if "template" in pool else kafka).table("template", "pod"))
+
+
+def _zoo_cfg(name: str, ensemble: Table) -> TextFile:
+    config = ensemble.table("config")
+    timers = defaults(STRIMZI, ensemble.place, "tickTime=2000", "initLimit=5", "syncLimit=2")
+    given = (_setting(config, key) for key in config if config[key] is not None and not key.startswith("server."))
+    return native_file(f"{name}/zoo.cfg", ensemble.place, [*timers, *given])
 
 
 def _storage(storage: Table) -> Fact[Storage] | None:
