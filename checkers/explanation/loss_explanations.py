@@ -17,6 +17,7 @@ import numpy as np
 from checkers.explanation.diverged_replicas import split_brain, unsynchronised_successor
 from checkers.explanation.formatting import at, capitalized, joined
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
+from checkers.explanation.lone_leaders import only_copy_destroyed, with_lone_leader
 from checkers.explanation.loss_evidence import (
     BEHIND_NS,
     AbsenceReason,
@@ -373,16 +374,20 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
         outcome = f"{returned}: its restart lost every message that was acknowledged before."
     else:
         led = f"before any failover, and stayed {words.leader}" if node == loss.holder else f"and became {words.leader}"
+        if node == loss.holder and group.elects == "in-sync":
+            led = f"and became {words.leader} again, since no other replica had been elected"
         copied = (
             f"; its {words.follower}s copied it" if have_shrunk(facts, loss.group, spared, fault.heal_begin) else ""
         )
         outcome = f"{returned}, {led}{copied}."
-    meta = facts.history.meta
+    meta, explanation = facts.history.meta, LossExplanation("came-back-empty", (story, outcome), faults=(fault,))
+    if group.elects == "in-sync" and destroys_disk(fault):  # only there does a lag keep followers from taking over
+        return with_lone_leader(facts, loss, group, explanation, copied_until=loss.last_ack - BEHIND_NS) or explanation
     weakness = responsible_settings(meta, group).to_write
     if weakness is None or not weakness.change or meta.claims.written or not fault.only_kills:
-        return LossExplanation("came-back-empty", (story, outcome), faults=(fault,))
+        return explanation
     reason = f"{words.acknowledged} without waiting for the disk{weakness.because}"
-    return LossExplanation("came-back-empty", (story, outcome), weakness.change, (fault,), reason)
+    return replace(explanation, change=weakness.change, reason=reason)
 
 
 def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
@@ -554,6 +559,7 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     allowed_by_setting,
     killed_unsynced,
     came_back_empty,
+    only_copy_destroyed,
     elected_unclean,
     corrupted,
     gap_after_power_cut,

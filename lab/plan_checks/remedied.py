@@ -7,7 +7,6 @@ from checkers.remedy import GROUPS, MODE, REPLICAS, Remedy
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.plan_from_tables import plan_from_tables
-from lab.systems.registry import product_of
 
 
 def with_changes(tables: Mapping[str, Any], changes: Mapping[str, str]) -> dict[str, Any]:
@@ -23,7 +22,7 @@ def _with_topology(tables: Mapping[str, Any], remedy: Remedy) -> Mapping[str, An
     if plan.cluster.names_compose_file:
         raise PlanError("the lab runs a compose file as it is, so it cannot add nodes or change the mode")
     if (mode := remedy.topology.get(MODE, plan.cluster.mode)) != plan.cluster.mode:
-        tables = product_of(plan).in_mode(apply_options(tables, RunOptions()), mode)
+        tables = apply_options(tables, RunOptions(mode=mode))
     cluster = dict(tables["cluster"])
     if remedy.counts.keys() & {REPLICAS, GROUPS} and (sizes := cluster.pop("sizes", ())):
         cluster |= {REPLICAS: max(sizes), GROUPS: len(sizes)}

@@ -1,4 +1,4 @@
-"""The tables in the manual's chapters that follow from the code: the events, and the known losses of each broker."""
+"""The tables in the manual's chapters that follow from the code: events, modes, and each broker's known losses."""
 
 import re
 from collections.abc import Sequence
@@ -20,6 +20,7 @@ def updated_chapters() -> dict[Path, str]:
     """Return the text of each such chapter with an up-to-date table. Raises ValueError if one has no place for it."""
     events = [(f"`{entry.name}`", entry.help) for entry in CATALOGUE]
     tables = {FOLDER.parent / "assess.md": render_markdown(("event", "what happens"), events)}
+    tables[FOLDER.parent / "modes.md"] = _modes_table()
     for name in ENTRIES:
         if losses := product_named(name).known_losses():
             tables[FOLDER.parent / f"{name}.md"] = _losses_table(losses)
@@ -33,6 +34,18 @@ def _with_table(path: Path, table: str) -> str:
     if len(around) != 2:
         raise ValueError(f"{path} needs one table with the head {head}")
     return table.join(around)
+
+
+def _modes_table() -> str:
+    rows = []
+    for name in ENTRIES:
+        product = product_named(name)
+        for mode in product.modes() if product.download() else ():
+            nodes = ", ".join(f"{count} × `{role}`" for role, count in mode.roles.items() if count)
+            bounds = {"from": mode.since, "before": mode.removed_in, "by default": mode.default_version}
+            versions = ", ".join(f"{word} {version}" for word, version in bounds.items() if version)
+            rows.append((f"`{name}`", f"`{mode.name}`", mode.title, nodes, versions))
+    return render_markdown(("system", "mode", "topology", "further nodes", "versions"), rows)
 
 
 def _losses_table(losses: Sequence[KnownLoss]) -> str:

@@ -311,12 +311,6 @@ class Assessing(Modes, Protocol):
         """Return the claims with their `Outlook`, for a plan whose `resolved_settings` are ``values``. The plan may be
         one that the lab cannot run, and no server is needed. Raises ValueError and PlanError for wrong settings."""
 
-    def in_mode(self, tables: dict[str, Any], mode: str) -> dict[str, Any]:
-        """Return the tables of a user's cluster after a migration to another mode: with the nodes that this mode needs,
-        and without the settings and keys that only the present one has. It may change ``tables``, needs no server, and
-        raises PlanError."""
-        return {**tables, "cluster": {**tables["cluster"], "mode": mode}}
-
     def known_losses(self) -> Sequence[KnownLoss]:
         """Return the losses that the lab has reproduced, in all versions."""
         return ()

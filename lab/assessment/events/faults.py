@@ -220,7 +220,7 @@ def killed_node(role: str, target: Target) -> list[Step]:
 
 def killed_host(role: str, target: Target) -> list[Step]:
     """The broker is killed that is the active one of a role, until another has taken over."""
-    return [_first(LEADER, KILL.format(f"{role}/leader"), until=FAILOVER, **{"for": _duration(target.failover_s)})]
+    return [first_step(LEADER, KILL.format(f"{role}/leader"), until=FAILOVER, **{"for": duration(target.failover_s)})]
 
 
 def rolling_restart(_: Target) -> list[Step]:

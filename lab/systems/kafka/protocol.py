@@ -25,6 +25,7 @@ TOPIC_RESOURCE, SERVER_RESOURCE = 2, 4  # whose settings DescribeConfigs asks fo
 SET_FOR_TOPIC = 1  # a source of a setting
 FETCH_BYTES = 1 << 20
 ANY_REPLICA = -2  # as the replica id of ListOffsets, it lets a follower answer from its own log
+OWN_COPY = -3  # as the replica id of Fetch, it lets a follower return its log beyond the high watermark
 EARLIEST, LATEST = -2, -1  # in place of a time, these ask for the offsets at a log's ends
 BATCH_HEAD = struct.Struct(">qi9xhi16xq6xi")
 """The first offset, the length, the attributes, the last offset's distance, the producer and the number of records."""
@@ -171,10 +172,10 @@ def own_offsets(node: Node, topic: str, partitions: Sequence[int], which: int) -
     return [offsets.get(index, 0) for index in partitions]
 
 
-def fetch_own(node: Node, topic: str, partition: int, position: int) -> tuple[int, bytes]:
+def fetch_own(node: Node, topic: str, partition: int, position: int, *, to_end: bool = False) -> tuple[int, bytes]:
     """Return this broker's high watermark, and the batches of its own log from an offset on (Fetch, version 11).
     A follower answers a consumer that names its rack, even an empty one."""
-    body = struct.pack(">iiiibii", -1, 0, 0, FETCH_BYTES, 0, 0, -1) + only_topic(topic)
+    body = struct.pack(">iiiibii", OWN_COPY if to_end else -1, 0, 0, FETCH_BYTES, 0, 0, -1) + only_topic(topic)
     answer = ask(node, 1, 11, body + struct.pack(">iiiqqiih", 1, partition, -1, position, -1, FETCH_BYTES, 0, 0))
     error, high_watermark = answer.numbers("4xh8x")[0], 0
     if not error:

@@ -81,12 +81,14 @@ def status(node: Node, topic: str) -> list[Status]:
 
 
 def replica(node: Node, topic: str, partition: int) -> list[tuple[int, bytes]]:
-    """Fetch from this broker's own log, up to the high watermark that it knows."""
+    """Fetch from this broker's own log, up to the high watermark that it knows. Without a leader that watermark
+    stays behind the last acknowledged messages, so the whole log counts."""
+    to_end = metadata(node, topic)[partition].leader < 0
     (position,) = own_offsets(node, topic, [partition], EARLIEST)
     log = CommittedMessages(position)
     while True:
-        high_watermark, batches = fetch_own(node, topic, partition, position)
-        if position >= high_watermark:
+        high_watermark, batches = fetch_own(node, topic, partition, position, to_end=to_end)
+        if position >= high_watermark and not (to_end and batches):
             return log.messages()
         if (end := log.add(batches)) <= position:
             raise LookupError(f"{node.name} returns nothing at {position}, below its high watermark")

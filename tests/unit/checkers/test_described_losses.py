@@ -201,3 +201,23 @@ def test_a_second_copy_is_no_violation_if_the_library_sends_again_by_itself(rese
 
 def test_a_library_that_sends_again_excuses_no_loss():
     assert judge(story(described={**ADVICE, "resends": True}).drain("[0:a,2:a]").history()).summary.lost == 1
+
+
+@pytest.mark.parametrize(("copies", "followers_end", "is_explained"), [(1, 6, True), (1, 7, False), (2, 6, False)])
+def test_a_leader_that_acknowledged_alone_loses_its_disk_and_nobody_follows(copies, followers_end, is_explained):
+    told = story(copies=copies)
+    told.events[0].value["groups"][GROUP]["elects"] = "in-sync"
+
+    def report(node, end):
+        status = {"node": node, "group": GROUP, "incarnation": 1, "t_asked": told.now, "answered": True, "term": 1}
+        told.add("lab", "info", "status", {**status, "role": "leader" if node == NODES[0] else "follower", "end": end})
+
+    for node in NODES:
+        report(node, 6)
+    told.at(5).tell("0>s(c) 0<s(c)@6")
+    report(NODES[0], 7)
+    struck(told.at(6), "destroy", NODES[:1])
+    for node in NODES[1:]:
+        report(node, followers_end)
+    why, advice = explained(told, "[0:a,5:b]")
+    assert ("--set acks=all" in advice) is is_explained, why

@@ -224,7 +224,8 @@ def test_a_replica_is_read_up_to_its_own_high_watermark(monkeypatch):
         4: batch(4, [b"b", b"c"], 1) + batch(6, [b""], 0x20),
     }
     monkeypatch.setattr(topics, "own_offsets", lambda *_: [3])
-    monkeypatch.setattr(topics, "fetch_own", lambda broker, topic, partition, position: (7, log.get(position, b"")))
+    monkeypatch.setattr(topics, "fetch_own", lambda broker, topic, index, at, to_end: (7, log.get(at, b"")))
+    monkeypatch.setattr(topics, "metadata", lambda broker, topic: [Partition(0, 1, [0], [0])])
     assert kafka.System().replica(node(plan_with()), "t", 0) == [(3, b"a"), (4, b"b"), (5, b"c")]
     del log[4]
     with pytest.raises(LookupError, match="nothing at 4"):

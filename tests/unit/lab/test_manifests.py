@@ -265,10 +265,9 @@ def test_strimzi_sums_its_pools_and_takes_its_own_topics(read):
     assert line_of(configuration, "topic.replicas") == "replicas: 3"
 
 
-@pytest.mark.parametrize(("more", "name"), [({"zookeeper": {"replicas": 3}}, "ZooKeeper"), ({}, "KafkaNodePool")])
-def test_strimzi_without_pools_is_refused(read, more, name):
-    with pytest.raises(PlanError, match=name):
-        read(strimzi("Kafka", kafka={"replicas": 3}, **more), with_server=True)
+def test_strimzi_without_pools_is_refused(read):
+    with pytest.raises(PlanError, match="KafkaNodePool"):
+        read(strimzi("Kafka", kafka={"replicas": 3}), with_server=True)
 
 
 # --- NATS and RabbitMQ

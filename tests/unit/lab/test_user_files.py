@@ -85,7 +85,10 @@ def test_files_give_their_settings_and_places_and_neither_password_nor_address(t
 @pytest.mark.parametrize(
     ("files", "words"),
     [
-        ({"server.properties": "zookeeper.connect=a:1\n", "p.properties": "acks=0\n"}, "2 mistakes.*ZooKeeper.*acks=0"),
+        (
+            {"server.properties": "node.id=1\nremote.log.storage.system.enable=true\n", "p.properties": "acks=0\n"},
+            "2 mistakes.*tiered.*acks=0",
+        ),
         ({"redis.conf": "cluster-enabled yes\nappendonly ${AOF}\n"}, "redis.conf:1: .*Redis Cluster.*placeholder"),
         ({"nats.conf": "include gone.conf\njetstream {\n"}, "gone.conf, which is not here.*not closed"),
         ({"a.conf": "brokerName=a\n", "b.conf": "brokerName=a\nbrokerIP1=b\n"}, "it has 2 masters"),

@@ -18,10 +18,20 @@ from lab.systems.class_archives import ClassArchive
 from lab.systems.files.api import NoSuchTopic
 from lab.systems.files.programs import node_of
 from lab.systems.files.system_file import system_file_of
-from lab.systems.kafka import clients, features, read_back, servers, topics
+from lab.systems.kafka import clients, features, read_back, servers, topics, zookeeper
 from lab.systems.kafka.client_keys import OWN_KEYS
 from lab.systems.kafka.protocol import TOPIC_RESOURCE, Answer, Config, Partition, compact
-from lab.systems.kafka.settings import DECLARED, ELIGIBLE_REPLICAS, FACTOR, FLUSH, MIN_IN_SYNC, REPLICAS, UNCLEAN
+from lab.systems.kafka.settings import (
+    COMBINED,
+    DECLARED,
+    ELIGIBLE_REPLICAS,
+    ENSEMBLE_SETTINGS,
+    FACTOR,
+    FLUSH,
+    MIN_IN_SYNC,
+    REPLICAS,
+    UNCLEAN,
+)
 from lab.systems.plan_settings import origins_in
 from tests.unit.lab.settings.each_setting import plans_with
 
@@ -29,6 +39,7 @@ SEPARATE = Path(__file__).parents[3] / "inputs/settings/kafka-separate-controlle
 SERVER = "process.roles=broker,controller\ndefault.replication.factor=3\n"
 VALUES = {  # by the end of a name: a value that is not the default, and another one
     "acks": ("1", "all"),
+    "forceSync": ("no", "yes"),
     ".version": ("0", "1"),
     "cleanup.policy": ("delete,delete", "delete"),  # a compacted topic is refused
     "compression.type": ("lz4", "gzip"),
@@ -45,8 +56,9 @@ VALUES = {  # by the end of a name: a value that is not the default, and another
 @pytest.fixture(autouse=True)
 def without_server(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr(servers, "java", lambda version: ["java"])
-    monkeypatch.setattr(servers, "class_archive", lambda version: ClassArchive("java", tmp_path))
+    for module in (servers, zookeeper):
+        monkeypatch.setattr(module, "java", lambda version: ["java"])
+        monkeypatch.setattr(module, "class_archive", lambda version: ClassArchive("java", tmp_path))
 
 
 def plan_of(*options, **tables):
@@ -91,7 +103,12 @@ def real_option(plan, setting, folder):
         )
         (value,) = (value for key, value in options.items() if DECLARED.name_of(f"client.{key}") == setting.name)
         return value
+    if setting.name in ENSEMBLE_SETTINGS:
+        zookeeper.zookeeper_program(node(plan, "zookeeper-1", folder))
+        return dict(line.split("=") for line in (folder / "zoo.cfg").read_text().split())[setting.name]
     properties, levels = server_options(plan, folder)
+    if setting.name == COMBINED:
+        return str(properties["controller.quorum.voters"].count("@"))
     return (levels if setting.feature else properties)[setting.name]
 
 
@@ -100,8 +117,10 @@ def files_with(setting):
     becomes that of one side there."""
     scope = DECLARED.scope_of(setting.name)
     key = setting.name.removeprefix(f"{scope}.")
-    if setting.secret or setting.feature or key.startswith("zookeeper.") or key.endswith(".class"):
+    if setting.secret or setting.feature or key.startswith(("zookeeper.", COMBINED)) or key.endswith(".class"):
         return []
+    if key in ENSEMBLE_SETTINGS:
+        return [lambda value: {"server.properties": "zookeeper.connect=z:2181", "zoo.cfg": f"{key}={value}"}]
     if scope is Scope.SERVER:
         forms = [("server.properties", f"{SERVER}{key}=%s")]
     elif scope is Scope.TOPIC:
@@ -120,7 +139,7 @@ def files_with(setting):
 @pytest.mark.slow
 def test_each_setting_has_one_value_however_it_is_given(setting, tmp_path):
     value, other = next(pair for ending, pair in VALUES.items() if setting.name.endswith(ending))
-    tables = {"cluster": {"system": "kafka"}}
+    tables = {"cluster": {"system": "kafka", "mode": "zookeeper" if setting.name in ENSEMBLE_SETTINGS else "kraft"}}
     ways = plans_with(
         setting, value, other, tmp_path, tables=tables, claims=promise_by_names, files=files_with(setting)
     )

@@ -1,0 +1,70 @@
+"""Explains the loss of messages that a leader acknowledged alone before it lost its disk, if no follower took over."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from checkers.explanation.formatting import at
+from checkers.explanation.loss_evidence import (
+    Loss,
+    copies_in_logs,
+    destroys_disk,
+    fatal_fault,
+    first_leader_after,
+    have_shrunk,
+    proven_faults,
+)
+from checkers.explanation.loss_sentences import sent_text
+from checkers.explanation.loss_story import LossExplanation
+from checkers.explanation.responsible_settings import responsible_settings
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import TAKES_COPIES
+from checkers.facts.fault_windows import Window
+from checkers.history.meta import GroupMeta
+
+
+def only_copy_destroyed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """The followers had stopped copying before the messages were acknowledged, and have lost nothing since."""
+    fault, followers = fatal_fault(facts, loss), [node for node in group.nodes if node != loss.holder]
+    if fault is None or first_leader_after(facts, loss.group, fault) or copies_in_logs(facts, loss):
+        return None
+    if proven_faults(facts, TAKES_COPIES, followers, loss.sent):
+        return None
+    if any(have_shrunk(facts, loss.group, [node], loss.sent) for node in followers):
+        return None
+    story = f"{sent_text(loss)}, and the only copy went with the disk of {loss.holder} at {at(fault.inject_end)}."
+    leaderless = f"No node became {facts.history.meta.words.leader} afterwards."
+    explanation = LossExplanation("only-copy-destroyed", (story,), faults=(fault,), afterword=(leaderless,))
+    return with_lone_leader(facts, loss, group, explanation, copied_until=loss.first_ack)
+
+
+def with_lone_leader(
+    facts: Facts, loss: Loss, group: GroupMeta, explanation: LossExplanation, *, copied_until: int
+) -> LossExplanation | None:
+    """Add to the explanation of a destroyed leader that it had acknowledged alone, and which settings allowed that.
+    None unless all followers had stopped copying by the time `copied_until`."""
+    meta, (fault,) = facts.history.meta, explanation.faults
+    weakness = responsible_settings(meta, group).to_copy
+    if not destroys_disk(fault) or loss.holder not in fault.targets or weakness is None or weakness.copies > 1:
+        return None
+    stops = [_end_of_copying(facts, loss, node, fault) for node in group.nodes if node != loss.holder]
+    known = [time for time in stops if time is not None and time <= copied_until]
+    if not stops or len(known) < len(stops):
+        return None
+    lag = f"The {meta.words.follower}s had copied nothing since {at(max(known))}."
+    reason = f"{meta.words.acknowledged} with one copy{weakness.because}"
+    first, *others = explanation.story
+    return replace(explanation, story=(first, lag, *others), change=weakness.change, reason=reason)
+
+
+def _end_of_copying(facts: Facts, loss: Loss, node: str, fault: Window) -> int | None:
+    """Return since when a replica had reported the end that it had after the fault. None unless the leader had reported
+    more, since a system that tells no ends reports the same for all."""
+    ends = [(one.node, one.time, one.end) for one in facts.observed.of_group(loss.group) if one.end is not None]
+    own = [(time, end) for name, time, end in ends if name == node]
+    last = next((end for time, end in own if time >= fault.inject_end), None)
+    of_leader = max((end for name, time, end in ends if name == loss.holder and time <= fault.inject_end), default=0)
+    if last is None or last >= of_leader:
+        return None
+    changed = max((time for time, end in own if end != last and time < fault.inject_end), default=-1)
+    return next(time for time, _ in own if time > changed)
