@@ -130,8 +130,8 @@ class Variant:
         elif self.needs_backlog:
             load = {"handling": slow_handling(self.plan.load.consumers, self.plan.load.rate), **load}
             consume_within += BACKLOG_S
-        elif 0 < self.plan.load.rate < event.least_rate:
-            load = {**load, "rate": event.least_rate}
+        elif 0 < self.plan.load.rate < (least_rate := event.least_rate * len(self.plan.cluster.nodes)):
+            load = {**load, "rate": least_rate}
         drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
         settings = event.settings(self.target)
         cluster = self.changed({**self.changes, **settings}) if settings else self

@@ -67,6 +67,9 @@ def test_the_program_is_told_what_the_plan_says(tmp_path: Path) -> None:
         "topic=lab",
         "producer=writers",
         "retries=0",
+        "retriesWeak=0",
+        "avoidsFailed=0",
+        "attemptTimeout=0",
         "poll=30000",
         "timeout=1000",
     ]

@@ -15,7 +15,7 @@ from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.cluster import nodes_of
 from lab.systems.rocketmq.description import routing, weakened
 from lab.systems.rocketmq.setting_values import resolved, values_of
-from lab.systems.rocketmq.settings import DECLARED
+from lab.systems.rocketmq.settings import DECLARED, OF_PRODUCERS
 from nodes.config import load_broker, load_namesrv, properties_of
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES
 from tests.unit.lab.settings.each_setting import plans_with
@@ -102,7 +102,11 @@ def node_files(setting, cluster, folder, files=()):
         yield way, nodes._settings("namesrv-1" if setting.role == NAMESRV else "broker-a-0")
 
 
-@pytest.mark.parametrize("setting", list(DECLARED), ids=lambda setting: setting.name)
+def of_servers(declared):
+    return [setting for setting in declared if setting not in OF_PRODUCERS]
+
+
+@pytest.mark.parametrize("setting", of_servers(DECLARED), ids=lambda setting: setting.name)
 @pytest.mark.slow
 def test_a_setting_of_apache_has_one_value(setting, tmp_path):
     files = [] if setting.secret else [lambda value: files_with(setting, value)]  # no secret is taken from files
@@ -110,7 +114,7 @@ def test_a_setting_of_apache_has_one_value(setting, tmp_path):
         assert properties[setting.name] == VALUES[setting.name][0], way
 
 
-@pytest.mark.parametrize("setting", list(own_settings.DECLARED), ids=lambda setting: setting.name)
+@pytest.mark.parametrize("setting", of_servers(own_settings.DECLARED), ids=lambda setting: setting.name)
 @pytest.mark.slow
 def test_a_setting_of_our_nodes_has_one_value(setting, tmp_path):
     load = load_namesrv if setting.role == NAMESRV else load_broker
