@@ -41,6 +41,15 @@ def topology_phrase(key: str, value: str) -> str:
     return f"{value} {nouns.get(key, key.removeprefix(ROLE))}{'' if value == '1' else 's'}"
 
 
+def topology_step(key: str, value: str, present: str | None = None) -> str:
+    """Return a sentence that tells an operator to make the change of the topology with this key of the flat form."""
+    name = key.removeprefix("--")
+    if name == MODE:
+        return f"Migrate the cluster to the mode {value}."
+    instead = f" instead of {present}" if present else ""
+    return f"Run {topology_phrase(name, value)}{instead}, on separate machines and if possible in separate zones."
+
+
 class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
     """Settings, a topology, a version of the servers and a client library that together avoid a loss. It is false if it
     has none of them, which means that no remedy is known."""
@@ -72,6 +81,11 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
     def roles(self) -> dict[str, int]:
         """The numbers of nodes of further roles."""
         return {key.removeprefix(ROLE): int(value) for key, value in self.topology.items() if key.startswith(ROLE)}
+
+    @property
+    def needs_other_members(self) -> bool:
+        """Whether its settings may not work with the present nodes of a group. Further groups only add to these."""
+        return bool(self.roles) or not self.topology.keys().isdisjoint((MODE, REPLICAS))
 
     @property
     def changes(self) -> dict[str, str]:
@@ -136,6 +150,11 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
     def items(self) -> ItemsView[str, str]:
         """Return the items of the flat form."""
         return self.to_table().items()
+
+
+def with_three_nodes(settings: Mapping[str, str], nodes: int) -> Remedy:
+    """Return a remedy whose settings need three brokers, for a cluster that has so many."""
+    return Remedy(dict(settings), topology={REPLICAS: "3"} if nodes < 3 else {})
 
 
 def combined(remedies: Iterable[Remedy]) -> Remedy:

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any, Final
 
 import numpy as np
-from msgspec.structs import replace
 
 from checkers.check_names import CheckCode
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
@@ -247,9 +246,9 @@ def _advice(meta: Meta, changes: Sequence[Remedy], folder: Path | None) -> tuple
         return (), ()
     edits = meta.claims.edits
     change = combined(changes)
-    by_option = {key: value for key, value in change.settings.items() if key not in edits}
-    needed_edits = dict.fromkeys(edits[key] for key in change.settings if key in edits)
-    command = command_with(meta, replace(change, settings=by_option), folder)
+    by_option = {key: value for key, value in change.items() if key not in edits}
+    needed_edits = dict.fromkeys(edits[key] for key in change if key in edits)
+    command = command_with(meta, Remedy.from_table(by_option), folder)
     return () if command is None else (command,), tuple(needed_edits)
 
 
@@ -363,7 +362,10 @@ def command_with(meta: Meta, change: Remedy, folder: Path | None) -> str | None:
 
 
 def _application_command(words: Sequence[str], change: Remedy) -> str | None:
-    """Return the command that repeats a test or `lab try` with changed properties; None for any other program."""
+    """Return the command that repeats a test or `lab try` with changed properties; None for any other program, and
+    if the properties need more replicas or another mode, which these commands take from a plan."""
+    if change.needs_other_members:
+        return None
     settings = [f"{key}={value}" for key, value in change.settings.items()]
     if words and words[0] == "pytest":
         return shlex.join([*words, *(word for setting in settings for word in ("--brokerlab-set", setting))])

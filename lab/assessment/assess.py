@@ -251,7 +251,7 @@ def carry_out_assessment(
         at_once = min(runs.jobs, *(runs_at_once(each.users, cpus) for each in candidates))
         agenda = AssessmentAgenda(candidates, runs, at_once, on_progress)
         runs.carry_out(agenda, agenda.plan_of, describe=None if on_progress else partial(_described, agenda))
-        compared = [each for each in candidates if each.advised is not None or len(candidates) > 1]
+        compared = [each for each in candidates if each.advice.steps or len(candidates) > 1]
         for candidate in compared if with_latency else ():
             if request.is_thorough:
                 _measure_latency(candidate, runs, agenda)
@@ -323,13 +323,13 @@ def _take_latency(candidate: CandidateRuns, runs: TableRuns) -> None:
     """Take the latencies of a candidate from the runs of its events."""
     users = candidate.outcomes_of(candidate.users, runs)
     candidate.latency = latency_in(users)
-    if candidate.advised is not None:
-        candidate.latency_cost = latency_cost_in(users, candidate.outcomes_of(candidate.advised, runs), runs.machine)
+    for goal, variant in candidate.advice.steps.items():
+        candidate.step_costs[goal] = latency_cost_in(users, candidate.outcomes_of(variant, runs), runs.machine)
 
 
 def _measure_latency(candidate: CandidateRuns, runs: TableRuns, agenda: AssessmentAgenda) -> None:
     """Measure the latencies of a candidate in runs without faults."""
-    if (advised := candidate.advised) is None:
+    if (advised := candidate.advice.advised) is None:
         candidate.latency = measure_latency(runs, candidate.name, candidate.users.calm_plan)
         return
 
@@ -338,5 +338,6 @@ def _measure_latency(candidate: CandidateRuns, runs: TableRuns, agenda: Assessme
         candidate.latency_runs += 1
         return (advised if is_advised else candidate.users).calm_plan(seed)
 
-    candidate.latency_cost = measure_latency_cost(runs, candidate.cells(advised)[0].cell.configuration, next_plan)
-    candidate.latency = tuple(each.first for each in candidate.latency_cost.differences)
+    cost = measure_latency_cost(runs, candidate.cells(advised)[0].cell.configuration, next_plan)
+    candidate.step_costs = {goal: cost for goal, variant in candidate.advice.steps.items() if variant is advised}
+    candidate.latency = tuple(each.first for each in cost.differences)

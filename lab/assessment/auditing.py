@@ -11,7 +11,7 @@ import msgspec
 
 from checkers.explanation.formatting import listed
 from checkers.report.passwords import masked_command
-from lab.assessment.claimed_advice import all_remedies, fewest_promising
+from lab.assessment.claimed_advice import promising_advice
 from lab.assessment.events import Event, NotApplicableError, Target, events_of
 from lab.assessment.events.consumer_absence import CONSUMER_AWAY
 from lab.assessment.events.forecasts import forecast_of, with_findings
@@ -122,7 +122,7 @@ class _Forecasts:
 
     def advise(self, subject: Subject, name: str) -> Mapping[str, str]:
         if name not in self.advice:
-            self.advice[name] = fewest_promising(subject, self.events[name], all_remedies(subject, self.events[name]))
+            self.advice[name] = promising_advice(subject, self.events[name])
         return self.advice[name]
 
 

@@ -47,5 +47,5 @@ def _exposure(loss: KnownLoss, users: Variant | Subject, advice: Changes, versio
 def _has(cluster: Variant | Subject, remedy: Remedy, changes: Changes) -> bool:
     """Return whether the cluster has a remedy after these changes. One that has a loss lacks the version without it."""
     has_client = remedy.client in ("", cluster.plan.load.client)
-    has_settings = cluster.lacking(remedy.settings).items() <= cluster.lacking(changes).items()
+    has_settings = cluster.lacking(remedy.changes).items() <= cluster.lacking(changes).items()
     return has_client and has_settings and not remedy.version

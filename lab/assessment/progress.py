@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from lab.assessment.result import Row
+from lab.assessment.result import Goal, Row
 
 
 class Stage(Enum):
@@ -25,6 +25,7 @@ class RowProgress:
     with_advice: bool
     stage: Stage
     row: Row | None = None  # of every row that is done; of one that is repeated, the result so far
+    step: Goal | None = None  # of the advice
 
 
 @dataclass(frozen=True, slots=True)

@@ -64,6 +64,14 @@ class Result(StrEnum):
         return UNKNOWN if self in (Result.NOT_TRIED, Result.UNDECIDED) else VALID
 
 
+class Goal(StrEnum):
+    """What a step of the advice is for."""
+
+    ONE_NODE = auto()  # the first step: no loss and no lasting downtime when one node or zone fails
+    POWER_CUT = auto()  # the second step, on top of the first: no loss when all nodes lose power
+    SERVERS_ALONE = auto()  # in place of the first step, if that changes the application
+
+
 @dataclass(frozen=True, slots=True)
 class Change:
     """One setting to change. `setting` is its name for --set, and `places` is empty if no file is known for it.
@@ -111,12 +119,13 @@ class Advice:
     failures: str = ""  # of an unavoidable loss: the sentences of `text` about the changes that were tried in vain
     version: str = ""  # the version and the client library that are needed beside the changes, if any
     client: str = ""
+    topology: Mapping[str, str] = field(default_factory=dict)  # as a `Remedy` has it
 
     @property
     def remedy(self) -> Remedy:
         """All that is advised, without its places in the user's files."""
         settings = {change.setting: change.value for change in self.changes}
-        return Remedy(settings, version=self.version, client=self.client)
+        return Remedy(settings, version=self.version, client=self.client, topology=dict(self.topology))
 
     def to_json(self) -> dict[str, Any]:
         """Return the advice as plain JSON values."""
@@ -124,6 +133,7 @@ class Advice:
             "changes": [change.to_json() for change in self.changes],
             "version": self.version or None,
             "client": self.client or None,
+            "topology": dict(self.topology),
             "text": self.text,
             "confirmed": self.is_confirmed,
             "unavoidable": self.is_unavoidable,
@@ -207,6 +217,7 @@ class Row:
     is_resumed: bool = False  # its run is from an earlier, interrupted call
     groups_down: tuple[GroupOutage, ...] = ()  # while other groups acknowledged; empty if the whole cluster was down
     lost_by_promotion: int = 0  # those of `lost` that the old leader would have kept without the lab's promotion
+    step: Goal | None = None  # of a row with advice: the step that its run had
     gates_only_loss: bool = False  # no other result of it counts for the exit code, since --only has not named it
 
     @property
@@ -295,6 +306,7 @@ class Row:
             "accepted": self.is_accepted,
             "excused": self.is_excused,
             "applicable": self.is_applicable,
+            "step": self.step and self.step.value,
             "skipped": self.is_skipped,
             "shared_with": list(self.shared_with),
             "advice": None if self.advice is None else self.advice.to_json(),
@@ -320,26 +332,38 @@ class Worsening:
     clause: str
 
 
-class Goal(StrEnum):
-    """What a step of the advice is for."""
-
-    ONE_NODE = auto()  # the first step: no loss and no lasting downtime when one node or zone fails
-    POWER_CUT = auto()  # the second step, on top of the first: no loss when all nodes lose power
-    SERVERS_ALONE = auto()  # in place of the first step, if that changes the application
-
-
 @dataclass(frozen=True, slots=True)
 class AdviceStep:
     """One step of the advice, and its runs. The second step has only the changes that it adds to the first."""
 
     goal: Goal
     changes: tuple[Change, ...]
-    rows: tuple[Row, ...] = ()  # one for each event; those without a run are skipped
+    rows: tuple[Row, ...] = ()  # one for each event; those without a run are skipped. Empty if it cannot be tried
+    worsenings: Mapping[str, Worsening] = field(default_factory=dict)  # by event
+    latency_cost: Any = None  # as a candidate has it
+    unpromised: tuple[str, ...] = ()  # the events whose risk it only reduces
+    limit: str = ""  # why the system cannot promise them, if it says so
+    stops_sends: bool = False  # with it, no send is acknowledged while one replica is down
+    needs_application: tuple[str, ...] = ()  # the settings of the producers without which it is not safe
 
     @property
     def remedy(self) -> Remedy:
         """The changes without their places in the user's files."""
         return Remedy.from_table({change.setting: change.value for change in self.changes})
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the step as plain JSON values."""
+        return {
+            "goal": self.goal.value,
+            "changes": [change.to_json() for change in self.changes],
+            "rows": [row.to_json() for row in self.rows if not row.is_skipped],
+            "not_run": [row.event for row in self.rows if row.is_skipped],
+            "worse": {event: worsening.clause for event, worsening in self.worsenings.items()},
+            "only_reduces_risk": list(self.unpromised),
+            "limit": self.limit or None,
+            "stops_sends": self.stops_sends,
+            "latency_cost": None if self.latency_cost is None else self.latency_cost.to_json(),
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -375,8 +399,8 @@ class Candidate:
     version: str  # empty if the system has none
     shape: str  # a phrase: "3 brokers"
     rows: tuple[Row, ...]
-    changes: tuple[Change, ...] = ()  # all the advice
-    advised_rows: tuple[Row, ...] = ()  # empty without changes
+    changes: tuple[Change, ...] = ()  # the settings of both steps
+    advised_rows: tuple[Row, ...] = ()  # each event with the last of the two steps that it was run with
     worsenings: Mapping[str, Worsening] = field(default_factory=dict)  # by event
     latency_cost: Any = None  # of the changes, from `lab.assessment.trials.latency_cost`; None if it was not measured
     notes: tuple[str, ...] = ()  # what every reader must know, such as the events that this cluster does not have
@@ -391,7 +415,9 @@ class Candidate:
     findings: tuple[Finding, ...] = ()  # of the audit, for all topics, the worst first
     topic_choice: str = ""  # which of several groups of topics was tried, and which ones are worse
     roles: Mapping[str, int] = field(default_factory=dict)  # the nodes of each role, the brokers first
-    steps: tuple[AdviceStep, ...] = ()  # `changes` has the settings of the first and the second one
+    steps: tuple[AdviceStep, ...] = ()
+    topology: tuple[Change, ...] = ()  # what the two steps need beside `changes`
+    compared_modes: tuple[str, ...] = ()  # its own mode, and those to which the user may move instead
     patches: tuple[Patch, ...] = ()  # how to apply each step to the user's files
 
     @property
@@ -419,6 +445,8 @@ class Candidate:
             "topic_choice": self.topic_choice or None,
             "rows": [row.to_json() for row in self.rows],
             "changes": [change.to_json() for change in self.changes],
+            "topology": [change.to_json() for change in self.topology],
+            "steps": [step.to_json() for step in self.steps],
             "advised_rows": [row.to_json() for row in self.advised_rows],
             "worse": dict(self.worse),
             "upgrade_to": self.upgrade_to or None,

@@ -5,18 +5,22 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any, Final
 
+import msgspec
+
 from checkers.claims import Claims
+from checkers.remedy import ChangeKind, is_of_topology
 from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_for
 from lab.assessment.events import Event, Step, Target, Victim
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
-from lab.plan_checks.remedied import with_changes
+from lab.plan_checks.remedied import lacking_changes, present_topology, with_changes
 from lab.plan_checks.slow_consumers import BACKLOG_S, CONSUMED_SHARE, slow_handling
 from lab.plans.mistakes import Source, value_at
 from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import without_consumers
 from lab.settings.assignments import Layer, Origin, Origins, slots_in
+from lab.settings.declared import Scope
 from lab.systems.configuration import Configuration
 from lab.systems.registry import product_of
 
@@ -37,6 +41,8 @@ CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
 BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart", "returns": EMPTY}
 """An operator gives the promoted node the settings of the old leader. That one comes back with an empty store, since
 the end of its log may differ from the new leader's, and Apache's slaves never repair that."""
+
+_KINDS: Final = {Scope.SERVER: ChangeKind.SERVER, Scope.TOPIC: ChangeKind.TOPIC, Scope.CLIENT: ChangeKind.APPLICATION}
 
 
 def common_load(configurations: Sequence[Configuration], *, is_thorough: bool = False) -> dict[str, Any]:
@@ -73,7 +79,7 @@ class Variant:
         self._changed: dict[tuple[tuple[str, str], ...], Variant] = {}
         self._source = Source("", tables, origins=origins or {})
         self.checked: CheckedPlan = check_tables({"seed": SEED, **self._tables}, self._source)
-        self.claims: Claims = product_of(self.plan).claims(self.plan)
+        self.claims: Claims = _claims_with_outlook(self.checked)
 
     @property
     def plan(self) -> Plan:
@@ -114,11 +120,6 @@ class Variant:
         """Whether its runs are bound by CPU time rather than by timers."""
         return product_of(self.plan).has_costly_start
 
-    @property
-    def needs_all_replicas(self) -> bool:
-        """Whether an acknowledgement waits for each of several replicas."""
-        return 1 < self.claims.replicas <= self.claims.needed_replicas
-
     def plan_of(self, event: Event, *, holds_fsyncs: bool = True) -> Plan:
         """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
         steps = event.steps(replace(self.target, holds_fsyncs=holds_fsyncs))
@@ -143,14 +144,18 @@ class Variant:
 
     def given_value(self, setting: str) -> str | None:
         """Return the value that the user's files or options give a setting; None if they leave its default."""
+        if is_of_topology(setting):
+            return present_topology(self.plan).get(setting)
         value = self.checked.settings.in_force(setting)
         return value.text if value is not None and value.is_given else None
 
     def lacking(self, settings: Changes) -> dict[str, str]:
-        """Return those of these settings that the cluster does not have yet, not even by default, each under the key
-        that changes the value in force."""
-        present = self.checked.settings
-        return {present.key_to_change(key): value for key, value in settings.items() if not present.has(key, value)}
+        """See `lacking_changes`."""
+        return lacking_changes(self.plan, self.checked.settings, settings)
+
+    def kind_of(self, key: str) -> ChangeKind:
+        """Return what the change with this key applies to."""
+        return ChangeKind.TOPOLOGY if is_of_topology(key) else _KINDS[self.checked.settings.declared.scope_of(key)]
 
     def _checked_plan(self, name: str, text: str, steps: Sequence[Step], load: Mapping[str, Any], **keys: Any) -> Plan:
         tables = {**self._tables, "name": name, "text": text, "seed": SEED, "time_limit": str(MIN_TIME_LIMIT), **keys}
@@ -211,3 +216,12 @@ def users_variant(
     origins = {**origins, **dict.fromkeys(changed, Origin(Layer.LAB))}
     variant = Variant(tables, no_consumers=no_consumers, origins=origins)
     return variant, completed.with_settings(variant.checked.settings)
+
+
+def _claims_with_outlook(checked: CheckedPlan) -> Claims:
+    product = product_of(checked.plan)
+    claims = product.claims(checked.plan)
+    try:
+        return msgspec.structs.replace(claims, outlook=product.stated_claims(checked.plan, checked.settings).outlook)
+    except (ValueError, ArithmeticError) as error:
+        raise PlanError(str(error)) from None

@@ -4,15 +4,16 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from checkers.explanation.formatting import many
+from checkers.explanation.formatting import listed, many
 from checkers.outlook import Purpose, Quorum
+from checkers.remedy import REPLICAS, Remedy
 from lab.audit.finding import Finding, Severity
 from lab.audit.forecast import Failure, Forecast, Loss, Service
 from lab.audit.rules import as_assumed, finding
 from lab.audit.subject import Subject
 
 Advise = Callable[[str], Mapping[str, str]]
-"""Returns the fewest settings with which the claims promise the event with this name; none if none do."""
+"""Returns the fewest changes with which the claims promise the event with this name; none if none do."""
 
 _ELECT: Final = "move to a mode in which a follower takes over by itself"
 QUORUM_RULES: Final = {
@@ -48,10 +49,12 @@ def _too_few_copies(subject: Subject, losing: Sequence[Forecast], advise: Advise
     single = [forecast for forecast in losing if forecast.is_single_failure]
     shown = next((forecast for forecast in single if Failure.LEADER_ALONE in forecast.failures), of_disk[0])
     remedy = advise(of_disk[-1].event) or advise(shown.event)
-    setting = next(iter(remedy), "")
+    change = Remedy.from_table(remedy)
+    setting = next(iter(change.settings), "")
     if claims.replicas == 1:
         setting = next((one.setting for one in claims.outlook.quorums if one.purpose is Purpose.SENDS), setting)
-        setting, shown = setting if remedy else "", of_disk[0]
+        setting, shown = setting if remedy and REPLICAS not in change.topology else "", of_disk[0]
+        remedy = remedy or _to_copy(subject)
         kind, severity, problem = "single-copy", Severity.LOSS, "each message is on one node only"
     elif of_disk[0].is_single_failure:
         kind, severity, problem = "failover-loses", Severity.LOSS, "the next leader may lack acknowledged messages"
@@ -68,10 +71,17 @@ def _too_few_copies(subject: Subject, losing: Sequence[Forecast], advise: Advise
 
 def _bounded_at_best(subject: Subject, problem: str) -> Finding:
     outlook = subject.claims.outlook
-    remedy = outlook.to_bound.settings
-    setting = outlook.alone.setting if outlook.alone else next(iter(remedy), "")
+    remedy = outlook.to_bound.changes
+    setting = outlook.alone.setting if outlook.alone else next(iter(outlook.to_bound.settings), "")
     found = finding(subject, "failover-loses", Severity.LOSS, problem, setting, remedy=remedy)
-    return replace(found, change=f"{found.change} bounds the loss; no setting rules it out") if remedy else found
+    to_copy = listed(Remedy.from_table(_to_copy(subject)).phrases()).replace("`", "")
+    effects = [f"{to_copy} only reduces the risk"] if to_copy else []
+    effects += [f"on the servers alone, {found.change} bounds the loss"] if remedy else []
+    return replace(found, change="; ".join([*effects, "no setting rules it out"])) if effects else found
+
+
+def _to_copy(subject: Subject) -> dict[str, str]:
+    return subject.lacking((subject.claims.to_copy or Remedy()).changes)
 
 
 def _unsynced(subject: Subject, forecast: Forecast) -> Iterator[Finding]:
@@ -124,9 +134,10 @@ def _fragile(subject: Subject, quorum: Quorum) -> Finding:
     kind, needs = QUORUM_RULES[quorum.purpose]
     only = "its one copy" if quorum.noun == "replica" else f"the only {quorum.noun}"
     members = only if quorum.members == 1 else f"{quorum.needed} of {many(quorum.members, quorum.noun)}"
-    setting = quorum.setting if quorum.remedy.settings or subject.given_value(quorum.setting) else ""
+    is_enough = quorum.remedy.settings and not quorum.remedy.topology
+    setting = quorum.setting if is_enough or subject.given_value(quorum.setting) else ""
     problem = f"{needs} {members}" + (f" ({subject.shown(setting)})" if setting else "")
-    found = finding(subject, kind, Severity.OUTAGE, problem, setting, remedy=quorum.remedy.settings)
+    found = finding(subject, kind, Severity.OUTAGE, problem, setting, remedy=quorum.remedy.changes)
     if quorum.purpose is Purpose.TRANSACTIONS:
         return replace(found, condition="if producers use transactions")
     if quorum.purpose is Purpose.PROGRESS:

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import listed
+from checkers.remedy import Remedy
 from lab.audit.finding import Finding, Severity
 from lab.audit.subject import Subject
 
@@ -126,8 +127,12 @@ def finding(
     remedy: Mapping[str, str] | None = None,
     amount: str = "",
 ) -> Finding:
-    """Return a finding of the rule with the id ``kind``, at the line of a setting or else at the number of nodes."""
-    rule, fixes = RULES[kind], subject.fixes(remedy or {})
+    """Return a finding of the rule with the id ``kind``, at the line of a setting or else at the number of nodes.
+
+    A ``remedy`` that needs more replicas or another mode gives no fixes, since its settings alone would not work.
+    """
+    rule, change = RULES[kind], Remedy.from_table(remedy or {})
+    fixes = subject.fixes(change.settings)
     where, location = subject.place_of(setting)
     return Finding(
         kind,
@@ -135,9 +140,9 @@ def finding(
         problem,
         where,
         rule.cost.format(amount=amount),
-        listed([*map(str, fixes)]) if fixes else rule.change,
+        listed([*Remedy(topology=change.topology).phrases(), *map(str, fixes)]) if change else rule.change,
         location=location,
-        fixes=fixes,
+        fixes=() if change.needs_other_members else fixes,
         source=subject.claims.outlook.sources.get(rule.about, ""),
         is_error=severity <= Severity.OUTAGE,
     )

@@ -8,14 +8,19 @@ from typing import Any
 import msgspec
 
 from checkers.claims import Claims
+from checkers.remedy import Remedy
 from lab.audit.finding import Fix
 from lab.errors import PlanError
+from lab.plan_checks.remedied import lacking_changes, with_changes
+from lab.plans.mistakes import value_at
 from lab.plans.plan import Plan
+from lab.plans.plan_from_tables import plan_from_tables
 from lab.settings.assignments import (
     SETTING_TABLES,
     Assignment,
     Layer,
     Origin,
+    assignments_in,
     role_and_key,
     slot_of,
 )
@@ -68,15 +73,30 @@ class Subject:
         return replace(self, assignments=[*kept, *values])
 
     def changed(self, changes: Mapping[str, str]) -> "Subject":
-        """Return the subject after --set. Raises PlanError if the settings cannot work."""
+        """Return the subject with changes in the flat form of a `Remedy`. Raises PlanError if they cannot work."""
+        remedy = Remedy.from_table(changes)
+        if remedy.topology:
+            return self._with_topology(Remedy(topology=remedy.topology)).changed(remedy.settings)
         values = [Assignment(key, text, Origin(Layer.OPTION), slot=slot_of(key)) for key, text in changes.items()]
         changed = self.with_values(values, without=changes)
         _ = changed.claims
         return changed
 
     def lacking(self, settings: Mapping[str, str]) -> dict[str, str]:
-        """Return those of these settings that are not in force."""
-        return self.values.lacking(settings)
+        """Return those of these changes that are not in force."""
+        return lacking_changes(self.shape, self.values, settings)
+
+    def _with_topology(self, remedy: Remedy) -> "Subject":
+        """Another mode may remove settings, and add some."""
+        nodes = {"replicas": self.shape.cluster.replicas, "roles": self.shape.cluster.roles}
+        before = {**self.configuration.tables, **{name: getattr(self.plan, name) for name in SETTING_TABLES}}
+        before = with_changes(before | {"cluster": {**before.get("cluster", {}), **nodes}}, {})
+        after = with_changes(before, remedy.changes)
+        kept = [one for one in self.assignments if one.slot is None or value_at(after, one.slot) is not None]
+        added = [one for one in assignments_in(after) if one.slot and one.text != value_at(before, one.slot)]
+        cluster = plan_from_tables(after)[0].cluster
+        shape = product_of(self.shape).with_needs(msgspec.structs.replace(self.shape, cluster=cluster))
+        return replace(self, shape=shape, assignments=[*kept, *added])
 
     def given_value(self, setting: str) -> str | None:
         """Return the value that the user's files or options give a setting."""

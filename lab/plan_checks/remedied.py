@@ -3,10 +3,13 @@
 from collections.abc import Mapping
 from typing import Any
 
-from checkers.remedy import GROUPS, MODE, REPLICAS, Remedy
+from checkers.remedy import GROUPS, MODE, REPLICAS, ROLE, Remedy, is_of_topology
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions, apply_options
+from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
+from lab.settings.resolved import Resolved
+from lab.systems.registry import product_of
 
 
 def with_changes(tables: Mapping[str, Any], changes: Mapping[str, str]) -> dict[str, Any]:
@@ -29,3 +32,21 @@ def _with_topology(tables: Mapping[str, Any], remedy: Remedy) -> Mapping[str, An
     if remedy.roles:
         cluster["roles"] = {**cluster.get("roles", {}), **remedy.roles}
     return {**tables, "cluster": cluster | remedy.counts}
+
+
+def present_topology(plan: Plan) -> dict[str, str]:
+    """Return the mode and the numbers of nodes of a plan, in the flat form of a `Remedy`."""
+    cluster, mode = plan.cluster, product_of(plan).mode(plan)
+    counts = {REPLICAS: min(cluster.nodes), GROUPS: len(cluster.nodes), "namesrvs": cluster.namesrvs}
+    counts |= {f"{ROLE}{role}": count for role, count in cluster.roles.items()}
+    topology = {key: str(count) for key, count in counts.items()} | {MODE: mode.name if mode else cluster.mode}
+    return Remedy(topology=topology).changes
+
+
+def lacking_changes(plan: Plan, values: Resolved, changes: Mapping[str, str]) -> dict[str, str]:
+    """Return those of these changes that a plan with these values does not have yet, not even by default, each setting
+    under the key that changes the value in force. Another mode has other defaults, so it keeps all of them."""
+    remedy = Remedy.from_table(changes)
+    present = present_topology(plan) if remedy.topology else {}
+    topology = {key: value for key, value in changes.items() if is_of_topology(key) and present.get(key) != value}
+    return remedy.changes if f"--{MODE}" in topology else topology | values.lacking(remedy.settings)

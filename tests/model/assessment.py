@@ -91,7 +91,7 @@ def _sound(order, *defects, **shape):
 
 
 def _as_drawn(order, rng):
-    return order
+    return replace(order, scenario=replace(order.scenario, may_grow=order.scenario.seed % 2 == 0))
 
 
 def _safest(order, rng):
@@ -212,7 +212,7 @@ class _Executor:
         busy_share = load.handling.s * scenario.rate / load.consumers if load.consumers else 0.0
         return replace(
             scenario.with_settings({key: str(value).lower() for key, value in plan.broker.items()}),
-            shape=replace(scenario.shape, consumers=load.consumers),
+            shape=replace(scenario.shape, consumers=load.consumers, replicas=plan.cluster.replicas),
             behaviour=replace(scenario.behaviour, busy_share=busy_share),
             defects=(*scenario.defects, *(self._first_defects if is_first else ())),
         )

@@ -4,7 +4,10 @@ A run shows what a broker has lost. A green row says more: that this event costs
 with what the broker could lose, which follows from how the model is built.
 """
 
+from dataclasses import replace
+
 from lab.assessment.conclusions.verdict import Ground, headline_of
+from lab.assessment.result import Goal
 from nemesis.restarting import Handover
 from tests.model.comparison import wrong_losses, wrong_unhandled, wrong_verdict
 from tests.model.downtime import TOLERANCE_S, longest_outage_s, longest_standstill_s
@@ -41,30 +44,56 @@ def wrong_statements_of_assessment(order, assessment, runs):
     for run in runs:
         for compare in (wrong_verdict, wrong_losses, wrong_unhandled):
             yield from ((kind, f"a run of {run.events}: {text}") for kind, text in compare(run.truth, run.answer))
-    for scenario, rows in ((users, candidate.rows), (_changed(users, candidate.changes), candidate.advised_rows)):
+    steps = [*_after_each_step(users, candidate)]
+    for scenario, step in steps:
+        yield from wrong_step(step, scenario, candidate)
+    for scenario, rows in ((users, candidate.rows), *((scenario, step.rows) for scenario, step in steps)):
         for row in (row for row in rows if row.is_applicable and not row.is_skipped):
             truths = _truths(runs, row, scenario)
             wrong = [*wrong_row(row, scenario, truths), *wrong_advice_of_row(row, scenario, runs)]
             wrong += wrong_downtime_of_row(row, truths, order.downtime_s)
             yield from ((kind, f"{row.event} with {scenario.settings}: {text}") for kind, text in wrong)
-    failed = (run for run in runs if run.truth.scenario.settings == users.settings and _why_worse(run.truth))
+    failed = (run for run in runs if _is_same(run.truth.scenario, users) and _why_worse(run.truth))
     if assessment.verdict == "valid" and (run := next(failed, None)):
         yield "green beside a worse run", f"{run.events}: {_why_worse(run.truth)[0]}"
     yield from wrong_summary(assessment)
 
 
-def _changed(scenario, changes):
-    return scenario.with_settings({change.setting: change.value for change in changes})
+def _changed(scenario, remedy):
+    shape = replace(scenario.shape, **remedy.counts)
+    return replace(scenario, shape=shape).with_settings(remedy.settings)
 
 
-def _has(scenario, changes):
-    return _changed(scenario, changes) == scenario
+def _has(scenario, remedy):
+    return _changed(scenario, remedy) == scenario
+
+
+def _is_same(scenario, other):
+    return (scenario.settings, scenario.shape.replicas) == (other.settings, other.shape.replicas)
+
+
+def _after_each_step(scenario, candidate):
+    for step in candidate.steps:
+        yield (scenario := _changed(scenario, step.remedy)), step
+
+
+def wrong_step(step, scenario, candidate):
+    """A step must rule out the losses of its events or say that it does not, and must say whether it stops sends. The
+    first one needs no fsync if there are replicas."""
+    sound, is_first = replace(scenario, defects=()), step.goal is Goal.ONE_NODE
+    for event in (row.event for row in candidate.rows if row.lost and (row.event != "power-all") == is_first):
+        if could_lose(sound, event) and event not in step.unpromised:
+            yield "step is not safe", f"{event} with {scenario.settings}"
+    if step.stops_sends != (1 < scenario.shape.replicas == scenario.copies):
+        yield "wrong service of a step", f"{scenario.copies} of {scenario.shape.replicas} replicas must confirm"
+    if is_first and "sync" in step.remedy.settings and scenario.copies_first and not scenario.defects:
+        yield "needless fsync", str(step.remedy.settings)
 
 
 def _truths(runs, row, scenario):
     """Return the truths of the runs of a row. One with several events counts if the row says that it rests on it."""
     mine = (run for run in runs if row.event in run.events and (len(run.events) == 1 or row.shared_with))
-    return [run.truth for run in mine if run.truth.scenario.settings == scenario.settings]
+    return [run.truth for run in mine if _is_same(run.truth.scenario, scenario)]
 
 
 def wrong_row(row, scenario, truths):
@@ -126,8 +155,8 @@ def wrong_advice_of_row(row, scenario, runs):
     if (advice := row.advice) is None:
         return
     if advice.is_confirmed:
-        advised = _changed(scenario, advice.changes)
-        truths = [run.truth for run in runs if row.event in run.events and _has(run.truth.scenario, advice.changes)]
+        advised = _changed(scenario, advice.remedy)
+        truths = [run.truth for run in runs if row.event in run.events and _has(run.truth.scenario, advice.remedy)]
         if all(truth.having_only(LOST, UNHANDLED, EXPIRED) for truth in truths):
             yield "advice not confirmed", f"{advised.settings} has lost messages, or had no run"
         elif row.event in OF_HOSTS and could_lose(advised, row.event):

@@ -116,6 +116,7 @@ class Scenario:
     never_handled_bound: int = 0
     transactions: Transactions | None = None
     sends: int = SENDS
+    may_grow: bool = False  # the system file advises three nodes in place of one
 
     @property
     def rate(self):

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextvars import ContextVar
+from dataclasses import replace
 
 from brokerlab.system import Delivery, Limit, NotStored, Program, Promise, Status
 from tests.model.record import Period
@@ -21,7 +22,7 @@ def system_file_text(scenario):
         "from tests.model.system import ModelSystem\n\n\n"
         "class System(ModelSystem):\n"
         f"    positions = {scenario.shape.has_positions}\n"
-        f"    election_s = {ELECTION_S if scenario.shape.replicas > 1 else None}\n"
+        f"    election_s = {ELECTION_S if scenario.shape.replicas > 1 or scenario.may_grow else None}\n"
         + ("    step_down = ModelSystem._step_down\n" if scenario.behaviour.hands_over else "")
     )
 
@@ -36,7 +37,9 @@ class ModelSystem:
 
     def promise(self, settings, node_count):
         scenario = SCENARIO.get().with_settings(dict(settings))
+        scenario = replace(scenario, shape=replace(scenario.shape, replicas=node_count))
         shape, behaviour = scenario.shape, scenario.behaviour
+        to_grow = {"--replicas": "3", "copies": "majority"} if scenario.may_grow else {}
 
         def advice(key, value):
             return {} if settings[key] == value else {key: value}
@@ -46,7 +49,7 @@ class ModelSystem:
             synced=settings["sync"] == "true",
             written=behaviour.is_written,
             to_sync=advice("sync", "true"),
-            to_copy=advice("copies", "majority") if node_count > 1 else {},
+            to_copy=advice("copies", "majority") if node_count > 1 else to_grow,
             stall_s=STALL_S,
             redelivery_s=behaviour.redelivery_s,
             to_acknowledge_late=advice("acknowledge", "late"),

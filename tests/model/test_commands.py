@@ -70,3 +70,21 @@ def test_wrong_statements_that_are_planted_in_a_right_assessment_are_noticed(tmp
     assert noticed(verdict="unknown", lost=0) >= {"false unknown row"}
     assert noticed(advice=replace(row.advice, changes=())) == {"advice does not help"}
     assert noticed(advice=replace(row.advice, is_unavoidable=True)) == {"avoidable loss"}
+
+
+@pytest.mark.slow
+def test_a_single_node_gets_replicas_first_and_wrong_steps_are_noticed(tmp_path):
+    single = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, replicas=1), may_grow=True)
+    order = Order(single, ("power-leader", "power-all"))
+    assessment, runs = assessed(order, tmp_path)
+    (candidate,) = assessment.candidates
+    first, second = candidate.steps
+
+    def noticed(**changes):
+        planted = replace(assessment, candidates=(replace(candidate, steps=(replace(first, **changes), second)),))
+        return {kind for kind, _ in wrong_statements_of_assessment(order, planted, runs)}
+
+    assert (noticed(), first.remedy.counts, second.remedy.changes) == (set(), {"replicas": 3}, {"sync": "true"})
+    assert noticed(changes=first.changes[1:]) >= {"step is not safe"}
+    assert noticed(changes=(*first.changes, *second.changes)) >= {"needless fsync"}
+    assert noticed(stops_sends=True) == {"wrong service of a step"}

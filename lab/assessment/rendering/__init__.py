@@ -9,7 +9,17 @@ from markupsafe import Markup, escape
 from checkers.explanation.formatting import many, sentence
 from checkers.report.escaping import template_text
 from checkers.safe_files import replace_file
-from lab.assessment.rendering import differences, drawings, first_screen, known_losses, phrases, summary, tradeoffs
+from lab.assessment.conclusions.advice import steps_of
+from lab.assessment.rendering import (
+    differences,
+    drawings,
+    first_screen,
+    known_losses,
+    phrases,
+    steps,
+    summary,
+    tradeoffs,
+)
 from lab.assessment.rendering.comparison import CHOICE, comparisons
 from lab.assessment.rendering.markdown import markdown_text
 from lab.assessment.rendering.privacy import forwardable
@@ -53,6 +63,8 @@ def render_html(assessment: Assessment, folder: Path = Path()) -> bytes:
         recommendation=CHOICE,
         many=many,
         summary=summary,
+        steps=steps,
+        steps_of=steps_of,
         comparisons=comparisons,
         costs=tradeoffs,
         known_losses=known_losses.known_losses,
@@ -64,7 +76,8 @@ def render_html(assessment: Assessment, folder: Path = Path()) -> bytes:
 
 def _links(assessment: Assessment, folder: Path) -> dict[Path | None, str]:
     """Return the relative path of each report that exists, unless that path would spell out the absolute one."""
-    rows = [row for candidate in assessment.candidates for row in (*candidate.rows, *candidate.advised_rows)]
+    advised = (row for candidate in assessment.candidates for step in steps_of(candidate) for row in step.rows)
+    rows = [*assessment.rows, *advised]
     reports = [*(row.report for row in rows), *(row.advice.report for row in rows if row.advice)]
     return {
         report: os.path.relpath(report, folder)

@@ -9,6 +9,7 @@ from lab.assessment.conclusions.comparison import differences, recommendation
 from lab.assessment.conclusions.known_losses import protective_settings, unavoidable
 from lab.assessment.conclusions.table import Harm, Table, harm_of
 from lab.assessment.rendering.phrases import NAMED, named_events, quoted, skipped_text, when
+from lab.assessment.rendering.steps import changes_text
 from lab.assessment.rendering.summary import own_notes
 from lab.assessment.result import REACHES_BACK, Assessment, Candidate, Row
 
@@ -40,7 +41,7 @@ def _choice(first: Candidate, others: Sequence[Candidate]) -> Iterator[str]:
     unsafe = quoted((each.name for each in others), "or")
     scope = " in the events that you have not accepted" if choice.excepts_accepted else ""
     yield (
-        f"If losing no message{scope} matters most, keep “{first.name}” and set {_changes(first)}. With the settings "
+        f"If losing no message{scope} matters most, keep “{first.name}” and use {_changes(first)}. With the settings "
         f"that were tried, a move to {unsafe} would not make you safe."
     )
     if choice.stalling:
@@ -141,7 +142,7 @@ def _with_advice(candidate: Candidate) -> Iterator[str]:
         doubt = lucky and f" That is not guaranteed {lucky}."
         yield f"With {_changes(candidate)}, it lost nothing in any event that was tried, one run each.{doubt}"
     elif table.failures:
-        yield f"Setting {_changes(candidate)} did not make it safe in every event."
+        yield f"With {_changes(candidate)}, it was not safe in every event."
     else:
         yield f"With {_changes(candidate)}, not every event has a result."
     yield from filter(None, [skipped_text(table.rows)])
@@ -153,4 +154,4 @@ def _with_advice(candidate: Candidate) -> Iterator[str]:
 
 
 def _changes(candidate: Candidate) -> str:
-    return listed(f"`{change}`" for change in candidate.changes)
+    return changes_text((*candidate.topology, *candidate.changes))

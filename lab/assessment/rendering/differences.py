@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from checkers.remedy import ChangeKind
 from lab.assessment.result import Candidate, Change
 from lab.stored.formatting import NOTHING
 
@@ -17,7 +18,9 @@ class Hunk:
 
 
 def hunks_of(change: Change) -> list[Hunk]:
-    """Return a change as a diff. Places that get the same lines share a hunk."""
+    """Return a change as a diff. Places that get the same lines share a hunk. A change of the topology has none."""
+    if change.kind is ChangeKind.TOPOLOGY:
+        return []
     places: dict[tuple[str, bool], dict[str, None]] = {}
     for place in change.places:
         where = f"{place.file}, {'a new line' if place.line is None else f'line {place.line}'}"

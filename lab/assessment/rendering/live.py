@@ -15,6 +15,7 @@ from checkers.report.escaping import visible_line
 from lab.assessment.progress import Progress, RowProgress, Stage
 from lab.assessment.rendering.phrases import MARKS
 from lab.assessment.rendering.screen import HEAD, render_row, row_cells
+from lab.assessment.rendering.steps import LABELS
 from lab.assessment.rendering.terminal_text import screen_width, table_lines, wrapped
 from lab.show import can_redraw
 from nodes.terminal import unprotected
@@ -94,7 +95,8 @@ def status_text(progress: Progress) -> str:
 
 def _label(each: RowProgress, progress: Progress) -> str:
     has_several = len({row.candidate for row in progress.rows}) > 1
-    return f"{f'{each.candidate} ' if has_several else ''}{each.event}{' with advice' if each.with_advice else ''}"
+    advice = f" with {LABELS[each.step] if each.step else 'advice'}" if each.with_advice else ""
+    return f"{f'{each.candidate} ' if has_several else ''}{each.event}{advice}"
 
 
 def _state(each: RowProgress) -> tuple[str, ...]:

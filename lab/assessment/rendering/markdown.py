@@ -6,13 +6,14 @@ from urllib.parse import quote
 
 from checkers.report.escaping import markdown_cell, visible_line
 from checkers.report.text_tables import render_markdown
-from lab.assessment.rendering import phrases, summary
+from lab.assessment.conclusions.advice import steps_of
+from lab.assessment.rendering import phrases, steps, summary
 from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import comparisons
 from lab.assessment.rendering.differences import differing_settings
 from lab.assessment.rendering.first_screen import worst_first
 from lab.assessment.rendering.known_losses import known_losses
-from lab.assessment.result import Assessment, Candidate, Row
+from lab.assessment.result import AdviceStep, Assessment, Candidate, Goal, Row
 from lab.patches.patch import Patch
 from lab.stored.formatting import NOTHING
 
@@ -61,21 +62,12 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
 
 def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
     yield from _rows(candidate.rows, links)
-    if candidate.changes:
-        changes = [
-            (
-                f"`{change}`",
-                "the default" if change.current is None else f"`{change.current}`",
-                "; ".join(filter(None, (*phrases.places(change), change.edit))) or NOTHING,
-                change.vendor,
-            )
-            for change in candidate.changes
-        ]
-        yield from (f"{level} What to change", _table(("change", "now", "where", "the vendor's view"), changes))
-    if candidate.advised_rows:
-        tried = [row for row in candidate.advised_rows if not row.is_skipped]
-        yield from (f"{level} With all the advice", *_rows(tried, links))
-        yield from filter(None, [phrases.skipped_text(candidate.advised_rows)])
+    if advice := steps_of(candidate):
+        yield f"{level} What to change"
+        for step in advice:
+            yield f"{level}# {steps.title(candidate, step)}"
+            yield from _step(candidate, step, links)
+        yield from map(_prose, steps.closing_remarks(candidate))
     yield from (patch_markdown(patch, level) for patch in candidate.patches)
     for title, rows in phrases.CAUTIONS.items():
         if texts := [f"{event}: {text}" for event, text in rows(candidate)]:
@@ -101,6 +93,23 @@ def patch_markdown(patch: Patch, level: str = "##") -> str:
         for number, step in enumerate(patch.instructions(), 1)
     )
     return "\n".join([f"{level} {patch.title}", "", *items])
+
+
+def _step(candidate: Candidate, step: AdviceStep, links: Links) -> Iterator[str]:
+    changes = [
+        (
+            steps.changes_text([change]),
+            "the default" if change.current is None else f"`{change.current}`",
+            "; ".join(filter(None, (*phrases.places(change), change.edit))) or NOTHING,
+            change.vendor,
+        )
+        for change in step.changes
+    ]
+    yield _table(("change", "now", "where", "the vendor's view"), changes)
+    if step.goal is Goal.SERVERS_ALONE:  # the first lines have the effects of the others
+        yield _prose(steps.effect_text(candidate, step))
+    yield _items(steps.remarks(candidate, step))
+    yield from _rows([row for row in step.rows if not row.is_skipped], links)
 
 
 def _rows(rows: Sequence[Row], links: Links) -> Iterator[str]:

@@ -6,15 +6,16 @@ from typing import Final
 
 from checkers.explanation.formatting import joined
 from checkers.report.escaping import visible_line
+from lab.assessment.conclusions.advice import steps_of
 from lab.assessment.conclusions.table import Table, result_of
-from lab.assessment.rendering import first_screen, phrases, summary
+from lab.assessment.rendering import first_screen, phrases, steps, summary
 from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import CHOICE, comparisons
 from lab.assessment.rendering.differences import differing_settings, hunks_of
 from lab.assessment.rendering.known_losses import known_losses
 from lab.assessment.rendering.patches import patch_lines
 from lab.assessment.rendering.terminal_text import INDENT, screen_width, table_lines, titled_items, wrapped
-from lab.assessment.result import CONSUMERS, PRODUCERS, Assessment, Candidate, Row
+from lab.assessment.result import CONSUMERS, PRODUCERS, Assessment, Candidate, Change, Row
 from lab.stored.formatting import NOTHING, cell
 
 HEAD: Final = ("event", "result", "producers down", "consumers down")
@@ -87,15 +88,27 @@ def _table(rows: Sequence[Row], width: int) -> Block:
 
 
 def _advice(candidate: Candidate, assessment: Assessment, width: int) -> Iterator[str]:
-    if candidate.changes:
-        yield "What to change:"
-    for change in candidate.changes:
-        for hunk in hunks_of(change):
-            yield from wrapped(hunk.where, width, "  ")
-            yield from [f"  - {hunk.removed}"] if hunk.removed else []
-            yield f"  + {hunk.added}"
-        yield from wrapped(change.edit, width, INDENT)
-    yield from wrapped(summary.what_to_do(candidate, is_interrupted=assessment.is_interrupted), width)
+    if not steps_of(candidate):
+        yield from wrapped(summary.what_to_do(candidate, is_interrupted=assessment.is_interrupted), width)
+        return
+    yield "What to change:"
+    for step in steps_of(candidate):
+        yield from wrapped(f"{steps.title(candidate, step)}:", width)
+        for change in step.changes:
+            yield from _change(change, width)
+        for text in (steps.effect_text(candidate, step), *steps.remarks(candidate, step)):
+            yield from wrapped(text, width, "  ")
+    for text in steps.closing_remarks(candidate):
+        yield from wrapped(text, width)
+
+
+def _change(change: Change, width: int) -> Iterator[str]:
+    hunks = hunks_of(change)
+    for hunk in hunks:
+        yield from wrapped(hunk.where, width, "  ")
+        yield from [f"  - {hunk.removed}"] if hunk.removed else []
+        yield f"  + {hunk.added}"
+    yield from wrapped(change.edit, width, INDENT, first=INDENT if hunks else "  + ")
 
 
 def _background(assessment: Assessment, width: int) -> Iterator[Block]:
@@ -121,9 +134,9 @@ def _background(assessment: Assessment, width: int) -> Iterator[Block]:
 def _of_candidate(candidate: Candidate, width: int) -> Iterator[Block]:
     yield titled_items("Audit", (f"{each.level} {each.kind}: {each.sentence}" for each in candidate.findings), width)
     yield [line for row in candidate.rows for line in _details(row, width)]
-    if candidate.advised_rows:
-        yield ["With all the advice:", *_table([row for row in candidate.advised_rows if not row.is_skipped], width)]
-        yield [*wrapped(phrases.skipped_text(candidate.advised_rows), width)]
+    for step in steps_of(candidate):
+        yield [f"{steps.title(candidate, step)}:", *_table([row for row in step.rows if not row.is_skipped], width)]
+        yield [*wrapped(phrases.skipped_text(step.rows), width)]
     for title, rows in phrases.CAUTIONS.items():
         yield titled_items(title, (f"{event}: {text}" for event, text in rows(candidate)), width)
     if (cost := candidate.latency_cost) is not None:

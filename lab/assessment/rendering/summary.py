@@ -4,19 +4,20 @@ from collections.abc import Sequence
 from typing import Final
 
 from checkers.explanation.formatting import capitalized, listed, many, sentence
-from lab.assessment.conclusions.advice import AdviceState, advice_state, effect_of_advice, remedy_of_rows
+from lab.assessment.conclusions.advice import AdviceState, advice_state, remedy_of_rows, steps_of
 from lab.assessment.conclusions.downtime import downtime_of
-from lab.assessment.conclusions.known_losses import avoided_by_advice
 from lab.assessment.conclusions.table import Harm, Table, harm_of
 from lab.assessment.conclusions.verdict import Ground, Headline, Standing, headline_of, standing_of
 from lab.assessment.events import untried
 from lab.assessment.rendering.known_losses import unavoidable_losses, upgrade_texts
-from lab.assessment.rendering.phrases import NAMED, named_events, quoted, when
+from lab.assessment.rendering.phrases import named_events, quoted, when
+from lab.assessment.rendering.steps import effect_text
 from lab.assessment.result import (
     CONSUMERS,
     PRODUCERS,
     Assessment,
     Candidate,
+    Goal,
     Row,
 )
 from lab.stored.formatting import cell
@@ -257,7 +258,9 @@ def what_to_do(candidate: Candidate, *, is_interrupted: bool = False) -> str:
     """Return what the advice has achieved, or why there is none."""
     state = advice_state(candidate, is_interrupted=is_interrupted)
     if state is AdviceState.FOUND:
-        return _effect_of_advice(candidate)
+        return " ".join(
+            effect_text(candidate, step) for step in steps_of(candidate) if step.goal is not Goal.SERVERS_ALONE
+        )
     if state is AdviceState.UNAVOIDABLE:
         table = Table(candidate.rows)
         losses = "this loss" if len(table.losing) == 1 else "these losses"
@@ -268,39 +271,3 @@ def what_to_do(candidate: Candidate, *, is_interrupted: bool = False) -> str:
     if fixes and state in (AdviceState.NOT_NEEDED, AdviceState.ONLY_AT_RISK):
         return f"The runs lost nothing, but the audit calls for a change: {'; '.join(fixes.values())}."
     return _WITHOUT_ADVICE[state]
-
-
-def _effect_of_advice(candidate: Candidate) -> str:
-    """Return what the table with all the advice has shown, and nothing that it has not."""
-    changes, effect = candidate.changes, effect_of_advice(candidate)
-    what = listed(f"`{change}`" for change in changes) if len(changes) <= NAMED else f"{len(changes)} changed settings"
-    if effect.still_losing:
-        clauses = [f"With {what}, messages were still lost {named_events(effect.still_losing)}"]
-    elif effect.valid:
-        where = f" {named_events(effect.valid)}" if effect.unconfirmed or effect.skipped else ""
-        clauses = [f"With {what}, no message was lost{where}"]
-    else:
-        return f"The lab advises {what}, but no run with all of the advice has confirmed it."
-    if effect.unconfirmed:
-        clauses.append(f"the advice is not confirmed {named_events(effect.unconfirmed)}")
-    if effect.worse:
-        clauses.append(_how_worse(candidate, effect.worse))
-    if candidate.latency_cost is not None:
-        clauses.append(candidate.latency_cost.summary)
-    objections = [f"About `{change.setting}`: {change.vendor}" for change in changes if change.vendor]
-    decision = [_decision(candidate, effect.only_needed_for)] if effect.only_needed_for else []
-    return " ".join((f"{'; '.join(clauses)}.", *objections, *decision))
-
-
-def _how_worse(candidate: Candidate, rows: Sequence[Row]) -> str:
-    ways = dict.fromkeys(candidate.worsenings[row.event].clause for row in rows)
-    how = f" (one run{' each' if len(rows) > 1 else ''}: {'; '.join(ways)})" if len(ways) <= NAMED else ""
-    return f"but the result got worse {named_events(rows)}{how}"
-
-
-def _decision(candidate: Candidate, helped: Row) -> str:
-    """Return what the reader has to weigh, if advice with a drawback serves a single event."""
-    text = f"These runs needed the change only {when(helped)}"
-    if known := quoted(loss.what.rstrip(".") for loss in avoided_by_advice(candidate)):
-        return f"{text}. In other tests it avoids these losses: {known}. Make it unless you can accept all of them."
-    return f"{text}: make it if your messages must survive that."

@@ -5,18 +5,19 @@ the event. A thorough search tries a single setting first, but only after a larg
 """
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
 from checkers.explanation.formatting import joined, listed
 from checkers.reasons import SentenceKind
-from checkers.remedy import Remedy, combined
-from lab.assessment.claimed_advice import all_remedies, fewest_promising
+from checkers.remedy import Remedy, combined, is_of_topology
+from lab.assessment.claimed_advice import advice_for, all_remedies, fewest_promising, stops_sends, with_service
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
 from lab.assessment.trials.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of, removed_by_limit
 from lab.assessment.variant import Changes, Variant
+from lab.audit.forecast import Failure, Scope
 from lab.errors import PlanError
 from lab.stored.outcome import Outcome
 
@@ -48,8 +49,8 @@ class Trial:
 class AdviceSearch:
     """The search for one event, which has cost messages in the `users` cluster with this `outcome`.
 
-    With `claimed`, the advice of the claims for all events, each trial has these settings, too. It then serves as the
-    event's run with all the advice, and no single setting is tried.
+    With `claimed`, the event's step as it follows from the claims, each trial has these changes, too. It then serves as
+    the event's run with that step, and no single setting is tried.
     """
 
     def __init__(self, event: Event, users: Variant, outcome: Outcome, claimed: Changes | None = None) -> None:
@@ -58,9 +59,10 @@ class AdviceSearch:
         self._users = users
         self._outcome = outcome
         self._trials: list[Trial] = []
-        self._blamed = users.lacking(self._remedy(outcome).settings)
+        self._blamed = users.lacking(self._remedy(outcome).changes)
         self._remedies = {**self._blamed, **all_remedies(users, event)}
         self._promising = fewest_promising(users, event, self._remedies)
+        self._covered = self._covered_by_claims()
 
     def next_variant(self) -> Variant | None:
         """Return the cluster to try next; None if the search is over. Pass its run to `note`."""
@@ -68,10 +70,26 @@ class AdviceSearch:
             return None
         tried = [trial.changes for trial in self._trials]
         variants = filter(None, map(self._with_claimed, filter(None, self._candidates())))
-        return next((variant for variant in variants if variant.changes not in tried), None)
+        return next((one for one in variants if one.changes not in tried and not self._costs_service(one)), None)
+
+    def _covered_by_claims(self) -> dict[str, str]:
+        """Return the part of `claimed` that is meant for this event."""
+        if not self._claimed:
+            return {}
+        own = advice_for(self._users, self.event)
+        reducing = own if own.keys() <= self._claimed.keys() else {}
+        return fewest_promising(self._users, self.event, self._claimed) or reducing
+
+    def _costs_service(self, variant: Variant) -> bool:
+        """Return whether a cluster survives two failures only by stopping its sends after one."""
+        without = self._with_claimed({}) or self._users
+        return self.event.scope is Scope.TWO and stops_sends(variant.claims) and not stops_sends(without.claims)
 
     def _with_claimed(self, changes: Changes) -> Variant | None:
-        return self._variant({**(self._claimed or {}), **changes}) or self._variant(changes)
+        variant = self._variant({**(self._claimed or {}), **changes}) or self._variant(changes)
+        if variant is not None and Failure.BROKER_DOWN in self.event.failures and stops_sends(variant.claims):
+            return self._variant(with_service(self._users, variant.changes))
+        return variant
 
     @property
     def last_changes(self) -> Changes:
@@ -84,10 +102,10 @@ class AdviceSearch:
 
     @property
     def changes(self) -> dict[str, str]:
-        """What the table with all the advice gets: the last change unless it failed, and what the promise needs."""
+        """What the event's step gets: the last change unless it failed, and what the promise needs."""
         if not self._trials or needs_advice(self._trials[-1].outcome) or not self._trials[-1].outcome.ran:
             return {}
-        return {**self._promising, **self._trials[-1].changes}
+        return {**({} if self._covered else self._promising), **self._trials[-1].changes}
 
     def advice(self, describe: Describe) -> Advice:
         """Return the result of the search so far."""
@@ -99,39 +117,44 @@ class AdviceSearch:
             sentences.append(f"The lab could not try this change: {last.outcome.reason}")
         elif not last.avoids_loss:
             sentences.append(f"The run with this change leaves open whether messages were lost: {last.outcome.reason}")
-        if further := {key: value for key, value in self._promising.items() if key not in last.changes}:
-            sentences.append(f"The settings promise this only with {_listed(further)} as well.")
-        elif not self.event.is_promised(self._users.changed(last.changes).claims):
-            sentences.append("No known setting makes the system promise this, so a loss may only be rarer.")
+        if not self.event.is_promised(self._users.changed(last.changes).claims):
+            sentences.append(self._lacking_promise(last.changes))
         if removed_by_limit(self._outcome):
             sentences.append(_SIZE_OF_LIMIT)
         if last.avoids_loss and last.outcome.verdict == INVALID:
             findings = findings_of(last.outcome) or last.outcome.why[1:2]
             sentences.append(f"That run failed another check: {'; '.join(findings)}")
         if of_others := self._of_other_events(last.changes):
-            sentences.append(f"That run also had the advice for other events: {_listed(of_others)}.")
-        changes = tuple(describe(key, value) for key, value in last.changes.items() if key not in of_others)
-        return Advice(changes, " ".join(filter(None, sentences)), last.avoids_loss, False, *_run_of(last))
+            sentences.append(f"That run also had the rest of the advice: {_listed(of_others)}.")
+        own = {key: value for key, value in last.changes.items() if key not in of_others}
+        advice = Advice((), " ".join(filter(None, sentences)), last.avoids_loss, False, *_run_of(last))
+        return _with_changes(advice, own, describe)
+
+    def _lacking_promise(self, changes: Changes) -> str:
+        if further := {key: value for key, value in self._promising.items() if key not in changes}:
+            return f"The settings promise this only with {_listed(further)} as well."
+        return "No known setting makes the system promise this, so the change only reduces the risk."
 
     def _of_other_events(self, changes: Changes) -> Changes:
         """Return the settings of a trial that neither the promise of this event nor the causes of its losses need."""
-        needed = {*(self._promising or self._blamed or self._remedies)}
+        needed = {*(self._covered or self._promising or self._blamed or self._remedies)}
         for trial in self._trials:
-            needed.update(self._users.lacking(self._remedy(trial.outcome).settings))
+            needed.update(self._users.lacking(self._remedy(trial.outcome).changes))
         return {key: value for key, value in changes.items() if key in (self._claimed or {}) and key not in needed}
 
     def _without_change(self, describe: Describe) -> Advice:
         needed = self._promising or self._blamed
         if edits := [key for key in needed if key in self._users.claims.edits]:
-            changes = tuple(describe(key, value) for key, value in needed.items())
-            text = f"The lab runs your file as it is, so it could not try {joined(edits)}. Edit it and assess it again."
-            return Advice(changes, text)
+            what = "more nodes" if any(map(is_of_topology, edits)) else joined(edits)
+            text = f"The lab runs your file as it is, so it could not try {what}. Edit it and assess it again."
+            return _with_changes(Advice(text=text), needed, describe)
         if self.next_variant() is not None:
             return Advice(text="The search for a change was interrupted.")
-        if (remedy := self._remedy(self._outcome)).options():
-            changes = tuple(describe(key, value) for key, value in self._blamed.items())
-            text = "The lab tries only settings as advice, so assess the cluster again with that change."
-            return Advice(changes, text, version=remedy.version, client=remedy.client)
+        if (remedy := self._remedy(self._outcome)).version or remedy.client:
+            text = "The lab tries no other version or client as advice, so assess the cluster again with that change."
+            return _with_changes(
+                Advice(text=text, version=remedy.version, client=remedy.client), self._blamed, describe
+            )
         if self._outcome.sentences_of(SentenceKind.ODD_SETTING):
             return Advice(text="The servers run with other settings than they were given. Correct that first.")
         if removed_by_limit(self._trials[-1].outcome if self._trials else self._outcome):
@@ -140,6 +163,9 @@ class AdviceSearch:
         if self.event.remedy is not None and not self._trials:
             return Advice(text=f"Raise or remove the limit. {_SIZE_OF_LIMIT}")
         harm = "loss" if lost_in(self._outcome) else "outage"
+        if needed and (variant := self._with_claimed(needed)) is not None and self._costs_service(variant):
+            text = f"{_listed(needed)} may avoid this {harm}, but sends would stop whenever one node is down."
+            return Advice(text=f"{self._failures_text()} {text}".strip(), failures=self._failures_text())
         if self._trials:
             text = f"No known setting avoids this {harm}. {self._failures_text()}"
             if lost_in(last := self._trials[-1].outcome):  # its cause says why the setting is not enough
@@ -166,14 +192,19 @@ class AdviceSearch:
     def _candidates(self) -> Iterator[Changes]:
         """Yield the changes to try, the smallest first. Each run that loses messages may blame further settings."""
         goal = self._promising or self._blamed
-        if self._claimed is None and lost_in(self._outcome) >= LARGE_LOSS:
+        if self._covered:
+            of_claims = all_remedies(self._users, self.event)
+            yield {key: value for key, value in self._blamed.items() if key not in of_claims} | self._covered
+        elif self._claimed is None and lost_in(self._outcome) >= LARGE_LOSS and not any(map(is_of_topology, goal)):
             # If the goal needs the disk, copies alone cannot help.
             to_sync = self._users.lacking((self._users.claims.to_sync or Remedy()).settings)
             first = [key for key in goal if key in to_sync] or list(goal)
             yield {key: goal[key] for key in first[:1]}
         yield goal
+        if not self._trials:  # the goal was refused
+            yield advice_for(self._users, self.event)
         for trial in self._trials:
-            yield {**goal, **trial.changes, **self._users.lacking(self._remedy(trial.outcome).settings)}
+            yield {**goal, **trial.changes, **self._users.lacking(self._remedy(trial.outcome).changes)}
         if not self._blamed and not self.event.is_promised(self._users.claims):
             yield self._remedies
 
@@ -190,8 +221,14 @@ def _remedy_of_causes(outcome: Outcome) -> Remedy:
     return combined(cause.remedy for cause in sorted(outcome.causes, key=lambda cause: -cause.messages))
 
 
+def _with_changes(advice: Advice, changes: Changes, describe: Describe) -> Advice:
+    remedy = Remedy.from_table(changes)
+    described = tuple(describe(key, value) for key, value in remedy.settings.items())
+    return replace(advice, changes=described, topology=remedy.topology)
+
+
 def _listed(changes: Changes) -> str:
-    return listed(Remedy(dict(changes)).phrases())
+    return listed(Remedy.from_table(changes).phrases())
 
 
 def _run_of(trial: Trial) -> tuple[Path | None, str]:

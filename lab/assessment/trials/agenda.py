@@ -55,7 +55,7 @@ class AssessmentAgenda:
         """See `Agenda`. One job keeps the order of the table. Otherwise the longest work begins first."""
         self._entries, self._needed = [], {}
         for candidate in self._candidates:
-            candidate.advance(self._runs)
+            candidate.advice.advance(self._runs)
             for cell, needed in candidate.wanted(self._runs):
                 self._add(candidate, cell, needed)
         order = list(self._needed.values())
@@ -115,7 +115,8 @@ class AssessmentAgenda:
             has_row = needed is None or candidate.runs_of(cell, self._runs).trial() is not None
             row = candidate.final_row(cell, self._runs) if has_row else None
             stage, event = Stage.DONE if needed is None else Stage.WAITING, cell.event
-            progress = RowProgress(candidate.name, event.name, event.title, bool(cell.variant.changes), stage, row)
+            step = candidate.advice.goal_of_cell(cell)
+            progress = RowProgress(candidate.name, event.name, event.title, step is not None, stage, row, step)
             self._entries.append(_Entry(progress, needed))
 
     def _with_advice_s(self, cell: EventCell) -> float:

@@ -9,19 +9,20 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.remedy import MODE, ChangeKind, combined, is_of_topology, topology_step
 from lab.assessment.audited_rows import AuditedRows
-from lab.assessment.claimed_advice import claimed_advice
+from lab.assessment.claimed_advice import goal_of, stops_sends
 from lab.assessment.events import Event, NotApplicableError, Victim, events_of
 from lab.assessment.exposures import exposures_of
-from lab.assessment.result import NOT_TRIED, VALID, Candidate, Change, Row
-from lab.assessment.trials.advice import AdviceSearch, Trial
+from lab.assessment.result import NOT_TRIED, VALID, AdviceStep, Candidate, Change, Goal, Row
+from lab.assessment.trials.advice_runs import AdviceRuns
 from lab.assessment.trials.costs import Work, demand_of, expected_s, needs_all_cpus, runs_at_once
 from lab.assessment.trials.event_cells import EventCell
-from lab.assessment.trials.latency_cost import TURNS
+from lab.assessment.trials.latency_cost import TURNS, LatencyCost
 from lab.assessment.trials.row_runs import RowRun, RowRuns
-from lab.assessment.trials.rows import needs_advice, row_of, row_of_runs, untried_row
+from lab.assessment.trials.rows import row_of, row_of_runs, untried_row
 from lab.assessment.trials.shared_clusters import SharedCluster, shared_cluster_named, shared_clusters
-from lab.assessment.trials.worsening import new_copies_text, what_got_worse
+from lab.assessment.trials.worsening import new_copies_text, worsenings_of
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell
@@ -38,8 +39,6 @@ from lab.systems.registry import product_of
 
 INTERRUPTED: Final = "The assessment ended before this event."
 SKIPPED: Final = "Not run with the advice; --thorough runs it."
-ALWAYS_ADVISED: Final = "kill-leader"
-"""It is run with the advice even if it has lost nothing, to show what the advice costs in the commonest failure."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,17 +88,12 @@ class CandidateRuns:
         self._audited = AuditedRows(configuration, self._as_given.plan)
         self.events: Sequence[Event] = events_of(self.users.target, upgrade, self._audited.subject)
         self._sharable = [event for event in self.events if event.may_share_cluster]  # also those that --only omits
-        self.searches: dict[str, AdviceSearch] = {}
-        self.advised: Variant | None = None
-        self.latency_cost: Any = None
+        self.advice = AdviceRuns(self, ())
+        self.step_costs: dict[Goal, LatencyCost] = {}
         self.latency: tuple[Spread, ...] = ()
         self.latency_runs = 0  # those without faults that have begun
         self.shared: list[SharedCluster] = []
         self._method = Method()
-        self._claimed: Changes = {}
-        self._trials: dict[str, EventCell] = {}  # by event: the cell that its search waits for
-        self._is_table_complete = False
-        self._conflict = ""
         self._upgrade_to = upgrade_to or ""
         self._folder = folder
         self._gate = gate
@@ -127,7 +121,7 @@ class CandidateRuns:
         self._method = method
         tried = [cell.event for cell in self.cells(self.users) if cell.plan is not None]
         if method.with_advice:
-            self._claimed = claimed_advice(self.users, tried)
+            self.advice = AdviceRuns(self, tried, is_thorough=method.is_thorough)
         if not method.is_thorough and len(tried) > runs_at_once(self.users, method.cpus):
             clusters = shared_clusters(self.users, tried)
             self.shared = [each for each in clusters if self.cell(each.event, self.users).plan is not None]
@@ -151,41 +145,20 @@ class CandidateRuns:
                 return RowRuns(runs, cell, self.cell(cluster.event, self.users), sharing)
         return RowRuns(runs, cell)
 
-    def advance(self, runs: TableRuns) -> None:
-        """Take in the runs that have ended: begin a search for each row that has lost, and let the searches go on."""
-        if not self._method.with_advice:
-            return
-        claimed = None if self._method.is_thorough else self._claimed
-        self._is_table_complete = True
-        for cell in self.cells(self.users):
-            row = self.runs_of(cell, runs)
-            if row.needed_for_verdict() is not None:
-                self._is_table_complete = False
-            elif cell.event.name not in self.searches and (trial := row.trial()) and needs_advice(trial.outcome):
-                self.searches[cell.event.name] = AdviceSearch(cell.event, self.users, trial.outcome, claimed)
-        trials = (self._next_trial(search, runs) for search in self.searches.values())
-        self._trials = {cell.event.name: cell for cell in trials if cell is not None}
-        self._combine_advice()
-
     def wanted(self, runs: TableRuns) -> Iterator[tuple[EventCell, EventCell | None]]:
         """Yield the cell of each row that is known to be needed, with the cell whose next run it waits for, if any."""
         for cell in self.cells(self.users):
             yield cell, self.runs_of(cell, runs).needed()
-        for event in self.events:
-            if self.advised is not None and self._is_advice_final and self._is_tried_again(event):
-                yield (cell := self.cell(event, self.advised)), self.runs_of(cell, runs).needed()
-            elif (early := self._early_cell(event)) is not None:
-                yield early, self.runs_of(early, runs).needed_for_verdict()
+        yield from self.advice.wanted(runs)
 
     def expects_trial_after(self, cell: EventCell) -> bool:
         """Return whether a run with advice will probably have to wait for a run of this cell."""
-        is_open = cell.variant is self.users and cell.event.name not in self.searches
-        return is_open and bool(self._claimed) and not cell.event.is_promised(self.users.claims)
+        return cell.variant is self.users and self.advice.expects_trial_of(cell.event)
 
     def later_work(self) -> Iterator[Work]:
         """Yield what will probably follow when all the advice is known."""
-        expects_advice = bool(self.advised) if self._is_advice_final else bool(self._claimed or self.searches)
-        if expects_advice and self._method.is_thorough and not self._is_advice_final:
+        expects_advice = self.advice.is_expected
+        if expects_advice and self._method.is_thorough and not self.advice.is_final:
             yield from (Work(cell.expected_s, cell.cell.is_alone) for cell in self.cells(self.users))
         if expects_advice and self._method.with_latency_runs:
             yield Work((len(TURNS) - self.latency_runs) * expected_s(self.users, self.users.plan), is_alone=True)
@@ -194,45 +167,6 @@ class CandidateRuns:
         """Return the outcomes of all runs with these settings."""
         cells = [cell for cell in self._cells.values() if cell.variant.changes == variant.changes]
         return [run.outcome for cell in cells for each in (cell, cell.alone) for run in runs.of(each.cell)]
-
-    @property
-    def _is_advice_final(self) -> bool:
-        return self._is_table_complete and not self._trials
-
-    def _is_tried_again(self, event: Event) -> bool:
-        return self._method.is_thorough or event.name in self.searches or event.name == ALWAYS_ADVISED
-
-    def _early_cell(self, event: Event) -> EventCell | None:
-        """Return the cell with advice that an event has while other rows may still add to the advice."""
-        if event.name in self._trials:
-            return self._trials[event.name]
-        if (search := self.searches.get(event.name)) is not None:
-            return self.cell(event, self.users.changed(search.last_changes)) if search.last_changes else None
-        variants = [*(cell.variant for cell in self._trials.values()), *filter(None, [self.advised])]
-        claimed = [variant for variant in variants if variant.changes == self._claimed]
-        is_early = claimed and event.name == ALWAYS_ADVISED and not self._method.is_thorough
-        return self.cell(event, claimed[0]) if is_early else None
-
-    def _next_trial(self, search: AdviceSearch, runs: TableRuns) -> EventCell | None:
-        """Give a search its runs that have ended, and return the cell that it waits for; None if it is over."""
-        if search.last_changes:  # a repetition of its last trial may have lost messages
-            last = self.runs_of(self.cell(search.event, self.users.changed(search.last_changes)), runs)
-            search.note(_trial_of(last))
-        while (variant := search.next_variant()) is not None:
-            row = self.runs_of(self.cell(search.event, variant), runs)
-            if row.needed_for_verdict() is not None:
-                return row.own
-            search.note(_trial_of(row))
-        return None
-
-    def _combine_advice(self) -> None:
-        """Make `advised` the cluster with the advice of all rows, if there is any."""
-        searches = (self.searches[event.name] for event in self.events if event.name in self.searches)
-        changes = {key: value for search in searches for key, value in search.changes.items()}
-        try:
-            self.advised, self._conflict = self.users.changed(changes) if changes else None, ""
-        except PlanError as error:
-            self.advised, self._conflict = None, f"The advice of the rows cannot be combined: {error}"
 
     def row(self, cell: EventCell, outcome: Outcome, command: str = "") -> Row:
         """Return the row of one run of a cell."""
@@ -244,12 +178,12 @@ class CandidateRuns:
         """Return the candidate with all runs that have ended."""
         users, plan = self.users, self.users.plan
         rows = [self._row_with_advice(cell, runs) for cell in self.cells(users)]
-        advised = [] if self.advised is None else self.cells(self.advised)
-        advised_rows = [self._advised_row(cell, row, runs) for cell, row in zip(advised, rows, strict=False)]
-        worse = {before.event: what_got_worse(before, after) for before, after in zip(rows, advised_rows, strict=False)}
-        changes: Changes = {} if self.advised is None else self.advised.changes
+        steps = [self._step(goal, rows, runs) for goal in self.advice.steps]
+        in_turn = [step for step in steps if step.goal is not Goal.SERVERS_ALONE]
+        advised_rows = _with_last_step(in_turn)
+        changes: Changes = {} if self.advice.advised is None else self.advice.advised.changes
         title, version = _title_and_version(plan)
-        notes = [*users.claims.caveats, *self._notes, self._conflict, new_copies_text(rows, advised_rows)]
+        notes = [*users.claims.caveats, *self._notes, self.advice.conflict, new_copies_text(rows, advised_rows)]
         candidate = Candidate(
             self.configuration,
             self.name,
@@ -258,22 +192,61 @@ class CandidateRuns:
             version,
             ", ".join(filter(None, (plan.cluster.mode, users.checked.topology.size_text()))),
             tuple(rows),
-            tuple(self._change(key, value) for key, value in changes.items()),
+            tuple(self._change(key, value) for key, value in changes.items() if not is_of_topology(key)),
             tuple(advised_rows),
-            {event: worsening for event, worsening in worse.items() if worsening},
-            self.latency_cost,
+            worsenings_of(rows, advised_rows),
+            in_turn[-1].latency_cost if in_turn else None,
             tuple(filter(None, notes)),
             product_of(plan).server_system(plan),
             self._upgrade_to,
             self.latency,
             plan.cluster.mode or "",
             is_deprecated=product_of(plan).is_deprecated(plan),
-            advice_needs_all_replicas=self.advised is not None and self.advised.needs_all_replicas,
+            advice_needs_all_replicas=any(step.stops_sends for step in in_turn),
+            steps=tuple(sorted((*steps, *self._untried_steps(rows)), key=lambda step: [*Goal].index(step.goal))),
+            topology=tuple(self._change(key, value) for key, value in changes.items() if is_of_topology(key)),
+            compared_modes=self._compared_modes(),
             replicas=users.claims.replicas,
             roles=users.checked.topology.role_counts,
             exposures=exposures_of(self._as_given, changes, self._upgrade_to),
         )
         return self._audited.candidate(candidate)
+
+    def _step(self, goal: Goal, users_rows: Sequence[Row], runs: TableRuns) -> AdviceStep:
+        variant, first = self.advice.steps[goal], self.advice.steps.get(Goal.ONE_NODE)
+        earlier = first.changes if first is not None and goal is Goal.POWER_CUT else {}
+        own = {key: value for key, value in variant.changes.items() if earlier.get(key) != value}
+        cells = zip(self.cells(variant), users_rows, strict=True)
+        rows = [self._advised_row(goal, cell, before, runs) for cell, before in cells]
+        meant_for = [event for event in self.events if event.name in self.advice.meant_for(goal)]
+        unpromised = tuple(event.name for event in meant_for if not event.is_promised(variant.claims))
+        return AdviceStep(
+            goal,
+            tuple(self._change(key, own[key]) for key in sorted(own, key=lambda key: not is_of_topology(key))),
+            tuple(rows),
+            worsenings_of(users_rows, rows),
+            self.step_costs.get(goal),
+            unpromised,
+            limit=variant.claims.outlook.limit if unpromised and goal is Goal.ONE_NODE else "",
+            stops_sends=variant.claims.replicas > 1 and stops_sends(variant.claims),
+            needs_application=tuple(self.advice.needed_in_application(own)),
+        )
+
+    def _untried_steps(self, rows: Sequence[Row]) -> Iterator[AdviceStep]:
+        """Yield the steps that have no run, since only an edit of the user's compose file makes their changes."""
+        earlier: Changes = {}
+        for goal in (goal for goal in (Goal.ONE_NODE, Goal.POWER_CUT) if goal not in self.advice.steps):
+            of_rows = (row.advice for event, row in zip(self.events, rows, strict=True) if goal_of(event) is goal)
+            changes = combined(advice.remedy for advice in of_rows if advice).changes
+            own = {key: value for key, value in changes.items() if key not in earlier}
+            if own.keys() & self.users.claims.edits.keys():
+                yield AdviceStep(goal, tuple(self._change(key, value) for key, value in own.items()))
+                earlier = own
+
+    def _compared_modes(self) -> tuple[str, ...]:
+        own = product_of(self.users.plan).mode(self.users.plan)
+        others = [remedy.topology[MODE] for remedy in self.users.claims.outlook.alternatives if MODE in remedy.topology]
+        return tuple(dict.fromkeys((own.name, *others))) if own and others else ()
 
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:
         settings = ", ".join(f"{key}={value}" for key, value in sorted(variant.changes.items()))
@@ -316,18 +289,19 @@ class CandidateRuns:
             notes += filter(None, [product_of(self.users.plan).start_note])
         return replace(row, notes=tuple(notes), is_resumed=found.is_resumed, shared_with=found.shared_with)
 
-    def _advised_row(self, cell: EventCell, users: Row, runs: TableRuns) -> Row:
+    def _advised_row(self, goal: Goal, cell: EventCell, users: Row, runs: TableRuns) -> Row:
         """A row that is skipped counts as promised only if its run with the user's settings speaks for that, too."""
-        row = self.final_row(cell, runs)
-        if cell.plan is None or self._is_tried_again(cell.event) or row.verdict != NOT_TRIED:
+        row = replace(self.final_row(cell, runs), step=goal)
+        if cell.plan is None or self.advice.is_run_with(goal, cell.event) or row.verdict != NOT_TRIED:
             return row
         is_kept = users.verdict == VALID and (users.is_promised or not cell.event.is_promised(self.users.claims))
         is_doubted = row.contradicted_by or (row.forecast and row.forecast.loss)
+        is_kept = is_kept and cell.variant.plan.cluster.mode == self.users.plan.cluster.mode
         is_promised = bool(is_kept) and cell.event.is_promised(cell.variant.claims) and not is_doubted
         return replace(row, reason=SKIPPED, is_skipped=True, is_promised=is_promised)
 
     def _row_with_advice(self, cell: EventCell, runs: TableRuns) -> Row:
-        search = self.searches.get(cell.event.name)
+        search = self.advice.searches.get(cell.event.name)
         return replace(self.final_row(cell, runs), advice=None if search is None else search.advice(self._change))
 
     def _locations(self, key: str) -> tuple[Location, ...]:
@@ -337,14 +311,18 @@ class CandidateRuns:
         return tuple(origins.get(key) or dict.fromkeys(location for found in of_other_keys for location in found))
 
     def _change(self, setting: str, value: str) -> Change:
+        kind, current = self.users.kind_of(setting), self.users.given_value(setting)
+        if kind is ChangeKind.TOPOLOGY:
+            return Change(setting, value, current, edit=topology_step(setting, value, current), kind=kind)
         claims, places = self.users.claims, self._locations(setting)
         edit, vendor = claims.edits.get(setting, ""), claims.vendor_advice.get(setting, "")
-        return Change(setting, value, self.users.given_value(setting), places, edit, vendor)
+        return Change(setting, value, current, places, edit, vendor, kind)
 
 
-def _trial_of(row: RowRuns) -> Trial:
-    """Return the trial of a row that needs no further run. If it can have none, the outcome says why."""
-    return row.trial() or Trial(row.own.variant.changes, Outcome(why=(row.own.cell.obstacle,)), "")
+def _with_last_step(steps: Sequence[AdviceStep]) -> list[Row]:
+    """Return the row of each event with the last of these steps that it was run with."""
+    by_event = zip(*(step.rows for step in reversed(steps)), strict=True)
+    return [next((row for row in rows if not row.is_skipped), rows[0]) for rows in by_event]
 
 
 def _title_and_version(plan: Plan) -> tuple[str, str]:

@@ -12,6 +12,12 @@ WORSE_MARGIN_S: Final = 2.0
 """A standstill is worse only if it is longer by this factor and this margin; elections alone vary twofold."""
 
 
+def worsenings_of(rows: Sequence[Row], advised_rows: Sequence[Row]) -> dict[str, Worsening]:
+    """Return by event how the rows with advice, if there are any, are worse than the user's."""
+    pairs = zip(rows, advised_rows, strict=False)
+    return {before.event: worse for before, after in pairs if (worse := what_got_worse(before, after))}
+
+
 def what_got_worse(before: Row, after: Row) -> Worsening | None:
     """Return how the row with the advice is worse than the user's; None if it is not."""
     if NOT_TRIED in (before.verdict, after.verdict):

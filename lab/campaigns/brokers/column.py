@@ -52,7 +52,7 @@ def column_of(assessment: Assessment, circumstances: str) -> Column:
         f"Tested: {phrases.heading(candidate)}, under {assessment.load}. {circumstances}",
         _cells(candidate.rows),
         _cells(candidate.advised_rows),
-        [(str(change), change.vendor) for change in candidate.changes],
+        [(str(change), change.vendor) for change in (*candidate.topology, *candidate.changes)],
         dict(candidate.worse),
         {row.event: phrases.advice_text(row) for row in unhelped},
         [*candidate.notes, *candidate.configuration.assumed],

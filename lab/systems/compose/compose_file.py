@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.explanation.formatting import joined
+from checkers.remedy import is_of_topology, topology_step
 from lab.errors import NotSurveyedError, PlanError
 from lab.plans.plan import HELPER, Plan
 from lab.plans.topology import property_text
@@ -127,14 +128,18 @@ class ComposeFile(SystemFile):
     def promise(self, plan: Plan) -> Promise:
         """See `SystemFile`. No setting brings messages from a tmpfs to a disk."""
         promise = super().promise(plan)
-        return replace(promise, synced=False, written=False, to_sync={}) if self.in_memory else promise
+        return replace(promise, synced=False, written=False, to_sync={}, to_write={}) if self.in_memory else promise
 
     def edits(self, advice: Iterable[Mapping[str, str]]) -> dict[str, str]:
         """Return, for those of these settings that belong to the servers, a sentence with the line to add and its
         place."""
         survey, services = self.findings.survey, self.project.services
         pairs = [(key, str(value)) for settings in advice for key, value in settings.items()]
-        return {key: edit for key, value in pairs if (edit := self.driver.advice(survey, services, key, value))}
+        edits = {
+            key: topology_step(key, value) if is_of_topology(key) else self.driver.advice(survey, services, key, value)
+            for key, value in pairs
+        }
+        return {key: edit for key, edit in edits.items() if edit}
 
     def topic_remarks(self, plan: Plan) -> list[str]:
         """Return the sentence that says which topic the survey has chosen; none if the user has overruled that."""

@@ -159,7 +159,9 @@ class Promise:
     synced: bool  # whether all of these copies are synced to disk by then
     to_sync: Mapping[str, str] = field(default_factory=dict)
     """The settings to advise after a loss by a power cut, or by a kill of the only replica."""
-    to_copy: Mapping[str, str] = field(default_factory=dict)  # advised after a loss by a change of the leader
+    to_copy: Mapping[str, str] = field(default_factory=dict)
+    """Advised after a loss by a change of the leader. Sends should go on with it while one node is down, so it may ask
+    for more nodes, as in ``{"--replicas": "3", "acks": "2"}``; "--mode" and "--role.NAME" work alike."""
     needs: Mapping[str, int] = field(default_factory=dict)
     """How many nodes must work for sends to succeed, whichever they are: by role, and as "replica" of the partition's
     replicas, as in ``{"replica": 2, "controller": 2}``. Of the replicas, `copies` and a majority are needed unless this
@@ -234,6 +236,8 @@ class Promise:
     pops_singly: bool = False
     """With `consuming_removes` and `to_acknowledge_late`: each receive removes one message at most, and the server
     sends none ahead. The lab can then tell a message that the cluster has lost from one that was lost on its way."""
+    to_write: Mapping[str, str] = field(default_factory=dict)
+    """Advised after a loss by a kill, if that needs less than `to_sync`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -90,7 +90,7 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         to_copy_after_promotion=to_copy,
         to_copy_despite_lag=_remedy(promise.to_copy_despite_lag),
         to_sync=to_sync,
-        to_write=to_sync,
+        to_write=_remedy(promise.to_write) or to_sync,
         to_acknowledge_late=_remedy(promise.to_acknowledge_late) if consumes else Remedy(),
         to_keep_progress=_remedy(promise.to_keep_progress) if consumes else Remedy(),
         to_stop_eviction=_remedy(promise.to_stop_eviction),

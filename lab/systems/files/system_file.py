@@ -16,7 +16,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, TypeVar
 
-from checkers.remedy import Remedy
+from checkers.remedy import MODE, Remedy
 from checkers.report.escaping import visible_line
 from checkers.report.passwords import masked_text, secrets_in
 from lab.errors import LabError, PlanError, SetupError
@@ -336,6 +336,11 @@ class SystemFile:
             plans += [with_features(state, dict.fromkeys(features), self.declared) for state in (plan, *plans)]
         return plans
 
+    def _takes(self, advice: Mapping[str, str], settings: Settings) -> bool:
+        remedy = Remedy.from_table({str(key): value for key, value in advice.items()})
+        has_numbers = all(value.isdecimal() for key, value in remedy.topology.items() if key != MODE)
+        return has_numbers and (self.takes_other_settings or remedy.settings.keys() <= settings.keys())
+
     def _promise(self, plan: Plan) -> Promise:
         settings, nodes = self.settings(plan), plan.cluster.replicas
         promise: object = self.call_now("promise", lambda: self.system.promise(settings, nodes))
@@ -369,8 +374,8 @@ class SystemFile:
             expected = "a list of Limit is expected, each with one of messages, size and age_s, which is not negative"
             raise PlanError(f"{place} says limits={short(promise.limits)}; {expected}")
         for_consumers = (promise.to_acknowledge_late, promise.to_keep_progress)
-        for advice in (promise.to_sync, promise.to_copy, promise.to_stop_eviction, *for_consumers):
-            if not isinstance(advice, Mapping) or not (self.takes_other_settings or advice.keys() <= settings.keys()):
+        for advice in (promise.to_sync, promise.to_write, promise.to_copy, promise.to_stop_eviction, *for_consumers):
+            if not isinstance(advice, Mapping) or not self._takes(advice, settings):
                 raise PlanError(f"{place} advises {short(advice)}; a table of its `settings` is expected")
         counts = {REPLICA: nodes, **settings.roles}
         if not isinstance(promise.needs, Mapping) or not all(

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
-from checkers.remedy import Remedy
+from checkers.remedy import Remedy, with_three_nodes
 from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise, Settings
@@ -94,7 +94,7 @@ def _of_topic(purpose: Purpose, values: Resolved, replicas: int, needed: int, fa
     """Return the quorum of a topic whose settings ``factor`` and ``least`` give these two numbers."""
     key, value = (factor, 3) if replicas < 3 else (least, replicas - 1)
     key = values.key_to_change(key) if purpose is Purpose.SENDS else key
-    remedy = Remedy({key: str(value)} if values.context.roles[BROKER] >= 3 else {})
+    remedy = with_three_nodes({key: str(value)}, values.context.roles[BROKER])
     return Quorum(purpose, "replica", replicas, min(needed, replicas), key, remedy)
 
 

@@ -1,5 +1,6 @@
 """What an acknowledgement of Kafka promises with certain settings and features, and which settings promise more."""
 
+from checkers.remedy import with_three_nodes
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import REPLICA, Promise, Remedy, Settings
@@ -106,12 +107,12 @@ def _leader_candidates(values: Resolved) -> int:
 def _to_copy(values: Resolved, brokers: int) -> dict[str, str]:
     safe = {
         "acks": values["acks"] if values.has("acks", "all") else "all",
-        MIN_IN_SYNC: str(max(number(values, MIN_IN_SYNC), min(brokers, 2))),
+        MIN_IN_SYNC: str(max(number(values, MIN_IN_SYNC), 2)),
     }
-    if replica_count(values) == 1 < brokers:
-        safe[FACTOR] = str(min(brokers, 3))
+    if replica_count(values) < 3:  # with two, sends would stop while one is down
+        safe[FACTOR] = "3"
     safe[UNCLEAN] = "false"
-    return {values.key_to_change(name): value for name, value in safe.items()}
+    return with_three_nodes({values.key_to_change(name): value for name, value in safe.items()}, brokers).changes
 
 
 def _to_acknowledge_late(values: Resolved) -> dict[str, str]:

@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
-from checkers.remedy import Remedy
+from checkers.remedy import Remedy, with_three_nodes
 from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise
@@ -48,7 +48,7 @@ def _sync_interval_s(values: Resolved) -> float:
 
 
 def _quorums(values: Resolved, replicas: int, nodes: int) -> Iterator[Quorum]:
-    three = Remedy({"topic.num_replicas": "3"} if nodes >= 3 else {})
+    three = with_three_nodes({"topic.num_replicas": "3"}, nodes)
     yield Quorum(Purpose.SENDS, "replica", replicas, majority(replicas), "topic.num_replicas", three)
     if 0 < (own := int(values.get("client.num_replicas", "0"))) < replicas:
         like_stream = Remedy({"client.num_replicas": "0"})

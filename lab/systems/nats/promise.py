@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
+from checkers.remedy import with_three_nodes
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import (
@@ -15,6 +16,10 @@ from lab.systems.nats.store import overhead_bytes, why_unreadable
 from lab.systems.nats.units import SECOND, api_value
 
 ON_DISK: Final = {"topic.storage": "file", "topic.persist_mode": "default"}
+ABOUT_SYNC: Final = (
+    "NATS' manual calls this the safest and the slowest setting, and otherwise relies on replicas in separate zones. "
+    "It affects every stream of a server."
+)
 OF_A_WORK_QUEUE: Final = {"client.ack_policy": "explicit", "client.deliver_policy": "all"}
 
 
@@ -38,8 +43,9 @@ def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
         synced=can_sync and values.has("sync_interval", "always") and not to_disk,
         written=not to_disk,
         to_sync={sync_key: "always", **to_disk} if can_sync else {},
-        vendor_advice={sync_key: "NATS' manual calls this the safest and the slowest setting."},
-        to_copy={"topic.num_replicas": "3"} if replicas < 3 <= node_count else {},
+        vendor_advice={sync_key: ABOUT_SYNC},
+        to_copy=with_three_nodes({"topic.num_replicas": "3"}, node_count).changes if replicas < 3 else {},
+        to_write=to_disk,
         needs={"broker": node_count // 2 + 1} if replicas < node_count else {},  # for the metadata's Raft group
         reads_committed=True,  # the leader answers, from what a majority has
         redelivery_s=client["ack_wait"] / SECOND + 1,

@@ -11,7 +11,7 @@ KNOWN_LOSSES: Final = (
         "valkey-partition",
         seen_in=("9.1.0",),
         affects=BY_DESIGN,
-        remedies=(Remedy({"wait": "2"}),),
+        remedies=(Remedy({"wait": "1"}), Remedy({"wait": "2"})),
         source="aphyr.com, posts 283 and 307",
     ),
     KnownLoss(
@@ -19,7 +19,7 @@ KNOWN_LOSSES: Final = (
         "valkey-failover",
         seen_in=("9.1.0",),
         affects=BY_DESIGN,
-        remedies=(Remedy({"wait": "2"}),),
+        remedies=(Remedy({"wait": "1"}), Remedy({"wait": "2"})),
         source="Redis' manual, `WAIT`",
     ),
     KnownLoss(

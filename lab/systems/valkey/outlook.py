@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
-from checkers.remedy import MODE, REPLICAS, Remedy
+from checkers.remedy import MODE, REPLICAS, ROLE, Remedy, with_three_nodes
 from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise
@@ -17,6 +17,9 @@ from lab.systems.valkey.settings import RECEIVE, SENTINEL, has_sentinels, normal
 
 EVERYSEC_S: Final = 2.0  # a write waits for so long while the last sync is under way
 SCALED_MEMORY: Final = 8 * 2**20
+LIMIT: Final = (
+    "Valkey replicates asynchronously, and a failover may promote a replica that lacks an acknowledged message."
+)
 SOURCES: Final = {
     "replication": "valkey-doc, topics/replication.md",
     "quorum": "valkey-doc, topics/sentinel.md and topics/replication.md",
@@ -42,7 +45,8 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
     return promise, Outlook(
         unsynced=_unsynced(values),
         alone=Bound(lag_s, "min-replicas-max-lag") if is_bounded else None,
-        to_bound=Remedy({} if is_bounded else values.lacking(to_bound)),
+        to_bound=Remedy() if is_bounded else with_three_nodes(values.lacking(to_bound), nodes),
+        limit=LIMIT,
         quorums=tuple(_quorums(values, nodes)),
         hazards=tuple(_hazards(values, promise)),
         rests_on=("appendonly", "appendfsync", "wait") if nodes > 1 else ("appendonly", "appendfsync"),
@@ -78,13 +82,14 @@ def _unsynced(values: Resolved) -> Bound | None:
 def _quorums(values: Resolved, nodes: int) -> Iterator[Quorum]:
     awaited = {"min-replicas-to-write": connected_replicas(values), "wait": number(values, "wait")}
     setting = max(awaited, key=awaited.__getitem__)
-    fewer = Remedy({key: str(nodes - 2) for key, count in awaited.items() if count > nodes - 2 > 0})
+    fewer = with_three_nodes({key: str(nodes - 2) for key, count in awaited.items() if count > nodes - 2 > 0}, nodes)
     yield Quorum(Purpose.SENDS, "server", nodes, awaited[setting] + 1, setting if awaited[setting] else "", fewer)
     if nodes == 1 or not has_sentinels(values):
         return
     own_hosts = values.context.roles.get(SENTINEL, 0)
     sentinels, role = own_hosts or nodes, SENTINEL if own_hosts else "broker"
-    smaller = Remedy({"quorum": str(majority(sentinels))} if sentinels >= 3 else {})
+    three = {f"{ROLE}{SENTINEL}" if own_hosts else REPLICAS: "3"}
+    smaller = Remedy({"quorum": str(majority(max(sentinels, 3)))}, topology=three if sentinels < 3 else {})
     yield Quorum(Purpose.FAILOVER, "Sentinel", sentinels, needed_sentinels(values, sentinels), "quorum", smaller, role)
     if (eligible := nodes - never_promoted(values, nodes)) < nodes:
         key = "replica-priority"

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from checkers.remedy import with_three_nodes
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import (
     REPLICA,
@@ -45,7 +46,8 @@ def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Pr
         # With everysec, Valkey postpones writes for up to 2 s while a sync is under way.
         written=values.has("appendonly", "yes") and not values.has("appendfsync", "everysec"),
         to_sync=to_sync or {"appendfsync": "always"},
-        to_copy={values.key_to_change("wait"): str(node_count - 1)},
+        to_write=values.lacking({"appendonly": "yes"}),
+        to_copy=_to_copy(values, node_count),
         needs=_needs(values, node_count),
         stall_s=stall_s(values, failover_s(values)) if has_sentinels(values) else stall_without_sentinels_s(values),
         election_s=max(least_election_s, election_s(values)) if has_sentinels(values) else None,
@@ -60,6 +62,13 @@ def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Pr
         limits=[Limit(f"maxlen={values['maxlen']}", number(values, "maxlen"))] if values.get("maxlen") else [],
         to_stop_eviction={"maxmemory-policy": "noeviction"} if may_evict(values["maxmemory-policy"]) else {},
     )
+
+
+def _to_copy(values: Resolved, node_count: int) -> dict[str, str]:
+    """A majority is enough, since the replica with the largest offset is promoted. Waiting for all replicas would stop
+    sends after each failover."""
+    awaited = max(number(values, "wait"), node_count // 2, 1)
+    return with_three_nodes({values.key_to_change("wait"): str(awaited)}, node_count).changes
 
 
 def election_s(values: Resolved) -> float:

@@ -291,7 +291,7 @@ def test_an_interrupted_assessment_continues_without_repeating_a_run(runs):
         assess(only=only, thorough=True)
     runs.outcome_of = in_sync_system
     assert all(row.advice.is_confirmed for row in assess(only=only, thorough=True).rows)
-    assert len(runs.plans) == len({(plan.name, *plan.broker.items()) for plan in runs.plans}) == 6
+    assert len(runs.plans) == len({(plan.name, *plan.broker.items()) for plan in runs.plans}) == 7
 
 
 def test_all_unknown_events_are_named_before_anything_runs(runs):

@@ -15,7 +15,7 @@ from lab.assessment.assess import Request, carry_out_assessment, read_candidates
 from lab.assessment.claimed_advice import claimed_advice
 from lab.assessment.events.catalogue import EVENTS
 from lab.assessment.progress import Stage
-from lab.assessment.result import Result
+from lab.assessment.result import Goal, Result
 from lab.assessment.trials.latency_cost import CALM_SENDS
 from lab.assessment.trials.shared_clusters import part_for, with_parts
 from lab.assessment.variant import common_load
@@ -31,20 +31,24 @@ from tests.unit.lab.test_assess import FAULT, SERVED, SURVIVED, TO_COPY, advised
 from tests.unit.lab.test_assess import runs as runs
 
 
-def test_the_advice_of_the_claims_runs_only_on_the_losing_rows_and_on_kill_leader(runs):
+def test_each_step_runs_only_on_its_losing_rows_and_on_those_that_show_its_cost(runs):
     def outcome_of(plan):
         outcome = SURVIVED if plan.name == "kill-leader" else in_sync_system(plan)
         return replace(outcome, examined=outcome.examined | {CALM_SENDS: [4.0 if "flush" in plan.broker else 1.0, 9.0]})
 
     runs.outcome_of = outcome_of
     (candidate,) = brokerlab.assess("now.toml").candidates
-    again = ["kill-leader", "isolate-leader", "power-all", "lag-then-lose-leader"]
-    assert [(plan.name, plan.broker) for plan in runs.plans[10:]] == [
-        (one, TO_COPY | {"flush": "true"}) for one in again
+    first = ["isolate-leader", "kill-leader", "lag-then-lose-leader", "pause-follower", "slow-disk"]
+    advised_plans = [plan for plan in runs.plans if plan.broker["acks"] == "all"]
+    ran = [
+        {plan.name for plan in advised_plans if plan.broker == own} for own in (TO_COPY, TO_COPY | {"flush": "true"})
     ]
-    assert [row.event for row in candidate.advised_rows if row.is_applicable and not row.is_skipped] == again
+    assert ran == [{*first}, {"power-all", "slow-disk"}]
+    assert [step.remedy.settings for step in candidate.steps] == [TO_COPY, {"flush": "true"}]
+    steps = {row.event: row.step for row in candidate.advised_rows if row.is_applicable and not row.is_skipped}
+    assert steps == dict.fromkeys(first, Goal.ONE_NODE) | dict.fromkeys(ran[1], Goal.POWER_CUT)
     assert {row.verdict for row in candidate.advised_rows if row.is_skipped} == {"not tried"}
-    assert advised(candidate.rows[2]) == ["acks=all", "unclean=false"]
+    assert [advised(row) for row in candidate.rows if row.event == "isolate-leader"] == [["acks=all", "unclean=false"]]
     assert [each.finding for each in candidate.latency_cost.differences] == ["slower", "within the noise"]
 
 

@@ -148,7 +148,7 @@ def test_a_failure_says_what_it_meant_for_clients(fields, harm):
 def test_advice_that_failed_is_named_with_its_losses_first():
     rows = (replace(LUCKY, verdict="invalid"), *[LOSING] * 3, UNSYNCED)
     text = text_below(STAYING, replace(NOW, advised_rows=rows), NEW)
-    assert text.startswith(f"Setting `{ACKS}` did not make it safe in every event. When all nodes lose power, it lost")
+    assert text.startswith(f"With `{ACKS}`, it was not safe in every event. When all nodes lose power, it lost")
     assert "It also lost messages when the leader is cut off" in text
     assert text.endswith("It also failed when the leader is killed.")
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.claims import Claims
-from lab.assessment.conclusions.advice import AdviceState, advice_state, effect_of_advice
+from lab.assessment.conclusions.advice import AdviceState, advice_state, effect_of_advice, steps_of
 from lab.assessment.conclusions.downtime import Downtime, downtime_of
 from lab.assessment.conclusions.table import Harm, Result, Table, harm_of, result_of
 from lab.assessment.conclusions.verdict import Ground, Standing, headline_of, standing_of
@@ -78,8 +78,8 @@ def test_why_a_loss_has_no_tried_advice(advice, state):
 @pytest.mark.parametrize(("other", "only"), [(SAFE, UNSYNCED), (LUCKY, None), (LOSING, None)])
 def test_advice_serves_a_single_event_only_if_all_others_are_promised(other, only):
     one = candidate(other, UNSYNCED, changes=(FLUSH,), advised_rows=(cured(other), cured(UNSYNCED)))
-    assert effect_of_advice(one).only_needed_for == only
-    assert effect_of_advice(replace(one, advised_rows=one.rows)).only_needed_for is None
+    assert effect_of_advice(one, *steps_of(one)).only_needed_for == only
+    assert effect_of_advice(one, *steps_of(replace(one, advised_rows=one.rows))).only_needed_for is None
 
 
 def test_the_longest_downtime_is_one_that_ended_by_itself():

@@ -4,7 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.assessment.claimed_advice import stops_sends
 from lab.assessment.events.catalogue import EVENTS
+from lab.assessment.result import Goal
 from lab.assessment.trials.advice import AdviceSearch
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.assessment.variant import COMMON_LOAD
@@ -70,7 +72,7 @@ def test_only_dledger_is_called_deprecated(candidate, mode):
 @pytest.mark.parametrize("copies", [1, 2])
 def test_advice_that_waits_for_the_only_slave_needs_all_replicas(candidate, copies):
     runs = candidate(mode="master-slave")
-    runs.advised = runs.users.changed({"brokerRole": "SYNC_MASTER", "inSyncReplicas": str(copies)})
+    runs.advice.steps[Goal.ONE_NODE] = runs.users.changed({"brokerRole": "SYNC_MASTER", "inSyncReplicas": str(copies)})
     assert runs.result(SimpleNamespace(of=lambda cell: [])).advice_needs_all_replicas is (copies == 2)
 
 
@@ -90,7 +92,8 @@ def test_with_controllers_only_waiting_for_every_replica_promises_to_outlast_a_l
     assert not lag.is_promised(users.claims)
     assert event_named("destroy-leader").is_promised(users.claims)
     every_replica = {"allAckInSyncStateSet": "false", "inSyncReplicas": str(users.claims.replicas)}
-    assert first_advice(lag.name, users).items() >= every_replica.items()
+    tried = AdviceSearch(lag, users, Outcome()).next_variant()
+    assert tried is None or not stops_sends(tried.claims)
     assert lag.is_promised(users.changed(every_replica).claims)
 
 

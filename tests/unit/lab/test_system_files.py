@@ -20,6 +20,7 @@ from lab.errors import PlanError, SetupError
 from lab.infrastructure import NodeSpec
 from lab.plan_checks.checked_plan import check_tables
 from lab.plan_checks.options import RunOptions
+from lab.plan_checks.remedied import with_changes
 from lab.plans.duration import Duration
 from lab.plans.plan import SHIPPED_SYSTEMS, Drain
 from lab.plans.planfile import write_plan
@@ -140,8 +141,8 @@ def servers(tmp_path, monkeypatch):
 def test_every_shipped_file_takes_its_plans_and_its_own_advice(name, servers, tmp_path):
     plan = check_tables(*tables_of(Path(name), RunOptions())).plan
     before = SystemOfFile(plan, topology_of(plan), RunDir(tmp_path), Hosts()).promise
-    advice = tuple(f"{key}={value}" for key, value in before.to_copy.items() or before.to_sync.items())
-    plan = check_tables(*tables_of(Path(name), RunOptions(settings=advice))).plan
+    tables, source = tables_of(Path(name), RunOptions())
+    plan = check_tables(with_changes(tables, before.to_copy or before.to_sync), source).plan
     after = SystemOfFile(plan, topology_of(plan), RunDir(tmp_path), Hosts()).promise
     assert after.copies >= min(2, plan.cluster.replicas)
     assert after.synced or before.to_copy or plan.cluster.version == "2.10.22", "only that NATS cannot sync"
