@@ -12,9 +12,11 @@ from checkers.explanation.loss_sentences import pronoun, sent_text
 from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
 from checkers.facts.leaderships import leaderships
 from checkers.facts.loss_causes import GRACE_NS
 from checkers.facts.serving_conditions import last_effect
+from checkers.history.columns import NEVER
 from checkers.history.meta import GroupMeta
 from checkers.remedy import Remedy
 
@@ -62,17 +64,24 @@ def unsynchronised_successor(facts: Facts, loss: Loss, group: GroupMeta) -> Loss
         restarts = [
             fault
             for fault in proven_faults(facts, ending, [leader.node], 0)
-            if loss.last_ack - BEHIND_NS <= fault.heal_end <= former.last
+            if loss.last_ack - BEHIND_NS <= _rejoined(facts, loss.group, leader.node, fault) <= former.last
         ]
         if not restarts or former.last > loss.missing_by:
             continue
         stops = proven_faults(facts, [*ending, Effect.FREEZES_PROCESS], [former.node], restarts[-1].heal_end)
         if stops and stops[0].inject_begin <= leader.first:
+            rejoined = _rejoined(facts, loss.group, leader.node, restarts[-1])
             story = (
-                f"{sent_text(loss)}, and {leader.node} came back from a restart at {at(restarts[-1].heal_end)}.",
+                f"{sent_text(loss)}, and {leader.node} came back from a restart at {at(rejoined)}.",
                 f"A restarted {meta.words.follower} gets only new messages.",
                 f"At {at(leader.first)} it took over from {former.node} without {pronoun(loss)}.",
             )
             change = meta.claims.to_copy or Remedy()
             return LossExplanation("unsynchronised-successor", story, change, (restarts[-1], stops[0]))
     return None
+
+
+def _rejoined(facts: Facts, group: str, node: str, restart: Window) -> int:
+    """Return when a node first named a leader after a restart, which may be long after its process was started."""
+    answers = (status for status in facts.observed.of_group(group) if status.node == node and status.leader)
+    return next((status.time for status in answers if status.asked >= restart.heal_begin), int(NEVER))

@@ -97,7 +97,7 @@ def _read(reading: Reading) -> None:
     for file in filter(_is_erlang, files):
         _note_erlang_terms(reading, file)
     nodes = _nodes(reading, files)
-    _set_nodes(reading, nodes)
+    _set_nodes(reading, nodes, has_mirrors=_has_only_mirrors(definitions, files))
     unknown = f"the lab does not apply this setting to RabbitMQ {reading.version}"
     rules = replace(RULES, is_known=_known_by(reading.version), unknown=unknown)
     parts = []
@@ -192,18 +192,21 @@ def _entries(reading: Reading, file: TextFile) -> list[tuple[str, Entry]]:
     return entries
 
 
-def _set_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
+def _has_only_mirrors(definitions: Definitions, files: Sequence[TextFile]) -> bool:
+    """Mirrors suggest a cluster. Beside quorum queues their policy may be a leftover, and a guess promises too much."""
+    return has_mirroring_policy(definitions.objects) and not any("quorum" in file.text for file in files)
+
+
+def _set_nodes(reading: Reading, nodes: Sequence[Part], *, has_mirrors: bool) -> None:
     prefix = "cluster_formation."
-    listed = {
-        one.value for node in nodes for key, one in node.entries.items() if f"{prefix}classic_config.nodes" in key
-    }
+    peers = (one for node in nodes for key, one in node.entries.items() if f"{prefix}classic_config.nodes" in key)
+    listed = {name.strip("[]' ") for one in peers for name in one.value.split(",")}
+    is_clustered = any(key.startswith("cluster_") and key != "cluster_name" for node in nodes for key in node.entries)
     hints = [node.value(f"{prefix}target_cluster_size_hint") for node in nodes]
     told = max([len(listed), *(int(hint) for hint in hints if re.fullmatch(r"\d{1,4}", hint))])
     if told > 1 or len(nodes) > 1:
         count, why = max(told, len(nodes)), "as the files show"
-    elif (
-        any(key.startswith("cluster_") and key != "cluster_name" for node in nodes for key in node.entries) and not told
-    ):
+    elif (is_clustered or has_mirrors) and not told:
         count, why = USUAL_NODES, "since the files are those of a cluster and do not tell its size"
     else:
         count, why = 1, "since no file names other nodes"

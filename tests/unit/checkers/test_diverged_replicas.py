@@ -28,8 +28,10 @@ def test_the_side_of_the_new_leader_is_discarded(may_split, leads, lost, count):
     assert causes(story).get("split-brain") == count
 
 
-@pytest.mark.parametrize(("is_empty", "lost", "count"), [(True, 0, 1), (False, 0, None), (True, 2, None)])
+@pytest.mark.parametrize(("is_empty", "lost", "count"), [(True, 0, 1), (True, 1, 1), (False, 0, None), (True, 2, None)])
 def test_a_restarted_follower_takes_over_without_the_older_messages(is_empty, lost, count):
     story = claiming(followers_restart_empty=is_empty).load(1).strike("kill", BROKERS[1:2], 2).heal("kill", 3)
-    story.load(6, 8, 10).strike("pause", BROKERS[:1], 12).forget(0, range(lost, lost + 1), BROKERS[1])
+    story.down.add(BROKERS[1])  # its start takes a while
+    story.load(6).down.clear()
+    story.load(9, 11).strike("pause", BROKERS[:1], 12).forget(0, range(lost, lost + 1), BROKERS[1])
     assert causes(story.heal("pause", 14).load(15)).get("unsynchronised-successor") == count

@@ -83,7 +83,8 @@ def sent(values):
 @pytest.mark.parametrize(
     "files",
     [
-        CONF | definitions(TWO),
+        definitions(TWO),
+        {"rabbitmq.conf": "cluster_formation.classic_config.nodes = ['r@a', 'r@b']"} | definitions(TWO),
         CONF | definitions(TWO, queues=()),
         CONF | definitions({"ha-mode": "nodes", "ha-params": ["rabbit@a", "rabbit@b"]}),
         CONF | {"setup.sh": COMMAND},
