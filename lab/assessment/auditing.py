@@ -1,6 +1,7 @@
 """Audits a configuration: forecasts each event for each topic, and applies the rules of `lab.audit`. Nothing runs."""
 
 import contextlib
+import textwrap
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -97,7 +98,8 @@ def opening_text(configuration: Configuration, width: int = 80) -> str:
     cluster, or if its settings cannot work, which the checks of its plans then report."""
     try:
         configuration = as_files(configuration)
-        return "\n".join(opening_lines(audit_of(configuration), configuration.inventory.tried, width))
+        of_topic = [textwrap.fill(line, width) for line in configuration.topic_lines]
+        return "\n".join([*of_topic, *opening_lines(audit_of(configuration), configuration.inventory.tried, width)])
     except (PlanError, SetupError):
         return ""
 

@@ -14,8 +14,6 @@ def opening_lines(configurations: Sequence[Configuration], only: Collection[str]
     if skipped and not has_root and not all(each.tables.get("simulated") for each in configurations):
         yield from wrapped(f"Skipped without --sudo: {', '.join(skipped)}", screen_width())
     for configuration in configurations:
-        for line in configuration.topic_lines:
-            yield from wrapped(f"{configuration.name}: {line}", screen_width())
         if text := opening_text(configuration, screen_width()):
             yield from wrapped(f"Audit of {configuration.name}:", screen_width())
             yield from text.splitlines()

@@ -268,6 +268,8 @@ def _set_unwatched_nodes(reading: Reading, replicas: Sequence[Part]) -> None:
     if count > 1 and (replicas or (deployed and deployed.value > 1)):
         where = replicas[0].where("replicaof") if replicas else str(deployed and deployed.place)
         reading.choose_mode(WITHOUT_SENTINELS, where)
+    elif count == 1 and not reading.wanted_mode:
+        reading.enter_mode(WITHOUT_SENTINELS)
     if count == 2 and reading.wanted_mode == WITH_SENTINELS:
         reading.tables["cluster"]["roles"] = {SENTINEL: USUAL_NODES}
         reading.assumed.append(f"{USUAL_NODES} Sentinels run on hosts of their own, since two cannot spare one.")
@@ -296,11 +298,8 @@ def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part])
     if reading.mode == WITHOUT_SENTINELS:
         rules = replace(rules, left_out={f"the mode {WITHOUT_SENTINELS} has no Sentinels": ".*"})
     reading.apply("broker", [reading.applicable(sentinel, rules) for sentinel in sentinels], rules)
-    if not sentinels and reading.tables["cluster"]["replicas"] == 1:  # the vendor's timers would only prolong events
-        for name in ("down-after-milliseconds", "failover-timeout"):
-            reading.put("broker", name, reading.value(name))
     reading.keep_vendors_defaults()
-    if reading.mode == WITHOUT_SENTINELS:
+    if reading.mode == WITHOUT_SENTINELS and reading.tables["cluster"]["replicas"] > 1:
         reading.assumed.append(
             "The operator promotes any replica, and directs new connections to it. The former master becomes a replica "
             "when it restarts or can be reached again."

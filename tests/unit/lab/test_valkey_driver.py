@@ -34,7 +34,8 @@ def played(info, config=None, view=None, password=None):
             return encoded({key: value for key, value in config.items() if key == words[1]})
         if command == "SENTINEL":
             return encoded([view] if words[0] == "MASTERS" else view)
-        return {"PING": b"+PONG\r\n", "EXISTS": b":0\r\n"}.get(command, b"-ERR unknown command\r\n")
+        fixed = {"PING": b"+PONG\r\n", "EXISTS": b":0\r\n", "TYPE": b"+none\r\n"}
+        return fixed.get(command, b"-ERR unknown command\r\n")
 
     def talk(reader, writer):
         is_in = password is None

@@ -20,6 +20,7 @@ COMPOSE = 'services:\n  db: {image: "redis:7"}\n  copy: {image: "redis:7", scale
     ("files", "options", "mode", "replicas"),
     [
         (MASTER | REPLICA, {}, "no-sentinel", 2),
+        (MASTER, {}, "no-sentinel", 1),
         (REPLICA, {"replicas": 4}, "no-sentinel", 4),
         ({"compose.yaml": COMPOSE}, {}, "no-sentinel", 3),
         ({"info.txt": INFO.format("master", 2)}, {}, "no-sentinel", 3),
