@@ -1,9 +1,26 @@
 """How RocketMQ's settings are changed in users' files and in a running cluster."""
 
+from collections.abc import Iterator
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.editing import RESTART, Changing, Editing
+from lab.systems.editing import RESTART, Changing, Editing, ManualStep, StepKind
+from lab.systems.rocketmq.settings import ATTEMPT_TIMEOUT, AVOIDS_FAILED, RETRIES_WEAK
+
+_IN_CODE: Final = {
+    RETRIES_WEAK: "Call `setRetryAnotherBrokerWhenNotStoreOK({})` on each producer, and count only SEND_OK as sent. A "
+    "message may then be stored in two groups.",
+    AVOIDS_FAILED: "Call `setSendLatencyFaultEnable({})` on each producer, so that it avoids a group that has failed.",
+    ATTEMPT_TIMEOUT: "Call `setSendMsgMaxTimeoutPerRequest({})` on each producer, so that a silent broker leaves time "
+    "for a retry. With a client that lacks it, such as 4.9, send again after a timeout.",
+}
+
+
+def _steps(change: Changing) -> Iterator[ManualStep]:
+    if change.name in _IN_CODE:
+        yield ManualStep(StepKind.APPLICATION, _IN_CODE[change.name].format(change.value))
+    elif change.scope is Scope.SERVER:
+        yield RESTART
 
 
 def _beside(change: Changing) -> str:
@@ -12,4 +29,4 @@ def _beside(change: Changing) -> str:
     return "enableElectUncleanMaster" if change.values.deciding_role(change.name) == "namesrv" else "flushDiskType"
 
 
-EDITING: Final = Editing(steps=lambda change: [RESTART] if change.scope is Scope.SERVER else [], beside=_beside)
+EDITING: Final = Editing(steps=_steps, beside=_beside)
