@@ -14,6 +14,9 @@ ROLE_OPTION: Final = "--role"
 MODE: Final = "mode"
 REPLICAS: Final = "replicas"
 GROUPS: Final = "groups"
+ZONES: Final = "zones"
+SPREAD: Final = {f"--{ZONES}": "3"}
+"""The flat form of the advice to spread the nodes evenly. It changes no plan, but which nodes fail together."""
 COUNTS: Final = (REPLICAS, GROUPS, "namesrvs")
 ROLE: Final = "role."
 """Precedes the name of a further role in the topology of a remedy."""
@@ -30,14 +33,14 @@ class ChangeKind(StrEnum):
 
 def is_of_topology(key: str) -> bool:
     """Return whether a key of the flat form changes the mode or a number of nodes."""
-    return key.startswith("--") and (key[2:] in (MODE, *COUNTS) or key[2:].startswith(ROLE))
+    return key.startswith("--") and (key[2:] in (MODE, ZONES, *COUNTS) or key[2:].startswith(ROLE))
 
 
 def topology_phrase(key: str, value: str) -> str:
     """Return one entry of a remedy's topology for a sentence."""
     if key == MODE:
         return f"the mode {value}"
-    nouns = {REPLICAS: "broker node", GROUPS: "broker group", "namesrvs": "name server"}
+    nouns = {REPLICAS: "broker node", GROUPS: "broker group", "namesrvs": "name server", ZONES: "availability zone"}
     return f"{value} {nouns.get(key, key.removeprefix(ROLE))}{'' if value == '1' else 's'}"
 
 
@@ -46,6 +49,8 @@ def topology_step(key: str, value: str, present: str | None = None) -> str:
     name = key.removeprefix("--")
     if name == MODE:
         return f"Migrate the cluster to the mode {value}."
+    if name == ZONES:
+        return f"Spread each message's replicas, and the nodes that vote, evenly over {topology_phrase(name, value)}."
     instead = f" instead of {present}" if present else ""
     return f"Run {topology_phrase(name, value)}{instead}, on separate machines and if possible in separate zones."
 

@@ -9,7 +9,7 @@ from typing import Final, Protocol
 
 from checkers.claims import Claims
 from checkers.outlook import Purpose, Quorum
-from checkers.remedy import REPLICAS, Remedy, combined, is_of_topology
+from checkers.remedy import REPLICAS, SPREAD, Remedy, combined, is_of_topology
 from lab.assessment.events import Event
 from lab.assessment.result import Goal
 from lab.audit.forecast import Failure
@@ -53,14 +53,18 @@ class _After:
 
 def goal_of(event: Event) -> Goal:
     """Return the step of the advice that is meant for an event."""
-    return Goal.POWER_CUT if {Failure.ALL_DOWN, Failure.REBOOT} <= {*event.failures} else Goal.ONE_NODE
+    failures = {*(event.spread or event).failures}
+    return Goal.POWER_CUT if {Failure.ALL_DOWN, Failure.REBOOT} <= failures else Goal.ONE_NODE
 
 
 def claimed_steps(users: Claiming, events: Sequence[Event]) -> dict[Goal, dict[str, str]]:
     """Return the changes of both steps for these events. Those of the second include the first."""
-    first = claimed_advice(users, (event for event in events if goal_of(event) is Goal.ONE_NODE))
-    if any(Failure.BROKER_DOWN in event.failures for event in events):
+    of_first = [event.spread or event for event in events if goal_of(event) is Goal.ONE_NODE]
+    first = claimed_advice(users, of_first)
+    if any(Failure.BROKER_DOWN in event.failures for event in of_first):
         first = with_service(users, first)
+    if any(event.spread for event in events) and _After(users, first).claims.replicas > 1:
+        first |= SPREAD
     second = claimed_advice(_After(users, first), (event for event in events if goal_of(event) is Goal.POWER_CUT))
     return {Goal.ONE_NODE: first, Goal.POWER_CUT: first | second}
 
@@ -189,7 +193,7 @@ def _despite_lag(users: Claiming, event: Event, remedies: Mapping[str, str]) -> 
 
 def _promises(users: Claiming, event: Event, changes: Mapping[str, str]) -> bool:
     cluster = _changed(users, changes)
-    return cluster is not None and event.is_promised(cluster.claims)
+    return cluster is not None and event.after(changes).is_promised(cluster.claims)
 
 
 def _serves(users: Claiming, changes: Mapping[str, str]) -> bool:

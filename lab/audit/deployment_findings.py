@@ -41,7 +41,7 @@ def deployment_findings(subject: Subject) -> Iterator[Finding]:
         yield from _of_containers(subject, nodes)
         yield from _ordered_start(subject, nodes)
     quorums = [one for one in subject.claims.quorums if one.purpose is Purpose.SENDS or one.role != BROKER]
-    for quorum in (one for one in quorums if one.members > 1):
+    for quorum in (one for one in quorums if one.members > 1 and not subject.is_spread):
         yield from _scheduled_together(subject, quorum)
         yield from _shared_addresses(subject, quorum)
         yield from _shared_zones(subject, quorum)

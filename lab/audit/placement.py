@@ -76,6 +76,9 @@ class Placement:
         return tuple(places)
 
 
+EVEN: Final = Placement(ZONE, "as advised", (numbered_zones(USUAL_ZONES),))
+
+
 def most_together(zones: Zones) -> int:
     """Return how many nodes the fullest zone has."""
     return max(Counter(zones).values(), default=0)
@@ -84,6 +87,8 @@ def most_together(zones: Zones) -> int:
 def placement_of(subject: Subject) -> Placement | None:
     """Return the placement that --zones gives, or else that of the files which puts most replicas together. None if
     nothing is known, or only that each node has its own host."""
+    if subject.is_spread:
+        return EVEN
     if chosen := placement_by_option(subject):
         return chosen
     readers: Sequence[Callable[[Subject], Placement | None]] = (

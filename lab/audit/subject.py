@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from checkers.claims import Claims
-from checkers.remedy import Remedy
+from checkers.remedy import ZONES, Remedy
 from lab.audit.finding import Fix
 from lab.errors import PlanError
 from lab.plan_checks.remedied import lacking_changes, with_changes
@@ -42,6 +42,7 @@ class Subject:
     origins: Mapping[str, Sequence[Location]]
     unbuilt: Unbuilt
     holders: Mapping[str, Sequence[Holder]]
+    is_spread: bool = False  # advice has replaced the user's placement with an even one
 
     @cached_property
     def plan(self) -> Plan:
@@ -75,6 +76,8 @@ class Subject:
     def changed(self, changes: Mapping[str, str]) -> "Subject":
         """Return the subject with changes in the flat form of a `Remedy`. Raises PlanError if they cannot work."""
         remedy = Remedy.from_table(changes)
+        if remedy.topology.pop(ZONES, None):
+            return replace(self, is_spread=True).changed(remedy.changes)
         if remedy.topology:
             return self._with_topology(Remedy(topology=remedy.topology)).changed(remedy.settings)
         values = [Assignment(key, text, Origin(Layer.OPTION), slot=slot_of(key)) for key, text in changes.items()]

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from checkers.remedy import GROUPS, MODE, REPLICAS, ROLE, Remedy, is_of_topology
+from checkers.remedy import GROUPS, MODE, REPLICAS, ROLE, ZONES, Remedy, is_of_topology
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.plan import Plan
@@ -15,7 +15,7 @@ from lab.systems.registry import product_of
 def with_changes(tables: Mapping[str, Any], changes: Mapping[str, str]) -> dict[str, Any]:
     """Return new tables with changes in the flat form of a `Remedy`. Raises PlanError."""
     remedy = Remedy.from_table(changes)
-    if remedy.topology:
+    if remedy.topology.keys() - {ZONES}:
         tables = _with_topology(tables, remedy)
     return apply_options(tables, RunOptions(settings=tuple(f"{key}={text}" for key, text in remedy.settings.items())))
 

@@ -6,7 +6,7 @@ from enum import Enum, auto
 from typing import Any
 
 from checkers.claims import Claims
-from checkers.remedy import Remedy
+from checkers.remedy import SPREAD, Remedy
 from lab.assessment.events.evidence import Proof
 from lab.assessment.events.faults import Step, promotion
 from lab.assessment.events.notes import Notes
@@ -60,6 +60,7 @@ class Event:
     remedy: Remedy | None = None  # replaces what a run advises, which would be about those settings
     accepted_with: str = ""  # an event that is the same for this cluster, so that accepting it accepts both
     faults_if_named: Callable[[Target], Sequence[Step]] | None = None  # --only runs it even if it does not apply
+    spread: "Event | None" = None  # the same event after the advice `SPREAD`, if fewer nodes fail together then
 
     def __post_init__(self) -> None:
         if not self.evidence:
@@ -69,6 +70,10 @@ class Event:
     def scope(self) -> Scope:
         """How much fails at once."""
         return scope_of(self.failures)
+
+    def after(self, changes: Mapping[str, str]) -> "Event":
+        """Return the event as it hits the cluster with these changes."""
+        return self.spread if self.spread is not None and SPREAD.keys() <= changes.keys() else self
 
     def as_named(self) -> "Event":
         """Return the event as --only asks for it."""

@@ -16,7 +16,7 @@ from lab.assessment.events.forecasts import forecast_of
 from lab.assessment.events.promises import Promised
 from lab.assessment.events.target import RESUMING_S, NotApplicableError, Target
 from lab.audit.forecast import Failure, Forecast, Service
-from lab.audit.placement import ZONE, Placement, Zones, most_together, placement_of
+from lab.audit.placement import EVEN, ZONE, Placement, Zones, most_together, placement_of
 from lab.audit.subject import Subject
 from lab.plans.fault_tables import SERVICE
 from lab.plans.topology import NAMESRV, PROXY, Group, majority
@@ -49,6 +49,18 @@ def _without_placement(_: Target) -> list[Step]:
 def _fitted(event: Event, subject: Subject) -> Event:
     if (placement := placement_of(subject)) is None:
         return event
+    spread = _with_placement(event, EVEN) if _is_crowded(placement, subject.claims) else None
+    return replace(_with_placement(event, placement), spread=spread)
+
+
+def _is_crowded(placement: Placement, claims: Claims) -> bool:
+    """Return whether an even placement would lose fewer replicas or quorums with one zone."""
+    loses_quorum = any(_most_members(EVEN, one) <= one.spare < _most_members(placement, one) for one in claims.quorums)
+    has_more_replicas = placement.most_replicas(claims.replicas) > EVEN.most_replicas(claims.replicas)
+    return placement.holds_all_brokers or has_more_replicas or loses_quorum
+
+
+def _with_placement(event: Event, placement: Placement) -> Event:
     event = replace(
         event,
         title=event.title if placement.domain == ZONE else "A shared host loses power",

@@ -73,7 +73,8 @@ def effect_text(candidate: Candidate, step: AdviceStep) -> str:
         sentences.append(f"Sends went on while a node was down, after at most {cell(effect.resumed_within_s, ' s')}.")
     if step.unpromised:
         events = named_events([row for row in candidate.rows if row.event in step.unpromised])
-        sentences.append(f"This only reduces the risk. {step.limit or f'The settings promise nothing {events}.'}")
+        where = f" {events}" if len(step.unpromised) <= NAMED else ""
+        sentences.append(f"This only reduces the risk{where}. {step.limit}".strip())
     sentences += (f"About `{change.setting}`: {change.vendor}" for change in changes if change.vendor)
     sentences += [_decision(candidate, effect.only_needed_for)] if effect.only_needed_for else []
     return " ".join(sentences)

@@ -11,7 +11,7 @@ from typing import Final
 
 from checkers.explanation.formatting import joined, listed
 from checkers.reasons import SentenceKind
-from checkers.remedy import Remedy, combined, is_of_topology
+from checkers.remedy import SPREAD, Remedy, combined, is_of_topology
 from lab.assessment.claimed_advice import advice_for, all_remedies, fewest_promising, stops_sends, with_service
 from lab.assessment.events import Event
 from lab.assessment.result import INVALID, VALID, Advice, Change
@@ -76,7 +76,8 @@ class AdviceSearch:
         """Return the part of `claimed` that is meant for this event."""
         if not self._claimed:
             return {}
-        own = advice_for(self._users, self.event)
+        event = self.event.after(self._claimed)
+        own = advice_for(self._users, event) | ({} if event is self.event else SPREAD)
         reducing = own if own.keys() <= self._claimed.keys() else {}
         return fewest_promising(self._users, self.event, self._claimed) or reducing
 
@@ -117,7 +118,7 @@ class AdviceSearch:
             sentences.append(f"The lab could not try this change: {last.outcome.reason}")
         elif not last.avoids_loss:
             sentences.append(f"The run with this change leaves open whether messages were lost: {last.outcome.reason}")
-        if not self.event.is_promised(self._users.changed(last.changes).claims):
+        if not self.event.after(last.changes).is_promised(self._users.changed(last.changes).claims):
             sentences.append(self._lacking_promise(last.changes))
         if removed_by_limit(self._outcome):
             sentences.append(_SIZE_OF_LIMIT)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final, Protocol
 
-from checkers.remedy import ChangeKind, Remedy
+from checkers.remedy import SPREAD, ChangeKind, Remedy
 from lab.assessment.claimed_advice import claimed_steps, goal_of, with_service
 from lab.assessment.events import Event
 from lab.assessment.result import Goal, Row
@@ -84,7 +84,7 @@ class AdviceRuns:
                 self._is_table_complete = False
                 continue
             if event.name not in self.searches and (trial := row.trial()) and needs_advice(trial.outcome):
-                claimed = None if self._is_thorough else self._claimed[goal_of(event)]
+                claimed = None if self._is_thorough and event.spread is None else self._claimed[goal_of(event)]
                 self.searches[event.name] = AdviceSearch(event, self._users, trial.outcome, claimed)
             if self._has_avoidable_stall(row):
                 self._stalled.append(event.name)
@@ -109,8 +109,11 @@ class AdviceRuns:
             return event.name in OF_SERVERS_ALONE or (self._is_thorough and event.name in self._losing(Goal.ONE_NODE))
         if self._is_thorough:
             return self.steps[goal] is self.advised or goal_of(event) is goal
-        is_first = goal is next(iter(self.steps))
-        costs = (*COST_OF_DISK, *COST_OF_COPIES, *self._stalled[:1]) if is_first else COST_OF_DISK
+        if self.steps[goal].changes == SPREAD:  # no other event depends on the placement
+            return event.spread is not None
+        is_first = goal is next(own for own, variant in self.steps.items() if variant.changes != SPREAD)
+        spread = (each.name for each in self._tried if each.after(self.steps[goal].changes) is not each)
+        costs = (*COST_OF_DISK, *COST_OF_COPIES, *self._stalled[:1], *spread) if is_first else COST_OF_DISK
         return event.name in costs or event.name in self.meant_for(goal)
 
     def meant_for(self, goal: Goal) -> list[str]:
@@ -143,10 +146,11 @@ class AdviceRuns:
     def _has_avoidable_stall(self, runs: RowRuns) -> bool:
         event = runs.own.event
         is_node_down = not {Failure.BROKER_DOWN, Failure.FOLLOWER_DOWN}.isdisjoint(event.failures) or event.role
-        if not (is_node_down and event.scope is Scope.ONE and with_service(self._users, {})):
+        has_remedy = is_node_down and event.scope is Scope.ONE and with_service(self._users, {})
+        if not has_remedy and event.after(self._claimed[Goal.ONE_NODE]) is event:
             return False
         row = self._cells.final_row(runs.own, runs.runs)
-        return bool(row.waited_for_healing) or row.needs_promotion
+        return bool(row.waited_for_healing)
 
     def _early_cells(self) -> Iterator[EventCell]:
         """Yield the cells of the searches, and those of each step that other rows will probably not add to."""

@@ -113,7 +113,7 @@ class CandidateRuns:
         """Return the cell of an event. Equal changes have the same cell, so that no plan runs twice."""
         key = (event.name, frozenset(variant.changes.items()))
         if key not in self._cells:
-            self._cells[key] = self._new_cell(event, variant)
+            self._cells[key] = self._new_cell(event.after(variant.changes), variant)
         return self._cells[key]
 
     def prepare(self, method: Method) -> None:
@@ -218,7 +218,7 @@ class CandidateRuns:
         own = {key: value for key, value in variant.changes.items() if earlier.get(key) != value}
         cells = zip(self.cells(variant), users_rows, strict=True)
         rows = [self._advised_row(goal, cell, before, runs) for cell, before in cells]
-        meant_for = [event for event in self.events if event.name in self.advice.meant_for(goal)]
+        meant_for = [event.after(variant.changes) for event in self.events if event.name in self.advice.meant_for(goal)]
         unpromised = tuple(event.name for event in meant_for if not event.is_promised(variant.claims))
         return AdviceStep(
             goal,
