@@ -49,6 +49,7 @@ class SentenceKind(StrEnum):
     OVERLOAD = "overload"  # the load fell short of its rate
     CPU_WAIT = "cpu-wait"
     CAVEAT = "caveat"  # a limit of the result that the system has declared
+    DRAWBACK = "drawback"  # of the advised settings
     CRASH = "crash"  # brokerlab failed while it judged or explained the run
     OTHER = "other"
 

@@ -73,6 +73,8 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
     topology: dict[str, str] = msgspec.field(default_factory=dict)
     """The "mode", and the numbers of "replicas" (the brokers of each group), "groups", "namesrvs" and "role.NAME". In
     the flat form, each of these keys begins with two hyphens."""
+    drawback: str = ""
+    """A sentence for those who repeat a run with its settings, if a production cluster needs more than these."""
 
     def __bool__(self) -> bool:
         return bool(self.settings or self.topology or self.version or self.client)

@@ -112,6 +112,7 @@ def explain(
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
+        *(Sentence(SentenceKind.DRAWBACK, explanation.change.drawback) for _, explanation in explained),
         *(check_sentence(record.name, reason) for record, reason in of_transactions),
         late_requests_text(facts, records),
         *about_starts,

@@ -164,7 +164,7 @@ class _Auditor:
         claims = subject.claims
         outlook = msgspec.structs.replace(claims.outlook, hazards=())
         key = msgspec.json.encode(msgspec.structs.replace(claims, limits=[], outlook=outlook))
-        key += msgspec.json.encode(subject.shape.cluster.nodes)
+        key += msgspec.json.encode((subject.shape.cluster.nodes, subject.shape.cluster.roles, subject.is_spread))
         if key not in self._forecasts:
             events = {event.name: event for event in _possible_events(subject) if event.name != CONSUMER_AWAY.name}
             self._forecasts[key] = _Forecasts(events, [forecast_of(event, claims) for event in events.values()])

@@ -52,7 +52,7 @@ class AdviceRuns:
         self._is_thorough = is_thorough
         self._claimed = claimed_steps(cells.users, tried)
         self._trials: dict[str, EventCell] = {}  # by event: the cell that its search waits for
-        self._stalled: list[str] = []  # the events in which clients waited for a node, although a change is known
+        self._rows: dict[str, Row] = {}  # of the user's cluster, once they have a verdict
         self._is_table_complete = False
 
     @property
@@ -77,7 +77,7 @@ class AdviceRuns:
 
     def advance(self, runs: TableRuns) -> None:
         """Take in the runs that have ended: begin a search for each row that has lost, and let the searches go on."""
-        self._is_table_complete, self._stalled = True, []
+        self._is_table_complete = True
         for event in self._tried:
             row = self._cells.runs_of(self._cells.cell(event, self._users), runs)
             if row.needed_for_verdict() is not None:
@@ -86,8 +86,8 @@ class AdviceRuns:
             if event.name not in self.searches and (trial := row.trial()) and needs_advice(trial.outcome):
                 claimed = None if self._is_thorough and event.spread is None else self._claimed[goal_of(event)]
                 self.searches[event.name] = AdviceSearch(event, self._users, trial.outcome, claimed)
-            if self._has_avoidable_stall(row):
-                self._stalled.append(event.name)
+            if event.name not in self._rows:
+                self._rows[event.name] = self._cells.final_row(row.own, runs)
         trials = (self._next_trial(search, runs) for search in self.searches.values())
         self._trials = {cell.event.name: cell for cell in trials if cell is not None}
         try:
@@ -114,7 +114,8 @@ class AdviceRuns:
         is_first = goal is next(own for own, variant in self.steps.items() if variant.changes != SPREAD)
         spread = (each.name for each in self._tried if each.after(self.steps[goal].changes) is not each)
         costs = (*COST_OF_DISK, *COST_OF_COPIES, *self._stalled[:1], *spread) if is_first else COST_OF_DISK
-        return event.name in costs or event.name in self.meant_for(goal)
+        was_at_risk = goal_of(event) is goal and event.name in self._rows and self._rows[event.name].is_at_risk
+        return was_at_risk or event.name in costs or event.name in self.meant_for(goal)
 
     def meant_for(self, goal: Goal) -> list[str]:
         """Return the events whose losses a step is to avoid. The first one may also be enough for a power cut."""
@@ -143,14 +144,17 @@ class AdviceRuns:
             self._cells.cell(event, self.steps[goal]) for event in self._cells.events if self.is_run_with(goal, event)
         ]
 
-    def _has_avoidable_stall(self, runs: RowRuns) -> bool:
-        event = runs.own.event
-        is_node_down = not {Failure.BROKER_DOWN, Failure.FOLLOWER_DOWN}.isdisjoint(event.failures) or event.role
-        has_remedy = is_node_down and event.scope is Scope.ONE and with_service(self._users, {})
-        if not has_remedy and event.after(self._claimed[Goal.ONE_NODE]) is event:
-            return False
-        row = self._cells.final_row(runs.own, runs.runs)
-        return bool(row.waited_for_healing)
+    @property
+    def _stalled(self) -> list[str]:
+        """The events in which clients waited for a failed node or zone, although a change against that is known."""
+        waited = {name for name, row in self._rows.items() if row.waited_for_healing}
+        return [event.name for event in self._tried if event.name in waited and self._can_keep_serving(event)]
+
+    def _can_keep_serving(self, event: Event) -> bool:
+        if event.after(self._claimed[Goal.ONE_NODE]) is not event:
+            return True
+        is_node_down = event.role or not {Failure.BROKER_DOWN, Failure.FOLLOWER_DOWN}.isdisjoint(event.failures)
+        return bool(is_node_down and event.scope is Scope.ONE and with_service(self._users, {}))
 
     def _early_cells(self) -> Iterator[EventCell]:
         """Yield the cells of the searches, and those of each step that other rows will probably not add to."""

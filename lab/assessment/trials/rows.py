@@ -50,7 +50,7 @@ _ASIDES: Final = (
     SentenceKind.STANDSTILL,
 )
 """The sentences of a verdict that only repeat a figure of the row, or name further checks that a loss has failed."""
-_BESIDE_A_LOSS: Final = (SentenceKind.WEAKER_ANSWERS, SentenceKind.UNDECIDED_CHECKS)
+_BESIDE_A_LOSS: Final = (SentenceKind.DRAWBACK, SentenceKind.WEAKER_ANSWERS, SentenceKind.UNDECIDED_CHECKS)
 """The sentences that would only distract from a proven loss."""
 _BOUND_IGNORED: Final = (
     "The plan's bound never_handled lets `lab run` pass with this loss. An assessment counts every loss, unless "

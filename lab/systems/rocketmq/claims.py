@@ -42,7 +42,7 @@ def claims_of(plan: Plan) -> Claims:
     despite_lag = in_sync_guarantee(plan, settings).to_copy_despite_lag() if mode == CONTROLLER else {}
     is_transient = settings.get("transientStorePoolEnable") == "true"
     to_write = Remedy({"transientStorePoolEnable": "false"}, " because transientStorePoolEnable=true")
-    to_copy = _to_copy(plan, settings, copies)
+    to_copy = _with_drawback(plan, _to_copy(plan, settings, copies))
     hours = settings_of(plan, master=True).get("fileReservedTime", "")  # the default of days excuses no loss
     return Claims(
         abilities=_abilities(plan),
@@ -159,6 +159,13 @@ def _enough_copies(plan: Plan, settings: Mapping[str, str], change: dict[str, st
 def _promotes_any_slave(plan: Plan) -> bool:
     faults = (*map(spec_of, plan.fault), *plan.nemesis.faults)
     return any(effects_of(fault).has(Effect.PROMOTES) and LONGEST_LOG not in fault for fault in faults)
+
+
+def _with_drawback(plan: Plan, to_copy: Remedy | None) -> Remedy | None:
+    """A second group is no part of the remedy, since the faults of a repeated run would then hit other nodes."""
+    if not to_copy or plan.cluster.nodes != (MASTER_AND_ONE_SLAVE,):
+        return to_copy
+    return replace(to_copy, drawback="A synchronous pair stops sends while one broker is down, so run two pairs.")
 
 
 def _with_second_broker(plan: Plan, to_copy: Remedy | None) -> Remedy | None:
