@@ -21,7 +21,7 @@ class _Followed:
     """The options of a roll that follow from one part of a deployment, and what its row says about that."""
 
     note: str = ""
-    options: Sequence[str] = field(default=())
+    options: Sequence[str] = ()
 
 
 def as_rolled_out(event: Event, subject: Subject) -> Event:
