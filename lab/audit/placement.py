@@ -12,7 +12,7 @@ from lab.audit.subject import Subject
 from lab.plans.topology import NAMESRV, topology_of
 from lab.settings.deployment import BROKER, Spread
 from lab.settings.formats.text_files import Place, places_text
-from lab.sources.zones import numbered_zones
+from lab.sources.zones import ZONES_MAX, numbered_zones
 from lab.systems.inventory import NodeValue
 from lab.systems.rocketmq.deployment.cluster import Cluster
 
@@ -181,7 +181,7 @@ def _of_pins(subject: Subject) -> Placement | None:
     for nodes in deployment.nodes:
         for role in nodes.roles:
             if nodes.pinned_to and nodes.count:
-                by_role[role] = (*by_role.get(role, ()), *[nodes.pinned_to] * nodes.count.value)
+                by_role[role] = (*by_role.get(role, ()), *[nodes.pinned_to] * min(nodes.count.value, ZONES_MAX))
     if not (brokers := by_role.pop(BROKER, ())):
         return None
     return Placement(ZONE, "the node selectors", (brokers,), by_role, subject.configuration.inventory.spreads_replicas)

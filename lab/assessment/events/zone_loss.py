@@ -89,22 +89,29 @@ LOSE_ZONE: Final = Event(
 )
 
 
+def _may_hold_all_copies(together: int, claims: Claims) -> bool:
+    """The rule for one node says whether a single replica of several may."""
+    return together == claims.replicas or together >= max(2, claims.copies)
+
+
 def _promised(placement: Placement, claims: Claims) -> Promised:
     together = placement.most_replicas(claims.replicas)
     if together < claims.replicas:
         claims = promises.with_promotion(claims)
-    has_copy_outside = together < claims.replicas and (together == 1 or together < claims.copies)
-    promised = (promises.on_one_node if has_copy_outside else promises.on_all_nodes)(faults.POWER)(claims)
+    rule = promises.on_all_nodes if _may_hold_all_copies(together, claims) else promises.on_one_node
+    promised = rule(faults.POWER)(claims)
     share = f"One {placement.domain} has {together} of {many(claims.replicas, 'replica')}."
     return Promised(promised.holds, f"{share} {promised.why}")
 
 
 def _forecast(placement: Placement, event: Event, claims: Claims) -> Forecast:
     """With all replicas it is like a power cut of all brokers, and else like one of the leader."""
-    has_all = placement.most_replicas(claims.replicas) == claims.replicas
-    if has_all:
+    together = placement.most_replicas(claims.replicas)
+    if together == claims.replicas:
         return forecast_of(replace(event, forecast=None, failures=_OF_ALL), claims)
     forecast = forecast_of(replace(event, forecast=None, operator=Operator.PROMOTES), claims)
+    if _may_hold_all_copies(together, claims):  # so a store that a reboot empties contradicts the promise
+        forecast = replace(forecast, failures=forecast.failures | {Failure.ALL_DOWN})
     outages = (_service_without(one, claims) for one in claims.quorums if _most_members(placement, one) > one.spare)
     return replace(forecast, service=max([forecast.service, *outages]))
 
@@ -212,7 +219,7 @@ def _stopped(zone: _Zone, claims: Claims) -> Stopped:
     """Return that on which the newest messages depend: a copy outside the zone, or else the disks inside it."""
     if zone.most_replicas == 1:
         return Stopped.REPLICATION
-    rests_on_disks = claims.synced and claims.successor_has_all and claims.copies <= zone.most_replicas
+    rests_on_disks = claims.synced and claims.successor_has_all and _may_hold_all_copies(zone.most_replicas, claims)
     return Stopped.FSYNC if rests_on_disks else Stopped.OUTSIDE_REPLICATION
 
 

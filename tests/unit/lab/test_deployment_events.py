@@ -47,6 +47,11 @@ def test_the_worst_zone_fails(zones, sync, fault, loss, service):
     assert Gate(accepted=["power-all"]).accepts(fitted.event) == (zones == "1")
 
 
+def test_an_fsync_does_not_help_a_zone_whose_stores_are_ephemeral(tmp_path):
+    files = stateful_set(tmp_path, is_ephemeral=True)
+    assert Fitted("lose-zone", files, zones="2", settings=["sync_interval=always"]).forecast.loss is Loss.UNBOUNDED
+
+
 def test_racks_give_a_placement_and_a_zone_of_controllers_can_be_the_worst(tmp_path):
     files = edited(tmp_path / "kafka", "kafka", ("broker-3.*", "zone-3", "zone-2"))
     assert Fitted("lose-zone", files).faults[0].count("follower") == 1
