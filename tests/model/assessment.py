@@ -77,7 +77,8 @@ def order_of(seed):
     scenario = Scenario(seed, shape, behaviour, 10, drawn.settings | {"start": "earliest"}, sends=10 * RATE)
     events = [*OF_ANY_CLUSTER, *(OF_REPLICAS if shape.replicas > 1 else ())]
     order = Order(scenario, tuple(rng.sample(events, rng.choice([1, 1, 2]))), rng.choice([None, None, 3.0, 20.0]))
-    order = replace(rng.choice(PECULIARITIES)(order, rng), is_thorough=rng.random() < 0.25)
+    peculiarities = OF_DEPLOYMENTS if seed % 7 == 5 else PECULIARITIES
+    order = replace(rng.choice(peculiarities)(order, rng), is_thorough=rng.random() < 0.25)
     if order.is_thorough or rng.random() < 0.8:
         return order
     return replace(order, has_costly_start=True, events=(*order.events, "kill-leader", "pause-leader"))
@@ -134,6 +135,26 @@ def _gets_late_requests(order, rng):
     return replace(order, scenario=replace(order.scenario, behaviour=behaviour), events=("late-requests",))
 
 
+def _shaped(order, event, **shape):
+    return replace(
+        order, scenario=replace(order.scenario, shape=replace(order.scenario.shape, **shape)), events=(event,)
+    )
+
+
+def _loses_a_zone(order, rng):
+    order = rng.choice([_as_drawn, _as_drawn, _safest, _syncs_late])(order, rng)
+    return _shaped(order, "lose-zone", zones=rng.choice([1, 2, 2, 3]))
+
+
+def _is_stopped_whole(order, rng):
+    return replace(order, events=("restart-all",))
+
+
+def _is_left_alone(order, rng):
+    return _shaped(_sound(order), "consumer-away", retention=rng.choice([None, 30, 30]))
+
+
+OF_DEPLOYMENTS = (*2 * [_loses_a_zone], _is_stopped_whole, _is_left_alone)
 PECULIARITIES = (
     *4 * [_as_drawn], *2 * [_safest], _syncs_late, _copies_late, _fails_once, _is_rebuilt, _stands_still,
     _skips_within_a_bound, _has_a_limit, _gets_late_requests,
@@ -161,7 +182,7 @@ def _assessed(order, folder):
         }
         with replaced(replacements):
             options = {"only": order.events, "downtime": order.downtime_s, "thorough": order.is_thorough}
-            return assess(plan, latency=False, jobs=1, out=folder, **options), executor.runs
+            return assess(plan, zones=scenario.shape.zones, latency=False, jobs=1, out=folder, **options), executor.runs
 
     if order.rebuilt_defects:
         with contextlib.suppress(KeyboardInterrupt):

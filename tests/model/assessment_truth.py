@@ -14,7 +14,7 @@ from tests.model.downtime import TOLERANCE_S, longest_outage_s, longest_standsti
 from tests.model.scenario import DROP, SKIP
 from tests.model.truth import EXPIRED, LOST, NO_RISK, UNHANDLED
 
-OF_HOSTS = ("power-leader", "power-all", "destroy-leader", "lag-then-lose-leader")
+OF_HOSTS = ("power-leader", "power-all", "lose-zone", "destroy-leader", "lag-then-lose-leader")
 """In these events the lab can force every loss that is possible. Elsewhere it may only withhold its promise."""
 EXIT_CODES = {"valid": 0, "invalid": 1, "unknown": 3}
 
@@ -31,11 +31,21 @@ def could_lose(scenario, event):
         "isolate-leader": lags,
         "power-leader": lags or (is_alone and is_unsynced),
         "power-all": is_unsynced,
+        "lose-zone": _zone_could_lose(scenario),
+        "consumer-away": scenario.acknowledges_early or bool(scenario.shape.retention and scenario.shape.is_work_queue),
         "destroy-leader": lags or is_alone,
         "lag-then-lose-leader": lags,
         "kill-consumer": scenario.acknowledges_early,
     }
     return by_event.get(event, False) or scenario.has(DROP) or scenario.has(SKIP)
+
+
+def _zone_could_lose(scenario):
+    replicas = scenario.shape.replicas
+    together = len(range(0, replicas, scenario.shape.zones or replicas))
+    if 2 * together > replicas:  # no leader is elected without the zone
+        return not scenario.syncs_first
+    return not scenario.copies_first
 
 
 def wrong_statements_of_assessment(order, assessment, runs):

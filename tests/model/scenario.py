@@ -32,6 +32,7 @@ class Shape:
     readers: int
     hosts: int
     retention: int | None  # how many messages a partition keeps
+    zones: int | None = None  # the nodes go to so many in turn
 
 
 @dataclass(frozen=True)
