@@ -1,7 +1,7 @@
 """The events restart and restart-all, with the grace period, the readiness and the order of the user's deployment."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Final
 
 from checkers.claims import Claims
