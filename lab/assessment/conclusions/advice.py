@@ -121,7 +121,8 @@ def _cause_of_stall(row: Row, step: AdviceStep) -> Remainder:
 
 def _resumed_s(step: AdviceStep) -> float | None:
     rows = [row for row in step.rows if _is_one_node_down(row) and row.verdict != NOT_TRIED]
-    ends = [row.producers_down_s[1] for row in rows if row.producers_down_s and not row.stalls]
+    by_themselves = [row for row in rows if not row.stalls and (row.groups_down or not row.needs_promotion)]
+    ends = [row.producers_down_s[1] for row in by_themselves if row.producers_down_s]
     known = [seconds for seconds in ends if seconds is not None]
     return max(known) if rows and len(known) == len(rows) else None
 

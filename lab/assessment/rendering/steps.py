@@ -8,7 +8,7 @@ from checkers.remedy import ChangeKind
 from lab.assessment.conclusions.advice import Remainder, effect_of_advice, remainders_of, steps_of
 from lab.assessment.conclusions.known_losses import avoided_by_advice
 from lab.assessment.rendering.phrases import NAMED, advice_text, named_events, quoted, when
-from lab.assessment.result import AdviceStep, Candidate, Change, Goal, Row
+from lab.assessment.result import NOT_TRIED, AdviceStep, Candidate, Change, Goal, Row
 from lab.stored.formatting import cell
 
 LABELS: Final = {Goal.ONE_NODE: "step 1", Goal.POWER_CUT: "step 2", Goal.SERVERS_ALONE: "servers alone"}
@@ -89,7 +89,7 @@ def remarks(candidate: Candidate, step: AdviceStep) -> list[str]:
         keys = listed(f"`{key}`" for key in step.needs_application)
         texts.append(f"The lab has no change of the servers to try in place of {keys}.")
     skipped = [row.event for row in step.rows if row.is_skipped]
-    run = [row.event for row in step.rows if row.is_applicable and not row.is_skipped]
+    run = [row.event for row in step.rows if row.verdict != NOT_TRIED]
     if skipped:
         is_shorter = 0 < len(run) < len(skipped)
         texts.append(f"Run only on {listed(run)}." if is_shorter else f"Not run on {listed(skipped)}.")

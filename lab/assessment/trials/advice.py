@@ -144,7 +144,7 @@ class AdviceSearch:
         return {key: value for key, value in changes.items() if key in (self._claimed or {}) and key not in needed}
 
     def _without_change(self, describe: Describe) -> Advice:
-        needed = self._promising or self._blamed
+        needed = self._promising or self._blamed or advice_for(self._users, self.event)
         if edits := [key for key in needed if key in self._users.claims.edits]:
             what = "more nodes" if any(map(is_of_topology, edits)) else joined(edits)
             text = f"The lab runs your file as it is, so it could not try {what}. Edit it and assess it again."
@@ -206,7 +206,7 @@ class AdviceSearch:
             yield advice_for(self._users, self.event)
         for trial in self._trials:
             yield {**goal, **trial.changes, **self._users.lacking(self._remedy(trial.outcome).changes)}
-        if not self._blamed and not self.event.is_promised(self._users.claims):
+        if not (self._blamed or self._covered) and not self.event.is_promised(self._users.claims):
             yield self._remedies
 
     def _variant(self, changes: Changes) -> Variant | None:

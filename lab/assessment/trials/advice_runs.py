@@ -163,8 +163,9 @@ class AdviceRuns:
                 yield self._trials[name]
             elif search.last_changes:
                 yield self._cells.cell(search.event, self._users.changed(search.last_changes))
-        for goal, variant in () if self._is_thorough else self.steps.items():
-            if variant.changes == self._claimed.get(goal):
+        for goal in () if self._is_thorough else self.steps:
+            decisive = Goal.ONE_NODE if goal is Goal.SERVERS_ALONE else goal
+            if self.steps[decisive].changes == self._claimed[decisive]:
                 yield from self._cells_of(goal)
 
     def _next_trial(self, search: AdviceSearch, runs: TableRuns) -> EventCell | None:
