@@ -30,6 +30,7 @@ from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.message_order import passed_by_consumers, receipts
+from checkers.facts.queue_logs import rerouted
 from checkers.history.columns import NEVER, Int
 from checkers.history.meta import Meta
 from checkers.remedy import Remedy
@@ -96,7 +97,11 @@ def _positions_of_discarded(facts: Facts, group: str) -> set[tuple[int, int]]:
     if history.meta.claims.consuming_removes:
         return set()
     read = np.flatnonzero(reads_of(history, group)[entries.read] & (entries.value >= 0) & (entries.offset >= 0))
-    gone = read[~facts.logs.drained[entries.value[read]]]
+    logs, rows = facts.logs, facts.logs.entry_row[read]
+    is_rerouted = np.isin(entries.value[read], history.sends.value[rerouted(history)]) & (rows >= 0)
+    is_kept = logs.drained[entries.value[read]]
+    is_kept[is_rerouted] = logs.in_drain[rows[is_rerouted]]  # its copy in another queue keeps no position here
+    gone = read[~is_kept]
     return set(zip(history.reads.queue[entries.read[gone]].tolist(), entries.offset[gone].tolist(), strict=True))
 
 

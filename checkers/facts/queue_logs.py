@@ -198,6 +198,12 @@ def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
     return rank
 
 
+def rerouted(history: History) -> Mask:
+    """Mark the sends of which an earlier attempt may have left a record in another queue."""
+    marks: Mask = (history.sends.requested_queue < 0) & (history.sends.attempts > 1)
+    return marks
+
+
 def queue_logs(history: History, windows: tuple[Window, ...], drain: Drain) -> QueueLogs:
     """Build the table of queues, offsets and values of a history."""
     sends, reads, entries = history.sends, history.reads, history.entries
@@ -240,10 +246,11 @@ def queue_logs(history: History, windows: tuple[Window, ...], drain: Drain) -> Q
     known = value >= 0
     revocable = rewound[queue] & ~_sent_after_losses(history, windows, queue, np.where(known, sender[value], -1))
     holds_promise = known & promised[value]
-    if history.meta.claims.resends:  # an earlier attempt of the same send was promised nothing
+    was_resent = marked(sends.value[rerouted(history) & (sends.offset >= 0)]) | history.meta.claims.resends
+    if was_resent.any():  # an earlier attempt of the same send was promised nothing
         was_answered = np.zeros(len(queue), dtype=bool)
         was_answered[inverse[len(of_entry) :]] = True
-        holds_promise &= was_answered
+        holds_promise &= was_answered | ~was_resent[value]
     # A reader that leaves out the message of an aborted transaction skips nothing, even if another reader has got it.
     may_be_aborted = bool(history.lab("transaction"))
     settled = ~(revocable | may_be_aborted) | in_drain | holds_promise

@@ -17,6 +17,7 @@ import numpy as np
 from checkers.drain_rules import DrainRule
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
+from checkers.facts.queue_logs import rerouted
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import value_text
 from checkers.history.columns import NEVER, Int, Mask
@@ -100,9 +101,8 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
     place = np.full(len(facts.history.values), -1, dtype=np.int64)
     place[logs.value[read]] = _place(logs.queue[read], logs.offset[read])
     several = np.bincount(logs.value[read], minlength=len(place)) > 1  # copies, which C1 and C6 report
-    sends = facts.history.sends
-    is_rerouted = np.zeros(len(place), dtype=bool)  # an earlier attempt may have left a record in another queue
-    is_rerouted[sends.value] = (sends.requested_queue < 0) & (sends.attempts > 1)
+    is_rerouted = np.zeros(len(place), dtype=bool)
+    is_rerouted[facts.history.sends.value] = rerouted(facts.history)
     judged = _client_queues(facts)
     for group, dumps in facts.replicas.final.items():
         severity = Severity.VIOLATION if _had_become_equal(facts, group) else Severity.UNDECIDED

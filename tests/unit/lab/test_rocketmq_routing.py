@@ -38,7 +38,8 @@ def observed(folder, fault, client=None):
 def test_one_group_is_down_and_sends_fail_only_if_they_cannot_turn_to_the_other(tmp_path, fault, keys, sends_fail):
     seen = observed(tmp_path, fault, **keys)
     assert [outage.group for outage in seen.faults["hit"].groups_down] == ["broker-a"]
-    assert bool(seen.failed_sends) is bool(seen.faults["hit"].producers_span) is sends_fail
+    begin_s, end_s = seen.faults["hit"].producers_span or (0, 0)
+    assert bool(seen.failed_sends) is (end_s - begin_s > 1) is sends_fail
 
 
 def test_without_any_master_the_cluster_is_down(tmp_path):
