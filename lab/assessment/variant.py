@@ -124,15 +124,17 @@ class Variant:
         """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
         steps = event.steps(replace(self.target, holds_fsyncs=holds_fsyncs))
         load, consume_within = event.load, Drain().consume_within.s
+        rate = self.plan.load.rate
+        least_rate = max(event.least_rate, event.least_group_rate * len(self.plan.cluster.nodes))
+        if 0 < rate < least_rate:
+            rate, load = least_rate, {**load, "rate": least_rate}
         if event.victim is Victim.CONSUMER:  # it catches up with what was sent while the group waited for it
             consume_within += self.claims.redelivery_s or 0.0
-            rate = min(self.plan.load.rate, RATE_OF_CONSUMER)
+            rate = min(rate, RATE_OF_CONSUMER)
             load = {"rate": rate, "handling": f"{1000 * BUSY_SHARE / rate:.3f}ms", **load}
         elif self.needs_backlog:
-            load = {"handling": slow_handling(self.plan.load.consumers, self.plan.load.rate), **load}
+            load = {"handling": slow_handling(self.plan.load.consumers, rate), **load}
             consume_within += BACKLOG_S
-        elif 0 < self.plan.load.rate < (least_rate := event.least_rate * len(self.plan.cluster.nodes)):
-            load = {**load, "rate": least_rate}
         drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
         settings = event.settings(self.target)
         cluster = self.changed({**self.changes, **settings}) if settings else self

@@ -100,13 +100,13 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         gates_only_loss=True,
         failures=(Failure.QUICK_RESTART, Failure.PROCESS_ENDS),
         title="The leader crashes and is restarted at once",
-        help="the leader gets SIGKILL, and is started again before any failover",
+        help="the leader gets SIGKILL, and is started again before any failover, under at least 100 sends a second",
+        least_rate=faults.RESTART_RATE,
         faults=faults.quick_restart,
         promise=promises.with_quick_restart,
         notes=notes.of_quick_restart,
         evidence=(evidence.restart_came_first, evidence.queue_had_messages),
         operator=Operator.WAITS,
-        may_share_cluster=True,
     ),
     Event(
         name="pause-leader",
@@ -184,7 +184,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         failures=(Failure.BROKER_DOWN,),
         title="The leader's disk is full",
         help="the leader's disk is full until it has needed room, under at least 50 sends a second",
-        least_rate=50,  # a small index must need a new block before the broker's periodic check finds the disk full
+        least_group_rate=50,  # a small index must need a new block before the broker's periodic check of its disk
         notes=notes.of_full_disk,
         faults=faults.full_disk,
         promise=promises.on_one_node(faults.FULL_DISK),

@@ -164,8 +164,9 @@ class CandidateRuns:
             yield Work((len(TURNS) - self.latency_runs) * expected_s(self.users, self.users.plan), is_alone=True)
 
     def outcomes_of(self, variant: Variant, runs: TableRuns) -> list[Outcome]:
-        """Return the outcomes of all runs with these settings."""
+        """Return the outcomes of all runs with these settings, if possible without those under a higher load."""
         cells = [cell for cell in self._cells.values() if cell.variant.changes == variant.changes]
+        cells = [cell for cell in cells if cell.plan and cell.plan.load.rate <= variant.plan.load.rate] or cells
         return [run.outcome for cell in cells for each in (cell, cell.alone) for run in runs.of(each.cell)]
 
     def row(self, cell: EventCell, outcome: Outcome, command: str = "") -> Row:
@@ -284,6 +285,8 @@ class CandidateRuns:
         notes = [*row.notes, *cell.event.setup_notes(cell.variant.target), *found.notes]
         if cell.plan is not None and cell.plan.load.rate < cell.variant.plan.load.rate:
             notes.append(f"This event had only {cell.plan.load.rate} sends a second, since it has a single consumer.")
+        elif cell.plan is not None and cell.plan.load.rate > cell.variant.plan.load.rate:
+            notes.append(f"This event needs more load, and had {cell.plan.load.rate} sends a second.")
         includes_start = row.needs_promotion or cell.event.victim is Victim.ALL_BROKERS or row.stalls
         if includes_start and found.run.outcome.ran:
             notes += filter(None, [product_of(self.users.plan).start_note])

@@ -9,11 +9,13 @@ import msgspec
 import pytest
 
 from checkers.claims import Claims
+from checkers.history.meta import Gates
 from lab.assessment.conclusions.verdict import Ground, headline_of
 from lab.assessment.events.evidence import Gap, missing_proof
 from lab.assessment.events.forecasts import forecast_of
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.assessment.trials.rows import row_of
+from lab.assessment.variant import LIGHT_LOAD, Variant
 from lab.audit.forecast import Loss, Service
 from lab.run.disk_watch import DiskWatch
 from lab.stored.outcome import Outcome
@@ -140,3 +142,8 @@ def test_a_full_disk_that_clients_do_not_notice_lasts_until_each_queue_has_neede
         return await watch.evidence()
 
     assert (asyncio.run(evidence())["served_without_room"], disk.seconds) == (is_proven, lasts_s)
+
+
+def test_a_quick_restart_meets_the_gate_of_sends_during_a_fault_even_under_the_light_load():
+    plan = Variant({"cluster": {"mode": "dledger", "replicas": 3}, "load": LIGHT_LOAD}).plan_of(EVENT["bounce-leader"])
+    assert plan.load.rate * plan.fault[0].lasting.s > Gates().attempts_per_fault
