@@ -112,7 +112,7 @@ def explain(
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
-        *(Sentence(SentenceKind.DRAWBACK, explanation.change.drawback) for _, explanation in explained),
+        _drawback(facts.history.meta, combined(explanation.change for _, explanation in explained)),
         *(check_sentence(record.name, reason) for record, reason in of_transactions),
         late_requests_text(facts, records),
         *about_starts,
@@ -238,6 +238,12 @@ def _has_stalled_group(records: Sequence[Record]) -> bool:
         for record in records if record.checker == CheckCode.PROGRESS_WITH_QUORUM
         for anomaly in record.anomalies
     )  # fmt: skip
+
+
+def _drawback(meta: Meta, change: Remedy) -> Sentence:
+    to_copy = meta.claims.to_copy or Remedy()
+    is_advised = to_copy.settings.items() <= change.settings.items()
+    return Sentence(SentenceKind.DRAWBACK, to_copy.drawback if is_advised else "")
 
 
 def _advice(meta: Meta, changes: Sequence[Remedy], folder: Path | None) -> tuple[tuple[str, ...], tuple[str, ...]]:

@@ -9,8 +9,6 @@ import shlex
 from dataclasses import dataclass, field
 from typing import Final
 
-from msgspec.structs import replace
-
 from checkers.explanation.formatting import joined
 from checkers.history.meta import GroupMeta, Meta
 from checkers.remedy import Remedy
@@ -64,7 +62,8 @@ def _weakness(meta: Meta, group: GroupMeta, remedy: Remedy | None) -> Weakness |
     if remedy is None:
         return None
     because, change = (remedy.because, remedy.settings) if remedy.because else missing_settings(meta, remedy)
-    return Weakness(remedy.copies or group.copies, because, replace(remedy, settings=change, because="", copies=None))
+    lacking = Remedy(change, version=remedy.version, client=remedy.client, topology=remedy.topology)
+    return Weakness(remedy.copies or group.copies, because, lacking)
 
 
 def missing_settings(meta: Meta, advice: Remedy) -> tuple[str, dict[str, str]]:
