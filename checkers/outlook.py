@@ -36,6 +36,7 @@ class Quorum(msgspec.Struct, frozen=True):
     setting: str = ""
     remedy: Remedy = msgspec.field(default_factory=Remedy)  # with it, one member may fail
     role: str = "broker"  # of the hosts on which the members run
+    has_metadata: bool = False  # if all its members lose their disks, the topics are gone
 
     @property
     def spare(self) -> int:

@@ -38,6 +38,7 @@ def claim_findings(subject: Subject, forecasts: Sequence[Forecast], advise: Advi
         yield from _unsynced(subject, forecast)
     for forecast in having(Failure.CONSUMER_DOWN)[:1]:
         yield _early_acknowledgement(subject, forecast)
+    yield from _single_copy_of_metadata(subject)
     yield from _outages(subject, forecasts)
 
 
@@ -67,6 +68,14 @@ def _too_few_copies(subject: Subject, losing: Sequence[Forecast], advise: Advise
         found = as_assumed(finding(subject, kind, severity, problem, setting, remedy=remedy), subject, setting)
     is_rare = claims.copies > 1 or (claims.all_in_sync and kind == "failover-loses")  # no event provokes that loss
     yield found if is_rare else replace(found, event=shown.event)
+
+
+def _single_copy_of_metadata(subject: Subject) -> Iterator[Finding]:
+    for quorum in subject.claims.quorums:
+        if quorum.has_metadata and quorum.members == 1 and quorum.role == "broker" and subject.claims.replicas > 1:
+            problem = f"one broker is the only {quorum.noun}, and so has the only valid copy of the metadata"
+            found = finding(subject, "single-copy", Severity.LOSS, problem)
+            yield replace(found, change=f"run three {quorum.noun}s", harmed_by=(frozenset({Failure.DISK_LOST}),))
 
 
 def _bounded_at_best(subject: Subject, problem: str) -> Finding:

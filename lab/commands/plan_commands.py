@@ -38,15 +38,21 @@ def faults(word: str) -> None:
     help="Write a plan for this system or compose file. For FILE.py, write that system file, too; --from extends a "
     f"shipped one: {', '.join(SHIPPED_SYSTEMS)}.",
 )
-def new(file: Path | None, source: str | None, all_keys: bool, listed: bool, system: Path | None) -> None:
+@click.option("--mode", help="With --system SYSTEM: its topology, such as master-slave or zookeeper.")
+def new(
+    file: Path | None, source: str | None, all_keys: bool, listed: bool, system: Path | None, mode: str | None
+) -> None:
     """Write a commented plan to begin with. An existing file is never overwritten."""
     from lab.plans.plan_template import new_plan
     from lab.plans.shipped_plans import render_plans, shipped_text
     from lab.plans.synonyms import nearest
+    from lab.systems.registry import product_named
 
     name = system_named(str(system or ""))
     if name and not is_system(name):
         raise PlanError(f"--system {name}: no such system, and no file NAME.py or NAME.yml{nearest(name, ENTRIES)}")
+    if mode and product_named(name).download() is None:
+        raise click.UsageError("--mode needs --system with the name of a broker, such as kafka")
     if listed:
         end(ExitCode.VALID, render_plans(name))
     if system is not None and is_system_file(name):
@@ -65,7 +71,7 @@ def new(file: Path | None, source: str | None, all_keys: bool, listed: bool, sys
     else:
         from lab.systems.files.templates import plan_for
 
-        text = plan_for(file, name)
+        text = plan_for(file, name, mode or "")
     _write_new(file, text)
     end(ExitCode.VALID, f"wrote {file}; run it: lab run {path}")
 

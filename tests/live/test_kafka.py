@@ -147,3 +147,15 @@ def test_the_final_step_raises_the_features_that_an_upgraded_cluster_lacks(tmp_p
     assert judged.code == 0, str(judged)
     recorded = str(list(events(judged)))
     assert all(f"{name} from nothing to {level}" in recorded for name, level in levels.items())
+
+
+@pytest.mark.parametrize("version", ["3.3.2", "3.9.1"])
+def test_with_zookeeper_a_topic_is_read_after_the_loss_of_the_controller(version):
+    server_or_skip("kafka", version)
+    settings = {"zookeeper.session.timeout.ms": 8000, "inter.broker.protocol.version": "3.2", "topic.segment.ms": 10**7}
+    shape = {"system": "kafka", "mode": "zookeeper", "version": version, "roles": {"zookeeper": 1}}
+    with brokerlab.cluster(topics=["orders"], settings=settings, **shape) as cluster:
+        cluster.fault("transfer:follower")
+        cluster.producer().send("orders", "a book", key="17")
+        with cluster.fault("kill:controller/leader"):
+            assert list(cluster.messages("orders").lost(["17", "18"])) == ["18"]

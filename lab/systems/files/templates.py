@@ -7,6 +7,7 @@ import shlex
 from pathlib import Path
 from typing import Final
 
+from lab.errors import PlanError
 from lab.plans.plan import DLEDGER, PLAN_NAME, ROCKETMQ
 from lab.plans.plan_template import new_plan
 from lab.plans.planfile import value_text
@@ -14,6 +15,7 @@ from lab.plans.system_names import OWN_NODES
 from lab.recording.rundir import LATEST
 from lab.systems.files.shipped_classes import check_shipped
 from lab.systems.files.system_file import shipped_file
+from lab.systems.modes import mode_named, mode_refusal
 from lab.systems.registry import product_named
 
 STARTER: Final = "starter"
@@ -138,16 +140,21 @@ def first_plan(plan: Path, system: Path, shipped: str | None) -> str:
     )
 
 
-def plan_for(plan: Path, system: str) -> str:
-    """Return the text of a plan that is stored as ``plan``, for a system of the lab or for a compose file."""
+def plan_for(plan: Path, system: str, mode: str = "") -> str:
+    """Return the text of a plan that is stored as ``plan``, for a system of the lab or for a compose file. Raises
+    PlanError for a mode that the system lacks."""
     if system == OWN_NODES:
         return new_plan(shlex.quote(str(plan)), plan.stem)
     if (download := product_named(system).download()) is None:
         cluster = f"system = {value_text(os.path.relpath(system, plan.parent))}  # relative to this file"
     else:
-        version = download.default_version
+        modes, mode = product_named(system).modes(), mode or (DLEDGER if system == ROCKETMQ else "")
+        if words := mode_refusal(modes, mode, "", system):
+            raise PlanError(words)
+        chosen = mode_named(modes, mode)
+        version = (chosen and chosen.default_version) or download.default_version
         cluster = f'system = "{system}"\nversion = "{version}"  # lab fetch {system} {version}\nreplicas = 3'
-        cluster += f'\nmode = "{DLEDGER}"' if system == ROCKETMQ else ""
+        cluster += f'\nmode = "{mode}"' if mode else ""
     return PLAN_FOR_SYSTEM.format(name=_name_of(plan), cluster=cluster)
 
 

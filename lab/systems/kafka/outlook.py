@@ -80,7 +80,7 @@ def _quorums(values: Resolved, promise: Promise) -> Iterator[Quorum]:
         yield Quorum(Purpose.FAILOVER, "ZooKeeper server", voters.total, needed, ZOOKEEPER_SERVERS, remedy, ZOOKEEPER)
     elif voters.separate or brokers > 1:
         role = BROKER if voters.combined else CONTROLLER
-        yield Quorum(Purpose.FAILOVER, "controller", voters.total, majority(voters.total), role=role)
+        yield Quorum(Purpose.FAILOVER, "controller", voters.total, majority(voters.total), role=role, has_metadata=True)
     for purpose, factor, least in (
         (Purpose.PROGRESS, "offsets.topic.replication.factor", MIN_IN_SYNC),
         (Purpose.TRANSACTIONS, "transaction.state.log.replication.factor", "transaction.state.log.min.isr"),

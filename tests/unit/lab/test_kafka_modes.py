@@ -5,6 +5,7 @@ import json
 import pytest
 
 from lab.assessment.auditing import audit_of
+from lab.audit.forecast import Loss
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
@@ -146,3 +147,9 @@ def test_the_audit_judges_the_ensemble(tmp_path):
 def test_impossible_clusters_are_refused(tmp_path, beside, version, words):
     with pytest.raises(PlanError, match=words):
         read(tmp_path, {"a.properties": f"{BROKER}zookeeper.connect=z", **beside}, version=version)
+
+
+@pytest.mark.parametrize(("combined", "loss"), [(1, Loss.UNBOUNDED), (3, Loss.NONE)])
+def test_the_only_controller_takes_the_metadata_with_its_disk(combined, loss):
+    audit = audit_of(configuration_of(None, system="kafka", replicas=4, settings=[f"combined.nodes={combined}"]))
+    assert {one.event: one.loss for one in audit.groups[0].judged.forecasts}["destroy-leader"] is loss
