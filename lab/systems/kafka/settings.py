@@ -144,10 +144,10 @@ FAILOVER_TIMERS: Final = tuple(setting.name for setting in _FAILOVER_TIMERS)
 def _of_ensemble(name: str, default: Callable[[Resolved], object], meaning: Callable[[str], object] = int) -> Setting:
     """Return a setting of zoo.cfg."""
 
-    def in_mode(values: Resolved) -> str | None:
+    def with_zookeeper(values: Resolved) -> str | None:
         return str(default(values)) if has_zookeeper(values) else None
 
-    return _minor(name, in_mode, meaning, role=ZOOKEEPER, modes=(ZOOKEEPER,), note="It belongs in zoo.cfg.")
+    return _minor(name, with_zookeeper, meaning, role=ZOOKEEPER, modes=(ZOOKEEPER,), note="It belongs in zoo.cfg.")
 
 
 def _ticks(count: int) -> Callable[[Resolved], int]:

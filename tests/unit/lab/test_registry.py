@@ -119,7 +119,6 @@ def test_the_registry_imports_no_product():
     [
         {"cluster": {"proxies": 1}},
         {"cluster": {"sizes": [2, 1]}},
-        {"cluster": {"mode": "controller"}},
         {"cluster": {"topic_types": {"orders": "FIFO"}}},
         {"cluster": {"ordered_groups": ["ledger"]}},
         {"proxy": {"maxMessageSize": 5}},
@@ -133,6 +132,12 @@ def test_other_products_refuse_the_keys_of_rocketmq(system, tables):
     plan = build_plan({**tables, "cluster": {"system": system, **tables.get("cluster", {})}}, "plan")
     with pytest.raises(PlanError, match="RocketMQ"):
         refuse_mistakes(plan)
+
+
+@pytest.mark.parametrize("system", ["nats", "kafka", "compose.yml"])
+def test_a_product_refuses_the_mode_of_another(system):
+    with pytest.raises(PlanError, match=r"cluster\.mode"):
+        refuse_mistakes(build_plan({"cluster": {"system": system, "mode": "controller"}}, "plan"))
 
 
 def test_a_part_is_refused_for_a_product_that_comes_whole():
