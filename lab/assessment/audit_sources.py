@@ -10,8 +10,10 @@ from typing import Final
 import msgspec
 
 from lab.assessment.auditing import audit_of
+from lab.audit.finding import Finding, Severity
 from lab.audit.node_findings import node_findings, overview
 from lab.audit.result import Audit
+from lab.audit.rules import NOT_AUDITED
 from lab.errors import PlanError
 from lab.plans.toml_reader import BYTES_MAX
 from lab.sources.choice import NoSingleCluster
@@ -66,7 +68,9 @@ def audit_of_source(source: Path | None, choices: Choices) -> tuple[Audit, Clust
         if _offers_other_system(error) or (nodes := _nodes_in(source, choices)) is None:
             raise
         reason = " ".join(str(error).split())
-        return replace(audit_of_nodes(nodes, source), conditions=[f"There is no forecast: {reason}"]), nodes
+        audit = audit_of_nodes(nodes, source)
+        findings = (*audit.findings, *_unjudged_clusters(error, nodes, source))
+        return replace(audit, findings=findings, conditions=[f"There is no forecast: {reason}"]), nodes
     if configuration.form is None:  # a plan or options, which have the lab's defaults
         audit = replace(audit, conditions=[*configuration.assumed, *audit.conditions])
     elif audit.version and not (choices.version or configuration.deployment.version):
@@ -95,7 +99,28 @@ def with_version(cluster: Cluster, version: str | None) -> Cluster:
 
 def _offers_other_system(error: PlanError) -> bool:
     """Whether a refusal lists clusters that an audit of RocketMQ's nodes would leave out."""
-    return isinstance(error, NoSingleCluster) and any(one.system not in (None, "rocketmq") for one in error.choices)
+    if not isinstance(error, NoSingleCluster):
+        return False
+    systems = {one.system for one in error.clusters} | {one.system for one in error.unread if one.is_certain}
+    return bool(systems - {"rocketmq"})
+
+
+def _unjudged_clusters(error: PlanError, nodes: Cluster, source: Path | None) -> list[Finding]:
+    """Return a finding unless the nodes are all of one cluster. Judged together, those of one cluster may hide what
+    another lacks."""
+    if not isinstance(error, NoSingleCluster):
+        return []
+    deployed = [one for one in error.clusters if not one.is_for_development]
+    judged = {name for broker in nodes.broker for name in (broker.file, broker.container.partition(":")[0])}
+    is_one = (
+        len({(broker.cluster, frozenset(broker.name_servers)) for broker in nodes.broker}) == 1
+        and len({one.environment for one in deployed}) <= 1
+        and all(judged.intersection(one.names) for one in deployed)
+        and not any(one.is_certain and one.commands for one in error.unread)
+    )
+    problem, cost = "the files describe more than one cluster", "none of them is judged by itself"
+    change = "audit each with --cluster, or its rendered manifests"
+    return [] if is_one else [Finding(NOT_AUDITED, Severity.DOUBT, problem, str(source), cost, change)]
 
 
 def _nodes_in(source: Path | None, choices: Choices) -> Cluster | None:

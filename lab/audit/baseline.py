@@ -26,7 +26,7 @@ def regressions(new: Audit, old: Audit, accepted: Collection[str] = ()) -> tuple
     an error that some topic of the baseline was free of.
 
     An accepted id excuses a new finding. It never excuses that a loss which was accepted gets larger."""
-    found = [*_new_findings(new, old)]
+    found = [*_new_findings(new, old), *_further_temporary_stores(new, old)]
     before = {topic: group for group in old.groups for topic in group.topics}
     by_name = {topic.name: topic for topic in reversed(before)}  # the worst consumer of each
     for group in new.groups if old.groups else ():
@@ -73,6 +73,19 @@ def _new_findings(new: Audit, old: Audit) -> Iterator[Finding]:
         is_new = {*finding.topics} - unjudged if kind == NOT_AUDITED else _identity(finding) not in known
         if (counts and is_new) or (kind == "ephemeral-store" and finding.where in emptied):
             yield replace(finding, is_error=True)
+
+
+def _further_temporary_stores(new: Audit, old: Audit) -> list[Finding]:
+    """Return those that join the ones of the baseline. They are counted, since a file or a folder may be renamed."""
+    now, before = (
+        [one for group in audit.groups[:1] for one in group.judged.findings if one.kind == "temporary-store"]
+        for audit in (new, old)
+    )
+    if not 0 < len(before) < len(now):
+        return []
+    known = {(one.problem, one.where.partition(":")[0]) for one in before}
+    added = [one for one in now if (one.problem, one.where.partition(":")[0]) not in known]
+    return [replace(one, is_error=True) for one in added or now]
 
 
 def _identity(finding: Finding) -> tuple[str, Severity, str]:

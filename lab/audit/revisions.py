@@ -42,7 +42,7 @@ def baseline_of(source: Path, baseline: str) -> Iterator[Path | None]:
 
 def _copy(root: Path, tree: str, below: Path, target: Path) -> None:
     """Write the files of a tree that are below a path. A link becomes a copy of the file that it names in that tree, so
-    nothing outside of the target is written or read."""
+    nothing outside of the target is written or read. A link to a folder leads to a copy of that."""
     listing = _git(root, "--literal-pathspecs", "ls-tree", "-r", "-l", "-z", tree, "--", str(below)) or b""
     entries = [(head.split(), name) for head, _, name in (line.partition(b"\t") for line in listing.split(b"\0")[:-1])]
     blobs = [(head, name) for head, name in entries if head[1] == b"blob" and b"\n" not in name]
@@ -52,8 +52,8 @@ def _copy(root: Path, tree: str, below: Path, target: Path) -> None:
     content = _git(root, "cat-file", "--batch", "--follow-symlinks", given=b"".join(one + b"\n" for one in wanted))
     if content is None:
         raise SetupError(f"git cannot read the files of the baseline in {root}")
-    position = 0
-    for _, name in blobs:
+    position, linked = 0, []
+    for head, name in blobs:
         start = content.index(b"\n", position) + 1
         *kind, size = content[position:start].split()
         position = start + int(size) + 1 if size.isdigit() else start
@@ -61,6 +61,15 @@ def _copy(root: Path, tree: str, below: Path, target: Path) -> None:
         if kind[-1] == b"blob" and path.is_relative_to(target):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content[start : position - 1])
+        elif kind[-1] == b"tree" and path.is_relative_to(target):
+            linked.append((path, head[2].decode()))
+    for link, blob in linked:
+        folder = (link.parent / os.fsdecode(_git(root, "cat-file", "blob", blob) or b"")).resolve()
+        if folder.is_relative_to(target) and not link.is_relative_to(folder) and not os.path.lexists(link):
+            link.parent.mkdir(parents=True, exist_ok=True)
+            link.symlink_to(folder)
+            if not folder.is_relative_to(target / below):
+                _copy(root, tree, folder.relative_to(target), target)
 
 
 def _git(folder: Path, *words: str, given: bytes = b"") -> bytes | None:

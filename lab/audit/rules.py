@@ -97,7 +97,7 @@ RULES: Final = {
     "ephemeral-store": Rule(
         "store",
         "each replaced pod or container starts empty, so an update may lose every message",
-        "mount a persistent volume at the store",
+        "mount a persistent volume at the store; one above a VOLUME of the image does not count",
     ),
     "changing-node-name": Rule(
         "names",

@@ -40,9 +40,11 @@ class Choice:
 class NoSingleCluster(PlanError):
     """A source has several clusters, or one in a form that must be rendered or dumped."""
 
-    def __init__(self, text: str, choices: Sequence[Choice] = (), unread: Sequence[Unread] = ()) -> None:
+    def __init__(
+        self, text: str, choices: Sequence[Choice] = (), unread: Sequence[Unread] = (), clusters: Sequence[Found] = ()
+    ) -> None:
         super().__init__(text)
-        self.choices, self.unread = choices, unread
+        self.choices, self.unread, self.clusters = choices, unread, clusters
 
 
 def chosen_cluster(survey: Survey, source: Path, wanted: Choice, program: str) -> Found | None:
@@ -123,7 +125,7 @@ class _Offer:
         for system in dict.fromkeys(form.system for form in forms if not form.commands):
             lines.append(f"To dump {_title(system)}, run these in an empty folder:")
             lines += [f"  {line}" for line in dump_lines(system, self._program)]
-        return NoSingleCluster("\n  ".join(map(printable, lines)), [*map(self.choice, clusters)], forms)
+        return NoSingleCluster("\n  ".join(map(printable, lines)), [*map(self.choice, clusters)], forms, clusters)
 
     def _command(self, found: Found) -> str:
         return self.choice(found).command(self._program, self._source)

@@ -13,7 +13,7 @@ from lab.settings.formats import spring
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import TextFile
 from lab.sources.helm import is_rendered
-from lab.sources.layout import environments_of, home_of, is_development, nearness
+from lab.sources.layout import environment_of_topics, environments_of, home_of, is_development, nearness
 from lab.sources.listing import YAML, Listing, is_compose, mounted_names
 from lab.sources.unread import Unread, UnreadForm, plain_text
 from lab.sources.unread_forms import TEMPLATE_ENDING, unknown_deployments, unread_files
@@ -181,13 +181,26 @@ class _SystemFiles:
         clusters = _with_dumps_joined(clusters)
         parts = [part for piece in pieces if not piece.unwrapped.has_servers for part in _by_folder(piece)]
         parts += [replace(self._native([file]), beside=[file]) for file in self._topics]
+        parts = [self._of_application(part, clusters) for part in parts]
         clusters = self._for_each_environment(clusters, parts)
-        parts += [replace(self._native([file]), beside=[file]) for file in self._applications]
+        parts += [
+            self._of_application(replace(self._native([file]), beside=[file]), clusters) for file in self._applications
+        ]
         own: dict[Found, list[Found]] = {cluster: [] for cluster in clusters}
         for part in parts:
             for cluster in _nearest(part, clusters):
                 own[cluster].append(part)
         return [self._completed(cluster, own[cluster], clusters) for cluster in clusters]
+
+    def _of_application(self, part: Found, clusters: Sequence[Found]) -> Found:
+        """Topics and clients without servers of their own are skipped only if their folder is clearly not deployed."""
+        if not part.names or not part.environment:
+            return part
+        words = self._reader.signs.words
+        environment = environment_of_topics(part.names[0], part.environment, words)
+        servers = (name for cluster in _nearest(part, clusters) for name in cluster.names)
+        shared_folder = "/".join(part.names[0].split("/")[: nearness(part.names[0], servers)[0]])
+        return part if is_development(shared_folder) else replace(part, environment=environment)
 
     def _server_groups(self) -> list[list[TextFile]]:
         """Servers belong together if their folders differ only as those of nodes do, or if they lie side by side and

@@ -1,5 +1,6 @@
 """Recognizes the kustomizations whose output differs from the files that they list."""
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -8,12 +9,16 @@ from typing import Any, Final
 from lab.settings.formats.text_files import TextFile, text_file
 from lab.settings.formats.yaml_documents import documents_of, list_of, table_of
 from lab.sources.unread import Unread, UnreadFiles, UnreadForm, deployed_systems, named_systems, quoted
+from lab.systems.registry import readers
 
 NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 FILES_MAX: Final = 2000  # that are followed from one kustomization
 _HARMLESS: Final = frozenset(
     {"apiVersion", "kind", "metadata", "resources", "bases", "namespace", "labels", "commonLabels", "commonAnnotations"}
 )
+_PATCHES: Final = ("patches", "patchesJson6902", "patchesStrategicMerge", "replacements", "transformers")
+_KIND: Final = re.compile(r"""\bkind["']?: *["']?(\w+)""")
+_ANY_KIND: Final = ""
 
 
 @dataclass(slots=True)
@@ -22,10 +27,11 @@ class _Build:
 
     files: dict[Path, TextFile] = field(default_factory=dict)
     changes: bool = False  # whether the output has more than these files say
+    patched_kinds: set[str] = field(default_factory=set)
 
 
 def find_kustomizations(files: Sequence[TextFile], unread: UnreadFiles) -> None:
-    """Add the outermost kustomizations that patch or generate the resources of servers."""
+    """Add the outermost kustomizations that patch or generate the resources of servers, or patch topics."""
     own = [file for file in files if file.path.name in NAMES and file.name not in unread.withheld]
     if not own:
         return
@@ -38,6 +44,7 @@ def find_kustomizations(files: Sequence[TextFile], unread: UnreadFiles) -> None:
     changed = {path for build in builds.values() if build.changes for path in build.files if deployed[path]}
     for file, build in builds.items():
         systems = dict.fromkeys(system for path in build.files for system in deployed[path])
+        systems |= dict.fromkeys(_with_patched_topics(build))
         if (not build.changes and changed.isdisjoint(build.files)) or file.path.resolve() in inner:
             continue
         if systems:
@@ -52,6 +59,31 @@ def _systems_in(file: TextFile) -> list[str]:
     return deployed_systems(file, "name" if file.path.name in NAMES else "image")
 
 
+def _with_patched_topics(build: _Build) -> Iterator[str]:
+    """Yield the systems that have topics among the files which a patch may change."""
+    for system, reader in readers().items() if build.patched_kinds else ():
+        own = [file for file in build.files.values() if any(word in file.text for word in reader.signs.words)]
+        kinds = {kind for file in own for kind in _KIND.findall(file.text)}.intersection(reader.signs.topic_kinds)
+        if kinds and build.patched_kinds & {_ANY_KIND, *kinds}:
+            yield system
+
+
+def _patched_kinds(patch: Any, folder: Path) -> list[str]:
+    """Return the kinds of resources that a patch selects. It is a table, a text, or the name of a file."""
+    table = table_of(patch)
+    targets = (
+        [table["target"]]
+        if "target" in table
+        else [table_of(one).get("select") for one in list_of(table.get("targets"))]
+    )
+    if kinds := [str(table_of(target).get("kind", _ANY_KIND)) for target in targets]:
+        return [kind if kind.isalnum() else _ANY_KIND for kind in kinds]
+    text = str(table.get("patch") or table.get("path") or patch)
+    if (path := _file_at(folder / text)) and (file := text_file(path, path.name)):
+        text = file.text
+    return _KIND.findall(text) or [_ANY_KIND]
+
+
 def _build_of(top: TextFile, known: dict[Path, TextFile], parsed: dict[Path, dict[Any, Any]]) -> _Build:
     build, waiting = _Build(), [top.path]
     while waiting and len(build.files) < FILES_MAX:
@@ -64,6 +96,8 @@ def _build_of(top: TextFile, known: dict[Path, TextFile], parsed: dict[Path, dic
             if path not in parsed:
                 parsed[path] = table_of(next(iter(documents_of(file.text)), None))
             build.changes |= any(value and key not in _HARMLESS for key, value in parsed[path].items())
+            for patch in (one for key in _PATCHES for one in list_of(parsed[path].get(key))):
+                build.patched_kinds.update(_patched_kinds(patch, path.parent))
             waiting += [path.parent / name for name in _named_files(parsed[path])]
     return build
 

@@ -11,6 +11,11 @@ _DEVELOPMENT: Final = re.compile(
     r"|molecule|examples?|samples?|demos?|docs?|sandbox|minikube"
 )
 _DEPLOYED: Final = re.compile(r"(?:prod|production|prd|live|staging|stage|stg|preprod|nonprod|uat|qa|acceptance)\d*")
+_AS_SUFFIX: Final = re.compile(r"dev|devel|develop|development|local|tests?|testing|e2e|sandbox|minikube")
+_GENERAL: Final = re.compile(
+    r"\d+|(?:env|environment|cluster|stack|setup|conf|config|data|resource|manifest|topic|queue|stream|docker|compose"
+    r"|k8s|integration|unit)s?"
+)
 _HOLD_ENVIRONMENTS: Final = frozenset({"environments", "envs", "env", "overlays", "clusters", "inventories", "regions"})
 _SHARED: Final = frozenset({"base", "common", "shared", "all"})
 _OF_A_NODE: Final = re.compile(
@@ -30,7 +35,9 @@ def environments_of(names: Collection[str]) -> dict[str, str]:
     for rest, own in split.values():
         variants.setdefault(rest, set()).add(own)
     return {
-        name: "/".join(filter(None, (_of_folder(posixpath.dirname(name)), own if len(variants[rest]) > 1 else "")))
+        name: "/".join(
+            filter(None, (environment_of_folder(posixpath.dirname(name)), own if len(variants[rest]) > 1 else ""))
+        )
         for name, (rest, own) in split.items()
     }
 
@@ -41,6 +48,18 @@ def is_development(environment: str) -> bool:
         any(map(_DEVELOPMENT.fullmatch, _words(step))) and not any(map(_DEPLOYED.fullmatch, _words(step)))
         for step in environment.split("/")
     )
+
+
+def environment_of_topics(name: str, environment: str, system_words: Collection[str]) -> str:
+    """Return the environment of a file of topics without the words that are only a part of an application's name, as
+    in docs-indexer/. Those of docs/, test-data/ and orders-dev/ stay."""
+    incidental: set[str] = set()
+    meant: set[str] = set()
+    for words in map(_words, name.split("/")[:-1]):
+        own = {word for word in words if _DEVELOPMENT.fullmatch(word)}
+        others = [word for word in words if word not in (*own, *system_words) and not _GENERAL.fullmatch(word)]
+        (incidental if others and not _AS_SUFFIX.fullmatch(words[-1]) else meant).update(own)
+    return "/".join(step for step in environment.split("/") if step not in incidental - meant)
 
 
 def home_of(name: str, system_words: Collection[str]) -> tuple[str, ...]:
@@ -63,7 +82,8 @@ def _shared_steps(first: Iterable[str], second: Iterable[str]) -> int:
 
 
 @functools.lru_cache(maxsize=4096)
-def _of_folder(folder: str) -> str:
+def environment_of_folder(folder: str) -> str:
+    """Return the environment that the path of a folder names; empty if it names none."""
     steps = folder.replace("usr/local", "usr").split("/")
     found = []
     for parent, step in zip(["", *steps], steps, strict=False):

@@ -15,6 +15,7 @@ from typing import Final
 from lab.errors import PlanError
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import BACKUPS, TextFile, decoded_file, text_file
+from lab.sources.layout import environment_of_folder
 from lab.systems.registry import product_named, readers, recognized_systems
 from lab.systems.unwrapping import SourceFiles
 
@@ -31,6 +32,7 @@ YAML: Final = (".yaml", ".yml")
 
 _SKIPPED_FOLDERS: Final = re.compile(
     r"\.(?:git|hg|svn|venv|tox|idea|vscode|terraform|gradle|next|\w*cache|\..*)|node_modules|__pycache__|site-packages"
+    r"|bazel-.*"
 )
 _OTHER_CONTENT: Final = re.compile(
     r"\.(?:java|kts?|scala|groovy|gradle|go|rs|[ch]|cc|[ch]pp|cs|swift|dart|py[ci]?|ipynb|rb|php|pl|lua|erl|exs?|clj"
@@ -124,14 +126,30 @@ def mounting_files(source: Path, mounted: Collection[Path]) -> Iterator[TextFile
 def _walk(folder: Path, prefix: str) -> Iterator[tuple[str, str]]:
     """Yield the name and the path of each file below a folder, without hidden files and backups."""
     count = 0
-    for parent, folders, names in os.walk(folder):
-        folders[:] = [name for name in folders if not _SKIPPED_FOLDERS.fullmatch(name)]
+    for parent, folders, names in os.walk(folder, followlinks=True):
+        folders[:] = [name for name in folders if _is_entered(Path(parent, name), folder)]
         if (count := count + len(names) + 1) > PATHS_MAX:
             raise PlanError(f"{folder} holds more than {PATHS_MAX:,} files; name the folder of the cluster")
         below = f"{os.path.relpath(parent, folder)}/".removeprefix("./")
         for name in names:
             if (name.startswith(".env") or not name.startswith(".")) and not name.lower().endswith(BACKUPS):
                 yield f"{prefix}{below}{name}", f"{parent}/{name}"
+
+
+def _is_entered(folder: Path, top: Path) -> bool:
+    """A link is followed unless it leads back up, or to files that count for its environment under their own names."""
+    if _SKIPPED_FOLDERS.fullmatch(folder.name):
+        return False
+    if not folder.is_symlink():
+        return True
+    target = folder.resolve()
+    if any(above.resolve().is_relative_to(target) for above in folder.parents):
+        return False
+    if not target.is_relative_to(top.resolve()):
+        return True
+    own, linked = target.relative_to(top.resolve()), folder.relative_to(top)
+    is_hidden = any(map(_SKIPPED_FOLDERS.fullmatch, own.parts))
+    return is_hidden or environment_of_folder(str(own)) not in ("", environment_of_folder(str(linked)))
 
 
 def _load_all(listing: Listing, paths: list[tuple[str, str]]) -> None:

@@ -34,6 +34,7 @@ class Server:
     files: list[TextFile] = field(default_factory=list)
     topics: list[TextFile] = field(default_factory=list)
     stores: Sequence[str] = ()  # the folders with its data
+    image_volumes: Sequence[str] = ()  # the folders that the vendor's image declares as VOLUME
     version: Fact[str] | None = None
     product: str = ""  # as `Deployment.server`
     link: str = ""
@@ -66,7 +67,7 @@ class Server:
                 if any(volume.value.outlives_pod for volume in volumes):
                     return None
                 return next(iter(volumes), Fact(Storage.CONTAINER, self.place))
-            kinds.append(container.storage_at(known))
+            kinds.append(container.storage_at(known, self.image_volumes))
         return min(kinds, key=lambda kind: kind.value.outlives_pod, default=None)
 
     @property

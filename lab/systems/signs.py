@@ -16,6 +16,7 @@ class Signs:
     words: tuple[str, ...] = ()  # one of them is in the name of nearly every file, chart and image of the system
     servers: str = NOTHING  # the whole name of an image or a chart that runs servers
     kinds: str = NOTHING  # of the resources from which operators make servers
+    topic_kinds: tuple[str, ...] = ()  # of those from which they make topics, policies and consumers
     unread_operators: Mapping[str, str] = field(default_factory=dict)  # by name, the API group as plain text
     keys: str = NOTHING  # settings that only servers have
     coordinators: str = NOTHING  # a line that only the files of nodes without messages have

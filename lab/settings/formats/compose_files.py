@@ -39,7 +39,7 @@ def composed_containers(document: Table, file: str, kind: type[AnyContainer]) ->
         if not isinstance(service, Table):
             continue
         replicas = count_of(service.text("deploy", "replicas") or service.text("scale"))
-        container = replace(_container(name, service, file), machine=machine)
+        container = replace(_with_drivers(_container(name, service, file), document), machine=machine)
         for number in range(replicas):
             yield container.in_replica(container.name if replicas == 1 else f"{container.name}-{number + 1}", kind)
 
@@ -52,7 +52,7 @@ def services_in(projects: Projects) -> Iterator[Workload]:
         for name in services:
             service = services.table(name)
             container = _with_files_of_variables(_container(name, service, project), service, projects, project)
-            container = _with_dockerfile(container, service, projects.files)
+            container = _with_dockerfile(_with_drivers(container, document), service, projects.files)
             place, host_name = container.place, service.text("hostname")
             together = None if is_swarm else Fact(Spread.TOGETHER, place)
             is_stable = Fact(
@@ -116,6 +116,20 @@ def _container(name: str, service: Table, file: str) -> Container:
         image_place=service.text("image").placed.place,
         words=(*_words(service, "entrypoint"), *_words(service, "command")),
     )
+
+
+def _with_drivers(container: Container, document: Table) -> Container:
+    """The options of its driver can make a named volume a tmpfs, or a folder of the host."""
+
+    def as_defined(mount: Mount) -> Mount:
+        options = document.table("volumes", mount.source, "driver_opts")
+        if {options.text("type"), options.text("device")} & {"tmpfs", "ramfs"}:
+            return Mount(mount.target, "", Fact(Storage.MEMORY, options.place))
+        if "bind" in options.text("o") and "/" in options.text("device"):
+            return _mount(mount.target, options.text("device"), options.file.name, options.place)
+        return mount
+
+    return replace(container, mounts=tuple(map(as_defined, container.mounts)))
 
 
 def _words(service: Table, key: str) -> list[Placed]:

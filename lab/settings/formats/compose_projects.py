@@ -47,7 +47,7 @@ def environment_of(service: Table) -> Table:
     """Return the variables of a service as a table, which may be written as a list. One without a value is None."""
     pairs = ((item, *item.partition("=")) for item in service.texts("environment"))
     listed = {name.strip(): item.with_text(value) if sign else None for item, name, sign, value in pairs}
-    return service.with_members(service.table("environment") | listed)
+    return service.table("environment").with_members(service.table("environment") | listed)
 
 
 class Projects:
@@ -95,7 +95,7 @@ class Projects:
         """Return a file with those that it includes, and with the services that its own ones extend."""
         document = self._document(file)
         services = {name: self._service(file, name, 0) for name in document.table("services")}
-        whole = document.with_members(document | {"services": document.with_members(services)})
+        whole = document.with_members(document | {"services": document.table("services").with_members(services)})
         included = document.with_members({})
         for path in _included(document):
             if path_of(path) not in self.parts[self._name]:
@@ -152,7 +152,7 @@ def _value(variables: Mapping[str, Placed], found: re.Match[str]) -> str:
 
 
 def _merged(base: Table, override: Table) -> Table:
-    members: dict[str, Any] = dict(base)
+    members: dict[str, Any] = {key: value for key, value in base.items() if key not in override.replacing}
     for key, value in override.items():
         earlier = members.get(key)
         if isinstance(earlier, Table) and isinstance(value, Table):
@@ -161,4 +161,6 @@ def _merged(base: Table, override: Table) -> Table:
             members[key] = [item for one in (earlier, value) for item in (one if isinstance(one, list) else [one])]
         else:
             members[key] = value
-    return base.with_members(members)
+    merged = base.with_members(members)
+    merged.replacing = override.replacing
+    return merged

@@ -63,6 +63,7 @@ class Container:
     readiness: Fact[str] | None = None
     probe: str = ""  # the readiness probe: "tcp 5672", "http /healthz" or "exec COMMAND"
     hooks: tuple[Place, ...] = ()  # scripts that run beside the program
+    image_volumes: tuple[str, ...] = ()  # the folders that its Dockerfile declares as VOLUME
 
     @property
     def image_name(self) -> str:
@@ -90,9 +91,10 @@ class Container:
         around = [one for one in self.mounts if folder.startswith(f"{posixpath.normpath(one.target).rstrip('/')}/")]
         return max(reversed(around), key=lambda mount: len(mount.target.rstrip("/")), default=None)
 
-    def storage_at(self, path: str) -> Fact[Storage]:
-        """Return what holds a folder."""
-        mount = self.mount_of(path)
+    def storage_at(self, path: str, image_volumes: Sequence[str] = ()) -> Fact[Storage]:
+        """Return what holds a folder. A VOLUME of the image gets an anonymous volume, which hides a mount above it."""
+        anonymous = (Mount(target, "") for target in (*image_volumes, *self.image_volumes))
+        mount = replace(self, mounts=(*anonymous, *self.mounts)).mount_of(path)
         return mount.storage if mount and mount.storage else Fact(Storage.CONTAINER, self.place)
 
     def source_of(self, path: str) -> str | None:

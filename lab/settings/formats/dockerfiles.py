@@ -25,12 +25,15 @@ def built(
     steps = steps[stages[-1] :]
     last, folder = dict(steps), "/"
     mounts: list[Mount] = []
+    volumes: list[str] = []
     variables: dict[str, Placed] = {}
     for instruction, rest in steps:
         if instruction == "WORKDIR":
             folder = posixpath.join(folder, rest.text)
         elif instruction in ("COPY", "ADD") and "--from" not in rest.text:
             mounts += _copies(rest, context, folder, names)
+        elif instruction == "VOLUME":
+            volumes += re.findall(r'/[^\s",\]]+', rest.text)
         elif instruction == "ENV":
             variables |= _variables(rest)
     words = container.words
@@ -44,6 +47,7 @@ def built(
         words=words,
         variables={**variables, **container.variables},
         mounts=(*mounts, *container.mounts),
+        image_volumes=tuple(volumes),
         hooks=tuple(rest.place for instruction, rest in steps if instruction == "RUN" and _edits(rest.text)),
     )
 

@@ -70,10 +70,11 @@ class Text(str):
 class Table(dict[str, Any]):
     """A mapping. Its methods take a path of keys, and treat a value of another type as missing."""
 
-    __slots__ = ("file", "is_flow", "line")
+    __slots__ = ("file", "is_flow", "line", "replacing")
 
     def __init__(self, file: TextFile, line: int, is_flow: bool = False) -> None:
         self.file, self.line, self.is_flow = file, line, is_flow
+        self.replacing: tuple[str, ...] = ()  # the keys that Compose's tags keep from being merged with earlier values
 
     @property
     def place(self) -> Place:
@@ -118,6 +119,7 @@ class Table(dict[str, Any]):
         """Return another table at the same place."""
         other = Table(self.file, self.line, self.is_flow)
         other.update(members)
+        other.replacing = self.replacing
         return other
 
 
@@ -193,13 +195,19 @@ class _Builder:
             key = event.value if type(event) is yaml.ScalarEvent and not event.anchor else self._value(event, depth)
             if not isinstance(key, str):
                 raise FormatError(self._where(event), "this key is not a text")
-            value = self._value(self._next(), depth)
+            value = self._value(first := self._next(), depth)
+            if (tag := getattr(first, "tag", None)) in ("!override", "!reset"):
+                table.replacing += (key,)
+            if tag == "!reset":
+                table.pop(key, None)
+                continue
             if key != "<<":
                 table[key] = value
                 continue
             for merged in value if isinstance(value, list) else [value]:
-                if isinstance(merged, dict):
-                    table.update(merged | table)
+                if isinstance(merged, Table):
+                    table.update({name: one for name, one in merged.items() if name not in table.replacing} | table)
+                    table.replacing += merged.replacing
         return table
 
     def _alias(self, event: Any, depth: int) -> Any:

@@ -8,6 +8,7 @@ SIGNS: Final = Signs(
     title="Kafka",
     words=("kafka", "msk"),
     servers=r"(?:cp-|strimzi-)?kafka(?:-(?:kraft|cluster|native|broker|ha|v?\d+))?|cp-(?:server|helm-charts)",
+    topic_kinds=("KafkaTopic",),
     kinds=r"kafka|kafkanodepool|kafkacluster",
     keys=r"process[._]roles|log\.dirs|zookeeper[._]connect\b|advertised[._]listeners|controller[._]quorum"
     r"|offsets[._]topic[._]replication|default[._]replication[._]factor",

@@ -8,6 +8,7 @@ SIGNS: Final = Signs(
     title="NATS",
     words=("nats", "jetstream"),
     servers=r"nats(?:-(?:server|cluster|jetstream))?",
+    topic_kinds=("Stream", "Consumer"),
     kinds=r"natscluster",
     keys=r"jetstream\s*[:=]?\s*\{|store_dir\b|nats-route://|max_file_store|\n  jetstream:\n",
     identity=r"\bcluster\s*[:=]?\s*\{[^{}]{0,500}?\bname\s*[:= ]\s*\"?([\w.-]+)",

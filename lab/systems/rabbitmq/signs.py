@@ -8,6 +8,7 @@ SIGNS: Final = Signs(
     title="RabbitMQ",
     words=("rabbitmq", "rabbit"),
     servers=r"rabbitmq(?:-(?:ha|cluster|server))?",
+    topic_kinds=("Queue", "Policy", "OperatorPolicy", "Vhost"),
     kinds=r"rabbitmqcluster",
     keys=r"cluster_partition_handling|cluster_formation\.|loopback_users|vm_memory_high_watermark|listeners\.tcp",
     identity=r"^[ \t]*cluster_formation\.(?:classic_config\.nodes\.\w+|dns\.hostname)\s*=\s*(\S+)",

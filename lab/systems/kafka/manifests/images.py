@@ -7,7 +7,8 @@ from typing import Final
 
 from lab.settings.deployment import Ready
 from lab.settings.formats.entries import FormatError
-from lab.settings.formats.placed_texts import Placed, defaults
+from lab.settings.formats.placed_texts import Placed, defaults, native_file
+from lab.settings.formats.text_files import TextFile
 from lab.systems.container_servers import Images, Server, property_of, version_in
 from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS
 from lab.systems.kafka.configuration.servers import DEFAULT_STORE
@@ -55,6 +56,9 @@ def _read(server: Server) -> None:
     metadata = property_of(lines, "metadata.log.dir") if BROKER not in server.roles else ""
     server.stores = [folder.strip() for folder in (metadata or logs).split(",")]
     server.add_file("node.properties", lines)
+    if _is_confluent(server) or re.search(r"apache/kafka(?!-)", container.image):
+        server.image_volumes = ["/var/lib/kafka/data"]
+    server.topics += _created_topics(server)
     _take_version(server)
 
 
@@ -62,6 +66,28 @@ def _ensemble(connect: str) -> str:
     """Return the same text for all brokers that name the same servers and path, in whatever order."""
     servers, slash, path = connect.partition("/")
     return ",".join(sorted(one.strip() for one in servers.split(","))) + slash + path
+
+
+def _created_topics(server: Server) -> Iterator[TextFile]:
+    """Yield the topics that wurstmeister's image and its descendants create from NAME:PARTITIONS:REPLICAS[:POLICY]."""
+    topics = server.start.variables.get("KAFKA_CREATE_TOPICS")
+    if topics is None or not topics.text:
+        return
+    if server.has_vendors_image and re.search(r"(apache|bitnami\w*|confluentinc)/", server.start.container.image):
+        server.left_out.append(f"KAFKA_CREATE_TOPICS ({topics.place}): this image ignores it.")
+        return
+    separator = server.start.value("KAFKA_CREATE_TOPICS_SEPARATOR") or ","
+    for number, topic in enumerate(topics.text.replace(separator, " ").split()):
+        name, partitions, replicas, policy = [*topic.strip("\"'").split(":"), "", "", ""][:4]
+        unknown = name if "$" in name else ""  # a placeholder for the whole list is refused as one for the replicas
+        fields = {
+            "name": name,
+            "partitions": partitions,
+            "replication.factor": replicas or unknown,
+            "cleanup.policy": policy,
+        }
+        lines = [Placed(f"{key}={value}", topics.place) for key, value in fields.items() if value]
+        yield native_file(server.file_name(f"{number}.topic.properties"), topics.place, lines)
 
 
 def _quorum(voters: str) -> str:

@@ -43,6 +43,7 @@ def _read(server: Server) -> None:
     _note_node_name(server)
     usual = "/bitnami/rabbitmq/mnesia" if _is_bitnami(server) else "/var/lib/rabbitmq/mnesia"
     server.stores = [start.value("RABBITMQ_MNESIA_DIR") or start.value("RABBITMQ_MNESIA_BASE") or usual]
+    server.image_volumes = () if _is_bitnami(server) else ["/var/lib/rabbitmq"]
     server.take_version(MAJORS)
 
 
