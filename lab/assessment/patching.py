@@ -10,15 +10,16 @@ from checkers.explanation.formatting import listed
 from checkers.remedy import ChangeKind
 from lab.assessment.auditing import READ_SINGLY, audit_of
 from lab.assessment.result import AdviceStep, Candidate, Goal
+from lab.audit.accepting import with_accepted
 from lab.audit.finding import Finding, Severity
 from lab.audit.result import Audit
 from lab.audit.rules import KNOWN_DEFECT
 from lab.errors import PlanError
-from lab.patches.draft import Draft, Wanted
+from lab.patches.draft import Draft, Outcome, Wanted
 from lab.patches.patch import Patch
 from lab.patches.writing import patch_of, remove_earlier, written
 from lab.settings.declared import Scope
-from lab.systems.configuration import Named
+from lab.systems.configuration import Configuration, Named
 from lab.systems.editing import ManualStep, StepKind
 
 FIRST: Final = "advice.patch"
@@ -50,8 +51,9 @@ def with_patches(candidate: Candidate, folder: Path) -> Candidate:
     return replace(candidate, patches=tuple(patches))
 
 
-def patch_of_audit(audit: Audit, path: Path) -> Patch:
-    """Write the fixes of the errors and warnings that are not accepted. Raises PlanError and SetupError."""
+def patch_of_audit(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Patch:
+    """Write the fixes of the errors and warnings that are not accepted, and of those that these fixes uncover, as more
+    replicas uncover that a leader acknowledges alone. Raises PlanError and SetupError."""
     remove_earlier(path)
     if os.path.lexists(path) and not (path.is_file() and path.stat().st_size == 0):
         raise PlanError(f"--patch: {path} exists, and is no patch of the lab; name another file")
@@ -59,7 +61,15 @@ def patch_of_audit(audit: Audit, path: Path) -> Patch:
         raise PlanError("--patch needs configuration files, manifests or a compose file for which there is a forecast")
     wanted = [*_fixes(audit)]
     named = audit.groups[0].judged.subject.configuration.named
-    return _patch(_draft(named, (one.setting for one in wanted)), "To apply the fixes", wanted, (), path)
+    draft = _draft(named, (one.setting for one in wanted))
+    before, outcomes = draft.state.configuration, list[Outcome]()
+    while wanted:
+        outcomes += draft.change(wanted)
+        tried = {(one.wanted.setting, one.wanted.topic) for one in outcomes}
+        after = audit_of(draft.state.configuration)
+        fixes = _fixes(replace(after, findings=tuple(with_accepted(after.findings, accepted))))
+        wanted = [one for one in fixes if (one.setting, one.topic) not in tried]
+    return _finished(patch_of("To apply the fixes", outcomes, ()), draft, before, path)
 
 
 def _fixes(audit: Audit) -> Iterator[Wanted]:
@@ -91,7 +101,9 @@ def _of_steps(named: Named, steps: Sequence[AdviceStep], paths: list[Path]) -> I
     for step in steps:
         wanted = [Wanted(key, value, topic) for key, value in step.remedy.settings.items()]
         title = f"To apply the advice {_PURPOSES[step.goal]}"
-        patch = _patch(draft, title, wanted, [*earlier, *_of_topology(step)], paths[0])
+        before = draft.state.configuration
+        patch = patch_of(title, draft.change(wanted), [*earlier, *_of_topology(step)])
+        patch = _finished(patch, draft, before, paths[0])
         yield patch
         paths = paths[1:] if patch.path else paths
         earlier = [ManualStep(StepKind.PREREQUISITE, f"First apply the advice {_PURPOSES[step.goal]}.")]
@@ -114,12 +126,12 @@ def _draft(named: Named, advised: Iterable[str]) -> Draft:
     return draft if len(kept) == len(named.settings) else Draft(replace(named, settings=kept))
 
 
-def _patch(draft: Draft, title: str, wanted: Sequence[Wanted], first: Sequence[ManualStep], path: Path) -> Patch:
-    before = draft.state.configuration
-    outcomes, steps = draft.change(wanted), [*first]
-    if revisions := draft.take_revisions():
-        steps += [*_of_options(before.named), *_new_errors(audit_of(before), audit_of(draft.state.configuration))]
-    return written(patch_of(title, outcomes, steps), revisions, before.named.source or Path(), path)
+def _finished(patch: Patch, draft: Draft, before: Configuration, path: Path) -> Patch:
+    """Write the edits that a draft has got since ``before``, if any, and add what they rely on."""
+    if not (revisions := draft.take_revisions()):
+        return patch
+    cautions = (*_of_options(before.named), *_new_errors(audit_of(before), audit_of(draft.state.configuration)))
+    return written(replace(patch, steps=(*patch.steps, *cautions)), revisions, before.named.source or Path(), path)
 
 
 def _of_options(named: Named) -> Iterator[ManualStep]:
@@ -134,5 +146,5 @@ def _new_errors(before: Audit, after: Audit) -> Iterator[ManualStep]:
     """Yield the harm that the patch does by itself, such as sends that now need every node."""
     known = {finding.kind for finding in before.findings if finding.is_error}
     for kind, finding in {one.kind: one for one in after.findings if one.is_error and one.kind not in known}.items():
-        text = f"With the patch alone, {finding.sentence} Rule that out ({finding.change}), or accept it (`{kind}`)."
+        text = f"With the patch alone, {finding.sentence} `lab audit` then reports `{kind}`."
         yield ManualStep(StepKind.PREREQUISITE, text)

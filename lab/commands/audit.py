@@ -89,7 +89,7 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
 
         text += f"\n\n{proof_text(rows, as_markdown=as_markdown)}"
     if asked["patch"] is not None:
-        further["patch"], instructions = _write_patch(asked["patch"], result, as_markdown=as_markdown)
+        further["patch"], instructions = _write_patch(asked["patch"], result, accepted, as_markdown=as_markdown)
         text += f"\n\n{instructions}"
     if asked["sarif"] is not None:
         _write_sarif(asked["sarif"], findings, source, result)
@@ -159,14 +159,16 @@ def _exit_code(result: "Audit", rows: "Sequence[Row]") -> ExitCode:
     return ExitCode.UNKNOWN if any(row.problem or row.verdict == "unknown" for row in rows) else result.exit_code
 
 
-def _write_patch(path: Path, result: "Audit", *, as_markdown: bool) -> tuple[dict[str, Any], str]:
+def _write_patch(
+    path: Path, result: "Audit", accepted: Sequence[str], *, as_markdown: bool
+) -> tuple[dict[str, Any], str]:
     """Return how to apply the patch, as JSON and as text."""
     from lab.assessment.patching import patch_of_audit
     from lab.assessment.rendering.markdown import patch_markdown
     from lab.assessment.rendering.patches import patch_lines
     from lab.assessment.rendering.terminal_text import screen_width
 
-    patch = patch_of_audit(result, path)
+    patch = patch_of_audit(result, path, accepted)
     return patch.to_json(), patch_markdown(patch) if as_markdown else "\n".join(patch_lines(patch, screen_width()))
 
 

@@ -104,7 +104,9 @@ class Draft:
         verified = self._keep_verified(edits, editor)
         for one, change in changes.items():
             if one in edits and one not in verified:
-                steps[one] += self._by_hand(change, "an edit of that setting alone would not put it in force")
+                steps[one] += self._by_hand(
+                    change, "it needs further changes to work, or an edit would not put it in force"
+                )
             yield Outcome(one, one in verified, steps[one])
 
     def _changing(self, wanted: Wanted, editor: Editor) -> Changing:
@@ -172,7 +174,8 @@ class Draft:
         assignment, holders = f"`{change.key}={change.value}`", self._holders(change)
         if change.scope is Scope.CLIENT and not holders:
             return [ManualStep(StepKind.APPLICATION, f"Give the clients {assignment}.")]
-        whom = change.topic if change.topic and change.scope is Scope.TOPIC else f"the {change.scope}s"
+        noun = self.state.configuration.inventory.noun
+        whom = (change.topic or f"your {noun}s") if change.scope is Scope.TOPIC else f"the {change.scope}s"
         if role := change.values.deciding_role(change.name):
             whom = f"the {role}s"
         return [ManualStep(StepKind.EDIT, f"Set {assignment} for {whom} yourself, since {reason}.")]

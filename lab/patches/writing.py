@@ -27,9 +27,7 @@ def patch_of(title: str, outcomes: Sequence[Outcome], further: Sequence[ManualSt
 
 
 def written(patch: Patch, revisions: Mapping[Path, Revision], source: Path, path: Path) -> Patch:
-    """Write the edits of a source's files to ``path``, if there are any. Raises SetupError."""
-    if not revisions:
-        return patch
+    """Write the edits of a source's files to ``path``. Raises SetupError."""
     root = _root(source, revisions)
     named = {str(file.relative_to(root)): revision for file, revision in revisions.items()}
     texts = {name: text_diff(name, revision) for name, revision in named.items()}

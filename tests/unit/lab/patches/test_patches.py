@@ -169,6 +169,7 @@ def in_own_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "settings", "marked"), EDITS, ids=range(len(EDITS)))
 def test_an_edit_keeps_the_style_of_its_file(tmp_path, name, settings, marked):
     old, new = both_forms(marked)
@@ -178,6 +179,7 @@ def test_an_edit_keeps_the_style_of_its_file(tmp_path, name, settings, marked):
     assert [one.new.decode() for one in draft.take_revisions().values()] == [new]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "edit", "finding"),
     [
@@ -253,6 +255,7 @@ def test_the_command_patches_an_included_file_from_any_folder_of_a_repository(tm
     assert (tmp_path / "a/b/store.conf").read_text() == "jetstream {\n  sync_interval: always\n}\n"
 
 
+@pytest.mark.slow
 def test_the_second_patch_applies_on_top_of_the_first_and_goes_with_its_advice():
     folder = edited(Path("conf"), "kafka", ("*.properties", "min.insync.replicas=2", ""))
     first, second = advised(folder, step("min.insync.replicas=2"), step(FLUSH, goal=Goal.POWER_CUT), version="4.1.0")
@@ -290,6 +293,14 @@ def test_what_cannot_be_patched_is_a_step(name, setting, text):
     (patch,) = advised(Path(name), step(setting))
     assert patch.path is None
     assert of_kind(patch, StepKind.EDIT)
+
+
+def test_a_strimzi_resource_also_gets_the_fixes_that_others_uncover():
+    Path("k.yaml").write_text(both_forms(STRIMZI)[0])
+    _, result = audited("k.yaml", "--patch", "fix.patch", "--accept", "unsynced")
+    subprocess.run(["git", "apply", "fix.patch"], check=True)
+    assert result["patch"]["settings"] == IN_SYNC.split()
+    assert not {"single-copy", "lone-leader"} & {one.kind for one in audit(Path("k.yaml")).findings}
 
 
 def test_a_name_stays_one_word_of_a_command():
