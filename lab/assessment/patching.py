@@ -25,6 +25,7 @@ from lab.systems.editing import ManualStep, StepKind
 FIRST: Final = "advice.patch"
 SECOND: Final = "advice-2.patch"
 OF_SERVERS: Final = "advice-servers.patch"
+_OF_AUDIT: Final = "To apply the fixes"
 _PURPOSES: Final = {
     Goal.ONE_NODE: "against the failure of one node",
     Goal.POWER_CUT: "against a power cut of all nodes",
@@ -58,7 +59,8 @@ def patch_of_audit(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Pa
     if os.path.lexists(path) and not (path.is_file() and path.stat().st_size == 0):
         raise PlanError(f"--patch: {path} exists, and is no patch of the lab; name another file")
     if not audit.groups or audit.groups[0].judged.subject.configuration.form is None:
-        raise PlanError("--patch needs configuration files, manifests or a compose file for which there is a forecast")
+        text = "Make them yourself. A patch needs the files of one cluster, for which there is a forecast."
+        return Patch(_OF_AUDIT, steps=(ManualStep(StepKind.EDIT, text),))
     wanted = [*_fixes(audit)]
     named = audit.groups[0].judged.subject.configuration.named
     draft = _draft(named, (one.setting for one in wanted))
@@ -69,7 +71,7 @@ def patch_of_audit(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Pa
         after = audit_of(draft.state.configuration)
         fixes = _fixes(replace(after, findings=tuple(with_accepted(after.findings, accepted))))
         wanted = [one for one in fixes if (one.setting, one.topic) not in tried]
-    return _finished(patch_of("To apply the fixes", outcomes, ()), draft, before, path)
+    return _finished(patch_of(_OF_AUDIT, outcomes, ()), draft, before, path)
 
 
 def _fixes(audit: Audit) -> Iterator[Wanted]:

@@ -14,6 +14,7 @@ from lab.patches.edits import Editor, written_place
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.settings.assignments import role_and_key
 from lab.settings.declared import Scope
+from lab.settings.formats.entries import FormatError
 from lab.sources.helm import is_rendered
 from lab.sources.listing import is_stream, listing_of
 from lab.sources.reading import edited_configuration
@@ -139,9 +140,10 @@ class Draft:
         assert self._named.source is not None
         read = {*self.state.configuration.files}
         files = [file for file in listing_of(self._named.source).files if file.name in read]
-        shared = SourceFiles(files)
-        pieces = [piece for unwrap in product_of(self.state.plan).unwrappers() for piece in unwrap(shared)]
-        dumps = {name for piece in pieces if piece.form is Form.DUMP for name in piece.sources}
+        shared, dumps = SourceFiles(files), set[str]()
+        for unwrap in product_of(self.state.plan).unwrappers():
+            with contextlib.suppress(FormatError):  # a manifest that the reader takes only after mending it
+                dumps |= {name for piece in unwrap(shared) if piece.form is Form.DUMP for name in piece.sources}
         generated = {}
         for file in files:
             if file.name in dumps or self._editing.is_output(file):
@@ -205,5 +207,6 @@ def _is_confirmed(wanted: Wanted, before: _State, after: _State) -> bool:
 
 
 def _other_values(subject: Subject, name: str) -> set[tuple[str, str, str]]:
+    """Those that the lab leaves out do not count, since readers note some of them only beside a hazard."""
     given = (one for one in subject.values.assignments if one.is_given and subject.name_of(one.key) != name)
-    return {(one.key, one.role, one.text) for one in given}
+    return {(one.key, one.role, one.text) for one in given if one not in subject.unbuilt.left_out}

@@ -89,6 +89,9 @@ class Tree:
             if not isinstance(event, yaml.CollectionStartEvent):
                 node.text, node.style = getattr(event, "value", ""), getattr(event, "style", "") or ""
                 node.end = node.start + len(self.source(node).rstrip())
+                if node.style == '"' and SURROGATES.search(self.source(node)):
+                    with contextlib.suppress(ValueError):
+                        node.text = json.loads(self.source(node))
                 return node
             node.is_mapping, node.is_flow = isinstance(event, yaml.MappingStartEvent), bool(event.flow_style)
             node.is_list = not node.is_mapping

@@ -76,6 +76,11 @@ EDITS = [  # «old→new» marks what changes
         "topic.max_age=0",
         '[{"name":"A","subjects":[],"max_age":«5→0»},{"name":"B","subjects":[],"max_age":5}]',
     ),
+    (
+        "d.json",
+        "topic.durable=true",
+        r'{"queues":[{"name":"\ud83d\udc68","durable":«false→true»,"auto_delete":false}]}',
+    ),
     ("d.json", QUORUM, '{"queues":[{"name":"a","arguments":{«→"x-queue-type": "quorum"»}},{"name":"b"}]}'),
     ("k.yaml", IN_SYNC, STRIMZI + "«→    config:\n      min.insync.replicas: 2\n»"),
     ("k.yaml", IN_SYNC, STRIMZI + "    config: {num.io.threads: 1«→, min.insync.replicas: 2»} # few\n"),
