@@ -12,9 +12,9 @@ from checkers.explanation.loss_times import LossTimes, loss_times, surviving_sen
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.leaderships import Leadership, leaderships
-from checkers.facts.message_order import IN_FLIGHT_NS
+from checkers.facts.message_order import IN_FLIGHT_NS, receipts
 from checkers.facts.transactions import transactions_of
-from checkers.history.columns import Int, Mask
+from checkers.history.columns import POLL, Int, Mask
 
 Leaders = Sequence[tuple[Leadership, Leadership | None]]
 
@@ -119,7 +119,7 @@ def _holders(facts: Facts, group: str, rows: Int, is_displaced: Mask) -> list[tu
     sent, answered = time[sends.invoked[rows]], time[sends.returned[rows]]
     fits = (sends.offset[rows] >= 0) & ~is_displaced
     earliest = np.where(_repeats_position(facts, rows), answered, _last_requests(facts)[rows])
-    served = np.where(fits, earliest, _previous_survivors(facts, rows))
+    served = np.where(fits, earliest, _previous_survivors(facts, rows, _kept_by_successors(facts, leaders)))
     prolonged = [(_with_last_answers(one, later), later) for one, later in leaders]
     columns = zip(is_displaced.tolist(), sent.tolist(), answered.tolist(), served.tolist(), strict=True)
     return [_leaders_at(prolonged if displaced else leaders, *times) for displaced, *times in columns]
@@ -151,9 +151,24 @@ def _with_last_answers(leader: Leadership, later: Leadership | None) -> Leadersh
     return replace(leader, before=leader.before + IN_FLIGHT_NS) if is_deposed else leader
 
 
-def _previous_survivors(facts: Facts, rows: Int) -> Int:
+def _kept_by_successors(facts: Facts, leaders: Leaders) -> Int:
+    """Return the surviving sends, without those that may only have survived because a consumer removed them from a
+    deposed leader."""
+    history, survivors = facts.history, surviving_sends(facts)
+    if not history.meta.claims.consuming_removes:
+        return survivors
+    sent, read = receipts(history)
+    asked, is_proof = history.events.time[history.reads.invoked[read]], history.reads.kind[read] == POLL
+    for leader, later in leaders:
+        if later is not None and later.first <= leader.last:
+            is_proof &= (asked < later.after) | (asked > leader.before)
+    kept: Int = survivors[np.isin(survivors, sent[is_proof]) | facts.logs.drained[history.sends.value[survivors]]]
+    return kept
+
+
+def _previous_survivors(facts: Facts, rows: Int, survivors: Int) -> Int:
     """Return for each send when its client began its last surviving send to the same queue before it, or -1."""
-    sends, survivors = facts.history.sends, surviving_sends(facts)
+    sends = facts.history.sends
     client = (facts.send_queue + 1) * 2**32 + sends.process
     begun = np.append(facts.history.events.time[sends.invoked], -1)
     previous = np.full(len(rows), -1, dtype=np.int64)

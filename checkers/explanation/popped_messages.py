@@ -14,6 +14,7 @@ from checkers.facts.deliveries_under_way import UNDER_WAY_NS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.leaderships import leaderships
 from checkers.facts.message_order import passed_by_consumers, receipts
 from checkers.history.columns import OK, POLL
 
@@ -32,7 +33,8 @@ def popped_unanswered(facts: Facts, loss: Loss) -> LossExplanation | None:
     of a store."""
     claims, nodes = facts.history.meta.claims, facts.history.meta.entry_nodes()
     losing = [*TAKES_COPIES, Effect.CORRUPTS_STORE, *([] if claims.written else [Effect.ENDS_PROCESS])]
-    if not claims.pops_singly or loss.next_leader is not None or faults_in_reach(facts, loss, losing, nodes):
+    leaders = {one.node for one in leaderships(facts, loss.group) if one.before >= loss.sent}
+    if not claims.pops_singly or len(leaders) > 1 or faults_in_reach(facts, loss, losing, nodes):
         return None
     faults = _unanswered_pops(facts, loss)
     if len(faults) < len(loss.rows):
