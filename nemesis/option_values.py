@@ -84,6 +84,8 @@ def parse_window(text: str, options: Mapping[str, str]) -> WindowRequest | None:
         if "longest" in options:
             raise CatalogueError(f"{text}: longest is the length of a window; add one, such as window=replication")
         return None
+    cuts_outside = word in (Stopped.OUTSIDE_REPLICATION, vocabulary.FSYNC_AND_OUTSIDE)
+    word = Stopped.FSYNC if word == vocabulary.FSYNC_AND_OUTSIDE else word
     if word not in (words := [member.value for member in Stopped]):
         raise CatalogueError(f"{text}: window={word}{render_nearest(word, words)}")
     effects = vocabulary.effects_of(text)
@@ -96,7 +98,7 @@ def parse_window(text: str, options: Mapping[str, str]) -> WindowRequest | None:
         raise CatalogueError(
             f"{text}: a window lasts from 1ms to {LONGEST_MAX_S:g}s; make a longer one a fault of its own"
         )
-    return WindowRequest(Stopped(word), longest_s)
+    return WindowRequest(Stopped(word), longest_s, cuts_outside)
 
 
 def parse_pace(text: str, options: Mapping[str, str]) -> Pace:

@@ -45,6 +45,7 @@ class WindowRequest:
 
     stopped: Stopped
     longest_s: float = LONGEST_S
+    cuts_outside: bool = False  # no other node can copy from the targets, which still reach each other
 
 
 class RiskWindow:
@@ -58,10 +59,10 @@ class RiskWindow:
         self._cut_id = f"{fault_id}/window"
         self._nodes = nodes
         self._groups = _groups_led_by(nodes, roles)
-        self.pairs = _links_to_peers(nodes, roles) if request.stopped is not Stopped.FSYNC else frozenset()
-        if request.stopped is Stopped.OUTSIDE_REPLICATION:
+        self.pairs = _links_to_peers(nodes, roles) if request.stopped is Stopped.REPLICATION else frozenset()
+        if request.cuts_outside:
             inside = {roles[node].host for node in nodes}
-            self.pairs = frozenset(pair for pair in self.pairs if pair[1] not in inside)
+            self.pairs = frozenset(pair for pair in _links_to_peers(nodes, roles) if pair[1] not in inside)
         self._is_cut = False
         self._held: list[str] = []  # the nodes whose fsyncs wait
         self._probing: asyncio.Future[Matrix] | None = None
@@ -172,10 +173,13 @@ class RiskWindow:
         return has_shown
 
     async def _open(self) -> None:
-        world = self._world
+        if self.pairs:
+            await self._cut()
         if self._request.stopped is Stopped.FSYNC:
             await self._hold_syncs()
-            return
+
+    async def _cut(self) -> None:
+        world = self._world
         async with world.ledger.network_lock:
             await world.network.cut(self._cut_id, self.pairs)
             world.ledger.cut(self._cut_id, self.pairs)

@@ -18,6 +18,8 @@ TROUBLES: Final = tuple(member.value for member in DiskFailure)
 TAILS: Final = tuple(member.value for member in Tail if member is not Tail.GONE)
 ROLL_WAITS: Final = ("caught-up", "port")
 """What a roll waits for before it stops the next node."""
+FSYNC_AND_OUTSIDE: Final = "fsync+outside-replication"
+_HELD_FSYNCS: Final = ("window=fsync", f"window={FSYNC_AND_OUTSIDE}")
 SIGNALS: Final = ("KILL", "TERM")
 """By which a process ends."""
 STATES: Final = 2 * FIRST_JOURNALED_STATE
@@ -155,12 +157,12 @@ KINDS: Final = (
                 "which repeats the state in place of the word",
                 "power:all,state=any",
             ),
-            *_window_options("power:leader", "fsync: its fsyncs do not complete during those sends"),
+            *_window_options("power:leader", f"fsync, or {FSYNC_AND_OUTSIDE}: its fsyncs do not complete meanwhile"),
         ),
         waits=True,
         grave=True,
         effects=Effects.of(*_POWER_CUT),
-        effects_with=dict.fromkeys(("tail", "state", "window=fsync"), Effects.of(*_POWER_CUT, Need.FAILING_DISK)),
+        effects_with=dict.fromkeys(("tail", "state", *_HELD_FSYNCS), Effects.of(*_POWER_CUT, Need.FAILING_DISK)),
         drawn=Drawn(2, "power cuts", weight=4),
     ),
     Kind(

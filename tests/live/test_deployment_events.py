@@ -38,6 +38,10 @@ def test_nats_loses_what_only_a_zone_with_two_replicas_had(tmp_path):
     assert (row["evidence"]["kind"], row["forecast"]["service"]) == ("no-outside-copy", "stops")
 
 
+def test_nats_with_fsyncs_keeps_its_messages_in_such_a_zone(tmp_path):
+    assert_survived(row_of(tmp_path, "lose-zone", "nats", "2.12.1", "--zones=a,a,b", settings=["sync_interval=always"]))
+
+
 def test_nats_survives_a_full_restart_on_persistent_volumes(tmp_path):
     files = stateful_set(tmp_path, probe={"tcpSocket": {"port": 4222}})
     assert_survived(row_of(tmp_path, "restart-all", "nats", "2.12.1", files))

@@ -41,9 +41,7 @@ def could_lose(scenario, event):
 
 
 def _zone_could_lose(scenario):
-    replicas = scenario.shape.replicas
-    together = len(range(0, replicas, scenario.shape.zones or replicas))
-    if 2 * together > replicas:  # no leader is elected without the zone
+    if 2 * scenario.shape.in_one_zone > scenario.shape.replicas:  # no leader is elected without the zone
         return not scenario.syncs_first
     return not scenario.copies_first
 
@@ -70,7 +68,8 @@ def wrong_statements_of_assessment(order, assessment, runs):
 
 
 def _changed(scenario, remedy):
-    shape = replace(scenario.shape, **remedy.counts)
+    zones = int(remedy.topology["zones"]) if "zones" in remedy.topology else scenario.shape.zones
+    shape = replace(scenario.shape, **remedy.counts, zones=zones)
     return replace(scenario, shape=shape).with_settings(remedy.settings)
 
 
@@ -103,7 +102,13 @@ def wrong_step(step, scenario, candidate):
 def _truths(runs, row, scenario):
     """Return the truths of the runs of a row. One with several events counts if the row says that it rests on it."""
     mine = (run for run in runs if row.event in run.events and (len(run.events) == 1 or row.shared_with))
+    if row.event == "lose-zone":
+        mine = (run for run in mine if _powerless(run.truth) == scenario.shape.in_one_zone)
     return [run.truth for run in mine if _is_same(run.truth.scenario, scenario)]
+
+
+def _powerless(truth):
+    return sum(hit.kind == "power" for hit in truth.record.hits)
 
 
 def wrong_row(row, scenario, truths):

@@ -32,7 +32,11 @@ class Shape:
     readers: int
     hosts: int
     retention: int | None  # how many messages a partition keeps
-    zones: int | None = None  # the nodes go to so many in turn
+    zones: int | None = field(default=None, compare=False)  # the nodes go to so many in turn
+
+    @property
+    def in_one_zone(self):
+        return len(range(0, self.replicas, self.zones or self.replicas))
 
 
 @dataclass(frozen=True)

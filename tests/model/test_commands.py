@@ -13,6 +13,9 @@ from tests.model.trial import trial_of
 
 ASSESSMENTS = {
     "a late sync": (4, "invalid"),
+    "a late sync in a zone with two replicas": (47, "invalid"),
+    "an absence beyond a limit": (5, "invalid"),
+    "a full restart": (26, "valid"),
     "a late copy": (0, "invalid"),
     "a first run that cannot be read back": (10, "unknown"),
     "a standstill that begins before the fault": (60, "invalid"),

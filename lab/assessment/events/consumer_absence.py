@@ -75,6 +75,8 @@ class _Absence:
             yield f"The lab scaled your limit of {amount_text(self.hazard)} (`{self.shown}`) down to {smaller}: {used}."
         else:
             yield f"The consumer stayed away beyond your limit of {amount_text(self.hazard)}: {used}."
+        if self.hazard.kind is HazardKind.IDLE_LIMIT and self.hazard.setting not in target.changed:
+            yield "After that time without a consumer, the server discards the waiting messages."
         if self.untried:
             yield f"Further limits were not scaled down: {listed([f'`{one}`' for one in self.untried])}."
 

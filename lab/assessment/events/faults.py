@@ -13,6 +13,7 @@ from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 from nemesis.risk_window import LONGEST_S, Stopped
 from nemesis.targets import LONGEST_LOG, NON_LEADER
+from nemesis.vocabulary import FSYNC_AND_OUTSIDE
 
 Step = dict[str, Any]
 """One table [[fault]] of a plan."""
@@ -66,9 +67,9 @@ def duration(seconds: float) -> str:
     return f"{math.ceil(seconds)}s"
 
 
-def with_window(target: Target, fault: str, stopped: Stopped) -> str:
+def with_window(target: Target, fault: str, stopped: str) -> str:
     """Return a fault with a window before it that sets off none of the cluster's timers."""
-    if stopped is Stopped.FSYNC and not target.holds_fsyncs:
+    if stopped in (Stopped.FSYNC, FSYNC_AND_OUTSIDE) and not target.holds_fsyncs:
         return fault
     timers_s = filter(None, (target.claims.election_s, target.claims.lag_s))
     longest_s = max(SHORTEST_WINDOW_S, min([LONGEST_S, *(WINDOW_SHARE * timer_s for timer_s in timers_s)]))

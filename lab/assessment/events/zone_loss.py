@@ -22,6 +22,7 @@ from lab.plans.fault_tables import SERVICE
 from lab.plans.topology import NAMESRV, PROXY, Group, majority
 from lab.settings.deployment import BROKER
 from nemesis.risk_window import Stopped
+from nemesis.vocabulary import FSYNC_AND_OUTSIDE
 
 WITHOUT_QUORUM_S: Final = 20.0
 """A zone without which the cluster cannot serve is away for at most so long, whatever the timers are."""
@@ -215,12 +216,12 @@ def _power_cut(placement: Placement, target: Target) -> list[Step]:
     return steps
 
 
-def _stopped(zone: _Zone, claims: Claims) -> Stopped:
-    """Return that on which the newest messages depend: a copy outside the zone, or else the disks inside it."""
+def _stopped(zone: _Zone, claims: Claims) -> str:
+    """Return that on which the newest messages depend: a copy outside the zone, and perhaps the disks inside it."""
     if zone.most_replicas == 1:
         return Stopped.REPLICATION
     rests_on_disks = claims.synced and claims.successor_has_all and _may_hold_all_copies(zone.most_replicas, claims)
-    return Stopped.FSYNC if rests_on_disks else Stopped.OUTSIDE_REPLICATION
+    return FSYNC_AND_OUTSIDE if rests_on_disks else Stopped.OUTSIDE_REPLICATION
 
 
 def _notes(placement: Placement, target: Target) -> Iterator[str]:

@@ -36,7 +36,7 @@ class Fitted:
     [
         ("3", "2m", "leader,window=replication", Loss.NONE, Service.CONTINUES),
         ("a,b,b", "2m", "leader+follower,window=outside-replication", Loss.BOUNDED, Service.STOPS),
-        ("2", "always", "leader+follower,window=fsync", Loss.NONE, Service.STOPS),
+        ("2", "always", "leader+follower,window=fsync+outside-replication", Loss.NONE, Service.STOPS),
         ("1", "2m", "all,window=fsync", Loss.BOUNDED, Service.STOPS),
     ],
 )
