@@ -42,6 +42,12 @@ def rows_of_event(candidate: Candidate, event: str) -> list[tuple[str, AdviceSte
     ]
 
 
+def worsening_label(candidate: Candidate, event: str) -> str:
+    """Return the mark of a row that got worse. After a loss, only its downtime can have."""
+    has_lost = any(row.lost for row in candidate.rows if row.event == event)
+    return "But down for longer" if has_lost else "Worse with the advice"
+
+
 def changes_text(changes: Sequence[Change]) -> str:
     """Return changes as part of a sentence."""
     return listed(str(change) if change.kind is ChangeKind.TOPOLOGY else f"`{change}`" for change in changes)

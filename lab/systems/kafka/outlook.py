@@ -16,6 +16,7 @@ from lab.systems.kafka.log_limits import retention_of
 from lab.systems.kafka.promise import promise_of
 from lab.systems.kafka.settings import (
     BROKER,
+    COMBINED,
     CONTROLLER,
     FLUSH,
     MIN_IN_SYNC,
@@ -80,7 +81,10 @@ def _quorums(values: Resolved, promise: Promise) -> Iterator[Quorum]:
         yield Quorum(Purpose.FAILOVER, "ZooKeeper server", voters.total, needed, ZOOKEEPER_SERVERS, remedy, ZOOKEEPER)
     elif voters.separate or brokers > 1:
         role = BROKER if voters.combined else CONTROLLER
-        yield Quorum(Purpose.FAILOVER, "controller", voters.total, majority(voters.total), role=role, has_metadata=True)
+        needed, remedy = majority(voters.total), with_three_nodes({}, brokers)
+        if voters.separate or values.get(COMBINED):  # further brokers would not vote
+            remedy = Remedy(topology={f"role.{CONTROLLER}": str(3 - voters.combined)} if voters.total < 3 else {})
+        yield Quorum(Purpose.FAILOVER, "controller", voters.total, needed, remedy=remedy, role=role, has_metadata=True)
     for purpose, factor, least in (
         (Purpose.PROGRESS, "offsets.topic.replication.factor", MIN_IN_SYNC),
         (Purpose.TRANSACTIONS, "transaction.state.log.replication.factor", "transaction.state.log.min.isr"),

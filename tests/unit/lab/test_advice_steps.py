@@ -9,7 +9,7 @@ from msgspec import structs
 from checkers.outlook import Outlook
 from checkers.remedy import SPREAD, ChangeKind, Remedy
 from lab.assessment.auditing import audit_of
-from lab.assessment.claimed_advice import claimed_steps, stops_sends
+from lab.assessment.claimed_advice import claimed_steps, stops_sends, with_service
 from lab.assessment.conclusions.advice import Remainder, effect_of_advice, remainders_of
 from lab.assessment.events.catalogue import EVENTS
 from lab.assessment.rendering import render_html, render_markdown, render_text
@@ -49,6 +49,12 @@ def test_the_first_step_keeps_serving_and_only_the_second_syncs(system, nodes, s
     assert not stops_sends(users.changed(first).claims)
 
 
+def test_a_single_controller_gets_two_more(tmp_path):
+    (tmp_path / "plan.toml").write_text('cluster = {system = "kafka", roles = {controller = 1}}')
+    users = audit_of(configuration_of(tmp_path / "plan.toml", with_server=False)).groups[0].judged.subject
+    assert with_service(users, {}) == {"--role.controller": "3"}
+
+
 def test_a_topology_survives_the_flat_form_and_becomes_options():
     remedy = Remedy({"quorum": "2"}, topology={"replicas": "3", "role.sentinel": "3"})
     assert Remedy.from_table(remedy.to_table()) == remedy
@@ -67,6 +73,7 @@ def test_a_pair_that_only_stalls_gets_a_third_node(runs):
         assert "Run 3 broker nodes instead of 2" in shown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("zones", ["a,a,b", "1"])
 def test_replicas_that_share_a_zone_are_spread_rather_than_synced(runs, zones):
     def outcome_of(plan):
