@@ -66,7 +66,7 @@ coverage: tools ## the lines and branches that the tests without clusters reach,
 test-compiled: install ## compile the nodes, and test that they behave like their sources
 	$(PYTEST) tests/compiled
 
-# One part after the other: real servers would leave a test of low priority no processor within its time limit, and
+# One part after the other: real servers would leave a test of low priority no CPU within its time limit, and
 # four of their clusters at a time overload two cores.
 test-all: install ## all tests, with more examples, seeds and runs for each behaviour: for a night, or before a release
 	@BROKERLAB_THOROUGH=1 $(MAKE) --no-print-directory --jobs=1 --keep-going CLUSTER_JOBS=2 lint test-others test-clusters test-compiled

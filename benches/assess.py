@@ -64,7 +64,7 @@ def _agreement(system: str, whole: Measurement, serial: Measurement, session: Se
         yield Figure(f"{system}: other downtimes of {who}", len(apart), "rows", 0)
         for event, *both in apart:
             first, second = (outage_text(each, 1) if each else "no measured time" for each in both)
-            session.notes.append(f"{system}, {event}: {who} stood still for {first}, and for {second} with --jobs 1")
+            session.notes.append(f"{system}, {event}: {who} stalled for {first}, and for {second} with --jobs 1")
 
 
 def downtimes_agree(first: list[Any] | None, serial: list[Any] | None, spread_s: float) -> bool:

@@ -1,6 +1,6 @@
 """Measures a broker with many open transactions, unacknowledged deliveries, filtered messages and finished timers.
 
-Each job runs at two sizes, of which the second is ten times the first. Processor time is that of the broker; wall time
+Each job runs at two sizes, of which the second is ten times the first. CPU time is that of the broker; wall time
 includes the client, and means something only on a quiet machine.
 """
 
@@ -200,7 +200,7 @@ async def _reach_limits(session: Session) -> list[Figure]:
         await _refusals(broker)
     return [
         Figure("all limits at once: peak of resident memory", broker.peak_mb, "MB", MEMORY_MAX / 1e6),
-        Figure("all limits at once: restart, processor time", restart.processor, "s"),
+        Figure("all limits at once: restart, CPU time", restart.processor, "s"),
         Figure("all limits at once: restart, wall time", restart.wall, "s"),
     ]
 

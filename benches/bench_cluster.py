@@ -132,7 +132,7 @@ class BenchCluster:
         return [{**json.loads(line), "nodes_cpu": shares} for line in text.splitlines()]
 
     def processor_s(self) -> float:
-        """Return the processor time that all nodes together have used."""
+        """Return the CPU time that all nodes together have used."""
         return sum(self._cpu().values())
 
     def rss_mb(self, node: str) -> float:

@@ -73,7 +73,7 @@ class JudgingCost:
         """Return time and memory as figures, with the goals for a million operations."""
         seconds, megabytes = GOALS[self.everything]
         name = f"{'all checks' if self.everything else ' + '.join(MESSAGES)}, {self.operations:,} operations"
-        comment = f"{self.cpu_s:.1f} s of processor; {self.verdict}"
+        comment = f"{self.cpu_s:.1f} s of CPU time; {self.verdict}"
         return (
             Figure(name, self.total_s, "s", seconds, compared_to=comment),
             Figure(f"{name}: peak memory", self.peak_mb, "MB", megabytes),

@@ -239,7 +239,7 @@ print(min(times), int(peak) / 1e3, *verdicts)
 def _run_script(script: str, *words: object) -> tuple[float, float]:
     """Run a script in a new process.
 
-    Returns its processor seconds and peak megabytes; exits if a verdict is not valid.
+    Returns its CPU seconds and peak megabytes; exits if a verdict is not valid.
     """
     argv = [sys.executable, "-P", "-c", script + _PRINTED, *map(str, words)]
     process = subprocess.run(argv, capture_output=True, text=True, check=True)
@@ -266,13 +266,13 @@ def growth(session: Session) -> Iterator[Figure]:
     for model, make in MAKERS.items():
         previous = 0.0
         for n in (1_000, 10_000, 100_000, MILLION, *(() if session.options["quick"] else (10 * MILLION,))):
-            # alternate between small histories: the processor's branch prediction adapts to a single one
+            # alternate between small histories: the CPU's branch prediction adapts to a single one
             histories = [make(n, 5, 0.01, raw=True, seed=seed) for seed in range(1, 1 + max(1, min(64, 100_000 // n)))]
             took, peak = _measure_in_new_process(
                 session.folder / "ops.npz", model, histories, 9 if n >= MILLION else 50
             )
             if previous:
-                comment = f"{took * 1e3:.3g} ms of processor, {peak:.0f} MB"
+                comment = f"{took * 1e3:.3g} ms of CPU time, {peak:.0f} MB"
                 yield Figure(f"{model}, {n:,} operations against a tenth", took / previous, "x", 15, False, comment)
             previous = took
 
@@ -287,7 +287,7 @@ def memory(session: Session) -> Iterator[Figure]:
         took, peak = _measure_in_new_process(
             session.folder / "ops.npz", model, [make(MILLION, clients, 0.05, raw=True)], 1
         )
-        comment = f"{took:.2g} s of processor"
+        comment = f"{took:.2g} s of CPU time"
         yield Figure(f"{model}, 1 M, {clients} clients, 5% unknown: memory", peak, "MB", compared_to=comment)
 
 
@@ -297,7 +297,7 @@ def files(session: Session) -> Iterator[Figure]:
         path = session.folder / f"{model}.jsonl.zst"
         lines = write_history(make(MILLION, 20, 0.01), model, path)
         took, peak = _run_script(_CHECKED, path, model)
-        yield Figure(f"{model}, 1 M from a file", took, "s of processor", compared_to=f"{lines:,} lines, {peak:.0f} MB")
+        yield Figure(f"{model}, 1 M from a file", took, "s of CPU time", compared_to=f"{lines:,} lines, {peak:.0f} MB")
 
 
 def startup(session: Session) -> Iterator[Figure]:

@@ -104,9 +104,7 @@ async def _measure_limits(world: World) -> list[Figure]:
         await world.limits.limit(NODE, Share(cpu=share))
         measured = statistics.median([(await world.limits.look(NODE)).cpu for _ in range(TIMES)])
         figures.append(
-            Figure(
-                f"a node with {share:.0%} of a processor gets", measured * 100, "%", share * 120, compared_to="asked"
-            )
+            Figure(f"a node with {share:.0%} of a CPU gets", measured * 100, "%", share * 120, compared_to="asked")
         )
     await world.limits.limit(NODE, Share())
     return figures

@@ -1,6 +1,6 @@
 """Measures costs at 1, 3 and 10 times the usual size, to show that none grows faster than its job.
 
-All figures are processor time or counts, so that other work on the machine changes them little.
+All figures are CPU time or counts, so that other work on the machine changes them little.
 """
 
 import asyncio
@@ -45,7 +45,7 @@ def _rows(name: str, unit: str, sizes: Sequence[str], costs: Sequence[float]) ->
 
 
 async def _longest_turn_ms(work: Awaitable[object]) -> float:
-    """Return the longest processor time that the event loop's thread spent on `work` without a pause."""
+    """Return the longest CPU time that the event loop's thread spent on `work` without a pause."""
     task, longest_s = asyncio.ensure_future(work), 0.0
     while not task.done():
         began_s = time.thread_time()
@@ -93,7 +93,7 @@ def _judging(session: Session) -> Iterator[Figure]:
 
 
 async def _topic_costs_ms(cluster: BenchCluster, sizes: Sequence[int]) -> list[float]:
-    """Return the processor time of all nodes for each topic, on average until there are so many."""
+    """Return the CPU time of all nodes for each topic, on average until there are so many."""
     client = Client(ClientConfig(name_servers=(cluster.name_server,), retries=0))
     await client.start()
     try:

@@ -39,7 +39,7 @@ def _with_duplicate(operations: Operations) -> Operations:
 
 
 def _processor_times() -> dict[int, float]:
-    """Return the processor time of each process that this one started, with all its threads."""
+    """Return the CPU time of each process that this one started, with all its threads."""
     times = {}
     for process in psutil.Process().children(recursive=True):
         with suppress(psutil.Error):
@@ -48,7 +48,7 @@ def _processor_times() -> dict[int, float]:
 
 
 def seconds_to_open(program: str, path: Path) -> float:
-    """Return the processor time of all of a running Chromium from a page's address until its history is drawn."""
+    """Return the CPU time of all of a running Chromium from a page's address until its history is drawn."""
     from playwright.sync_api import sync_playwright  # only this benchmark needs it
 
     openings = []
@@ -75,13 +75,13 @@ def pages(count: int, session: Session) -> Iterator[Figure]:
         write_history(operations, MODEL, history)
         began = process_time()
         assert write_report(history, MODEL, page).verdict == verdict
-        yield Figure(f"{name}: check and write the page", process_time() - began, "s of processor")
+        yield Figure(f"{name}: check and write the page", process_time() - began, "s of CPU time")
         assert ('id="left-out"' in page.read_text(encoding="utf-8")) == (count > OPERATIONS_MAX)
         yield Figure(f"{name}: size of the page", page.stat().st_size / 1e6, "MB", SIZE_GOAL_MB)
         if (program := chromium()) is None:
             session.notes.append(f"{name}: the page was not opened, because this machine lacks Chromium")
         else:
-            yield Figure(f"{name}: open the page", seconds_to_open(program, page), "s of processor", OPEN_GOAL_S)
+            yield Figure(f"{name}: open the page", seconds_to_open(program, page), "s of CPU time", OPEN_GOAL_S)
 
 
 BENCH: Final = Bench(

@@ -111,7 +111,7 @@ def _first_backlogs_seen(port: int) -> int:
 
 
 def _stolen_s() -> float:
-    """Return for how long a hypervisor has withheld processors from this machine; that delays sends, too."""
+    """Return for how long a hypervisor has withheld CPUs from this machine; that delays sends, too."""
     return float(psutil.cpu_times().steal)
 
 
@@ -162,7 +162,7 @@ async def _measure(name_server: str, session: Session) -> list[Figure]:
         Figure("elections with the monitor", last_term - second_term, "", 0),
         *_send_figures("without the monitor", without, None),
         *_send_figures("with the monitor", watched, SLOW_MS),
-        Figure("processor time that the hypervisor withheld", stolen_s, "s"),
+        Figure("CPU time that the hypervisor withheld", stolen_s, "s"),
         Figure("backlogs seen", seen, "", size * TOPICS_PER_GROUP, more_is_better=True),
     ]
 

@@ -72,7 +72,7 @@ class LoneBroker:
         self._client.disconnect(self._address)
 
     def processor_s(self) -> float:
-        """Return the processor time of all its processes so far."""
+        """Return the CPU time of all its processes so far."""
         if self._process is None:
             return self._ended_processor_s
         times = psutil.Process(self._process.pid).cpu_times()

@@ -1,4 +1,4 @@
-"""Measures requests and processor time of `lab monitor` on a cluster of simulated brokers."""
+"""Measures requests and CPU time of `lab monitor` on a cluster of simulated brokers."""
 
 import asyncio
 import multiprocessing
@@ -50,7 +50,7 @@ async def measure(address: str, seconds: float) -> tuple[float, float]:
 
 
 def _measured(session: Session) -> Iterator[Figure]:
-    """Measure the monitor. The cluster runs in another process, so that its processor time does not count."""
+    """Measure the monitor. The cluster runs in another process, so that its CPU time does not count."""
     brokers, seconds = session.options["brokers"], session.options["seconds"]
     pipe, cluster_pipe = multiprocessing.Pipe()
     process = multiprocessing.get_context("fork").Process(target=_cluster, args=(brokers, cluster_pipe))
@@ -61,7 +61,7 @@ def _measured(session: Session) -> Iterator[Figure]:
         pipe.send(None)
         process.join()
     yield Figure(f"requests to {brokers} brokers", rate, "a minute")
-    yield Figure("processor time of the monitor", share * 100, "% of one core")
+    yield Figure("CPU time of the monitor", share * 100, "% of one core")
 
 
 BENCH: Final = Bench(

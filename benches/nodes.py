@@ -40,7 +40,7 @@ def startup(session: Session) -> Iterator[Figure]:
 def _measure_load(
     session: Session, part: str, cluster: BenchCluster, name: str, clients: int, comment: str = ""
 ) -> Figure:
-    """Load a cluster and return its throughput; latency and processor shares are added to the JSON file."""
+    """Load a cluster and return its throughput; latency and CPU shares are added to the JSON file."""
     answer = cluster.load(clients, session.options["seconds"])
     file_system = "ext4 image in tmpfs" if cluster.on_image else "plain folder (no right to mount)"
     name = f"{name}, {clients} client{'s' if clients > 1 else ''}"

@@ -23,7 +23,7 @@ MEMORY = 6 << 30
 
 @dataclass(frozen=True, slots=True)
 class Times:
-    """The result of checking one history: verdict (Ok, Illegal, Unknown), shortest time and processor seconds."""
+    """The result of checking one history: verdict (Ok, Illegal, Unknown), shortest time and CPU seconds."""
 
     verdict: str
     least: float

@@ -29,7 +29,7 @@ PHASES: Final = {"sent": "sends", "consumed": "messages received and acknowledge
 
 @dataclass(slots=True)
 class _Proxy:
-    """One running proxy, and what was measured of it: by phase, the rate and the processor time of each round."""
+    """One running proxy, and what was measured of it: by phase, the rate and the CPU time of each round."""
 
     name: str
     host: str
@@ -39,7 +39,7 @@ class _Proxy:
     cpu_ms: dict[str, list[float]] = field(default_factory=lambda: {phase: [] for phase in PHASES})
 
     def cpu_s(self) -> float:
-        """Return the processor time that the proxy has used."""
+        """Return the CPU time that the proxy has used."""
         times = self.process.cpu_times()
         return float(times.user + times.system)
 
@@ -105,10 +105,10 @@ def proxies(session: Session) -> Iterator[Figure]:
     for phase, what in PHASES.items():
         yield figure(what, "/s", *(statistics.median(proxy.rates[phase]) for proxy in (ours, theirs)))
         cpu_ms = (statistics.median(proxy.cpu_ms[phase]) for proxy in (ours, theirs))
-        yield figure("  the proxy's processor time for each", "ms", *cpu_ms)
+        yield figure("  the proxy's CPU time for each", "ms", *cpu_ms)
     yield figure("start", "s", ours.start_s, theirs.start_s)
     yield figure("resident memory at the end", "MB", *rss_mb)
-    session.notes.append("client, proxy and brokerlab's own broker share this machine's processors")
+    session.notes.append("client, proxy and brokerlab's own broker share this machine's CPUs")
 
 
 BENCH: Final = Bench(

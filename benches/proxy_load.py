@@ -2,7 +2,7 @@
 
 It sends for the given time and then receives and acknowledges for as long, with many calls under way at once, and
 prints `sent COUNT SECONDS` and `consumed COUNT SECONDS`. It calls the official Python client's generated stubs
-directly: the client around them needs more processor time for a call than either proxy does, and would be what is
+directly: the client around them needs more CPU time for a call than either proxy does, and would be what is
 measured.
 """
 

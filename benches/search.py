@@ -1,6 +1,6 @@
 """Measures the pace of `lab search` in simulation, alone or beside another checkout with the same seeds.
 
-The checkouts take turns, and processor time is compared, so that other work on the machine changes the ratio little.
+The checkouts take turns, and CPU time is compared, so that other work on the machine changes the ratio little.
 """
 
 import json
@@ -71,11 +71,11 @@ def _pace(session: Session) -> Iterator[Figure]:
     for checkout in checkouts:
         name, nodes = commit(checkout.root), checkout.output_of("python", "-c", DESCRIBE_NODES)
         session.notes.append(f"{name}: {render_counts(checkout.verdicts)}; its nodes are {nodes}")
-        yield Figure(f"{name}: processor time of a seed", checkout.processor_s / count, "s")
+        yield Figure(f"{name}: CPU time of a seed", checkout.processor_s / count, "s")
         yield Figure(f"{name}: pace with {jobs} at a time", count * 3600 / checkout.wall_s, "seeds/h")
     if beside is not None:
         own, other = checkouts
-        yield Figure("seeds for the same processor time", other.processor_s / own.processor_s, "times as many")
+        yield Figure("seeds for the same CPU time", other.processor_s / own.processor_s, "times as many")
 
 
 BENCH: Final = Bench(

@@ -313,7 +313,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "file-growth": f"The open files of a node grow {_LEAK}",
             "thread-growth": f"The threads of a node grow {_LEAK}",
             "request-growth": f"The requests that wait in a node grow {_LEAK}",
-            "cost-growth": f"The processor time of an operation grows {_LEAK}",
+            "cost-growth": f"The CPU time of an operation grows {_LEAK}",
             "latency-growth": f"The response time of a node grows {_LEAK}",
             "slower": "A node answers, or copies the log, at least four times more slowly than its peers.",
             "unanswered": "Requests timed out while the same node answered other clients.",

@@ -136,7 +136,7 @@ class Summary:
     second_copies: int | None = None
     edits: tuple[str, ...] = ()  # sentences with the lines to add to the user's files, before `advice` is tried
     causes: tuple[Cause, ...] = ()  # of the messages that are lost or were never handled
-    consumer_standstill_s: Interval | None = None  # the longest standstill of consumers that began with no fault
+    consumer_standstill_s: Interval | None = None  # the longest stall of consumers that began with no fault
     ways: tuple[Way, ...] = ()  # an answer for each change of the version
     interrupted: bool = False  # the verdict then covers only the time before
     undecided_checks: tuple[str, ...] = ()  # by name; without those that only a proven loss has left undecided
@@ -154,7 +154,7 @@ class Summary:
 
     @property
     def longest_standstill_s(self) -> Interval | None:
-        """Return the longest time for which consumers certainly stood still, with a fault or without."""
+        """Return the longest time for which consumers certainly stalled, with a fault or without."""
         seen = [interval for interval in (self.consumer_rto_s, self.consumer_standstill_s) if interval and interval[0]]
         return max(seen, key=lambda interval: interval[0], default=None)
 

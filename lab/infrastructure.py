@@ -287,7 +287,7 @@ class Infrastructure(Protocol):
 
     @property
     def limits(self) -> world.Limits | None:
-        """Limits of processor time and memory."""
+        """Limits of CPU time and memory."""
         ...
 
     @property

@@ -21,7 +21,7 @@ class Effect(StrEnum):
     FREEZES_PROCESS = "freezes-process"
     """The process answers nothing until the healing, and keeps its memory."""
     LIMITS_RESOURCES = "limits-resources"
-    """The process is short of processor time or memory, and may exit."""
+    """The process is short of CPU time or memory, and may exit."""
     LOSES_UNSYNCED = "loses-unsynced"
     """What the node had written and not synced may be gone."""
     LOSES_STORE = "loses-store"

@@ -147,7 +147,7 @@ def parse_share(text: str, options: Mapping[str, str]) -> Share:
     cpu, memory = options.get("cpu", "" if options else "10%"), options.get("memory", "")
     share, size = _PERCENT.fullmatch(cpu), _MEGABYTES.fullmatch(memory)
     if cpu and (share is None or not 1 <= float(share[1]) <= 100):
-        raise CatalogueError(f"{text}: cpu={cpu} is not a share of a processor from 1% to 100%")
+        raise CatalogueError(f"{text}: cpu={cpu} is not a share of a CPU from 1% to 100%")
     if memory and (size is None or int(size[1]) == 0):
         raise CatalogueError(f"{text}: memory={memory} is not a size such as 256MB")
     return Share(None if share is None else float(share[1]) / 100, None if size is None else int(size[1]) << 20)

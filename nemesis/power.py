@@ -1,4 +1,4 @@
-"""Power cuts: a host stands still and silent, what its disk had not been told to keep is gone, and then its processes
+"""Power cuts: a host freezes and falls silent, what its disk had not been told to keep is gone, and then its processes
 are."""
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ FILES_MOST = 40
 
 
 class Power(Kill):
-    """All nodes stand still at one moment, then the links are cut, so that no FIN escapes; healed by links that work
+    """All nodes freeze at one moment, then the links are cut, so that no FIN escapes; healed by links that work
     again and a start with what the disk kept. With a range of numbers as ``tail``, one of these crash states is drawn
     at the injection; None stands for those of ``state=any``."""
 

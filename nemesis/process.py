@@ -46,7 +46,7 @@ class ProcessFault(ABC):
         self._targets: list[TargetNode] = []
         self._refused: dict[str, str] = {}
         self._left_to_others: dict[str, str] = {}  # not healed by this fault, and why
-        self._clients_in_zone: list[str] = []  # clients in a data centre that is hit as a whole
+        self._clients_in_zone: list[str] = []  # clients in a zone that is hit as a whole
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Act on all targets at once. Raises FaultError if every one was refused."""
@@ -316,7 +316,7 @@ class Destroy(Kill):
 
 
 class Pause(ProcessFault):
-    """All threads stand still while sockets stay open; healed by letting them go on."""
+    """All threads are frozen while sockets stay open; healed by letting them go on."""
 
     kind = "pause"
     hits = (NodeState.RUNNING,)

@@ -53,11 +53,11 @@ def check_reach(
 
 
 def _check_targets(fault: Fault, effects: Effects, word: str, targets: Sequence[RoleReport]) -> None:
-    if isinstance(fault, ProcessFault):  # it passes over the clients of a data centre that is hit as a whole
+    if isinstance(fault, ProcessFault):  # it passes over the clients of a zone that is hit as a whole
         zones = word.split("+")
         targets = [target for target in targets if target.role is not Role.CLIENT or target.site not in zones]
         if not targets:
-            raise FaultError(f"{word} has only clients, which a fault of a whole data centre leaves running; name them")
+            raise FaultError(f"{word} has only clients, which a fault of a whole zone leaves running; name them")
         if type(fault) not in (Kill, Pause) and any(target.role is Role.CLIENT for target in targets):
             verb = _VERBS.get(type(fault), f"apply {fault.kind} to")
             raise FaultError(_NO_PROCESS.format(verb))

@@ -1,4 +1,4 @@
-"""Faults of a resource that a node uses: its disk, clock, processor or memory. The node keeps running, or gives up."""
+"""Faults of a resource that a node uses: its disk, clock, CPU or memory. The node keeps running, or gives up."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The fault ``starve:``: limits the processor time or memory of a node."""
+"""The fault ``starve:``: limits the CPU time or memory of a node."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from nemesis.world import LimitProbe, Limits, Pair, PortState, Share, World
 TOLERATED = 0.25
 """Of its share, by which a node may seem to get more: looking takes time, too."""
 LOOKS = 3
-"""A processor keeps what it was given before the limit came, and the first look may count that."""
+"""A CPU keeps what it was given before the limit came, and the first look may count that."""
 
 
 class Starve(ResourceFault):
@@ -39,7 +39,7 @@ class Starve(ResourceFault):
         return await _limits(world).limit(target.node, _least(_shares(world, target)))
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Together with a busy loop in the same group the node gets its share of a processor and no more."""
+        """Together with a busy loop in the same group the node gets its share of a CPU and no more."""
         most = self._share.cpu
         for _ in range(LOOKS):
             look = await _limits(world).look(target.node)

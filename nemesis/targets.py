@@ -4,7 +4,7 @@ A word is a role (``master``: one of the masters, ``masters``: all of them, like
 ``proxy``, ``client``, ``producer``, ``consumer``),
 a share of the brokers (``one``, ``minority``, ``majority``, ``all``), a node's or host's name,
 or several of these with ``+`` between. A broker group in front narrows it: ``broker-a/master``. ``site-b`` is all
-hosts of the data centre of this name. A role that a system declares is a word, too: ``controller``, ``controllers``,
+hosts of the zone of this name. A role that a system declares is a word, too: ``controller``, ``controllers``,
 ``controller/leader``, ``controller/majority``.
 
 ``leader`` and ``follower`` are other words for master and slave. ``leader-minority`` and ``leader-majority`` are the
@@ -120,11 +120,11 @@ BROKER_ROLES = (Role.MASTER, Role.SLAVE, Role.UNKNOWN)
 
 
 SITE = "site-"
-"""Names of data centres begin so, and mean all hosts in them."""
+"""Names of zones begin so, and mean all hosts in them."""
 
 
 def is_data_centre(word: str) -> bool:
-    """Whether the word names a data centre."""
+    """Whether the word names a zone."""
     return word.startswith(SITE)
 
 

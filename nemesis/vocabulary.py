@@ -139,7 +139,7 @@ KINDS: Final = (
     ),
     Kind(
         "power",
-        "the host's power is cut: it stands still and silent, what was not synced is gone, no process is left",
+        "the host's power is cut: it freezes and falls silent, what was not synced is gone, no process is left",
         "gives it back and starts the node with what its disk kept",
         "a silent host, no process, and of two files on its disk the one that was never synced is gone",
         "power:all",
@@ -231,13 +231,13 @@ KINDS: Final = (
     ),
     Kind(
         "starve",
-        "the node gets only a share of a processor, or so much memory",
+        "the node gets only a share of a CPU, or so much memory",
         "gives it all that there is, and starts it again if it ended for want of memory",
         "together with a busy loop beside it the node gets no more; the kernel reports no limit afterwards",
         "starve:leader,cpu=10%",
         target="one",
         options=(
-            Option("cpu", "share of one processor; without any option 10%", "starve:all,cpu=5%"),
+            Option("cpu", "share of one CPU; without any option 10%", "starve:all,cpu=5%"),
             Option(
                 "memory",
                 "most that it may take; one that has more already gets next to nothing more",
@@ -251,7 +251,7 @@ KINDS: Final = (
         "pause",
         "SIGSTOP suspends the process: its sockets stay open and nothing is answered",
         "lets it go on",
-        "the kernel says that every thread stands still",
+        "the kernel says that every thread is frozen",
         "pause:leader",
         target="one",
         options=_window_options("pause:leader", "they pass again once it is suspended"),

@@ -104,7 +104,7 @@ class RoleReport:
     alive: bool = True
     running: bool = True  # its process: one that does not answer may only be slow
     gave_up: bool = False  # it says that its disk has failed, and serves no more until it is started anew
-    site: str = ""  # the data centre that its host belongs to
+    site: str = ""  # the zone that its host belongs to
     kind: str = ""  # the system's own name for its role
     parts: tuple[
         Part, ...
@@ -159,7 +159,7 @@ class Processes(Protocol):
         ...
 
     async def stopped(self, node: str) -> bool:
-        """Whether the kernel says that every thread of the node stands still."""
+        """Whether the kernel says that every thread of the node is frozen."""
         ...
 
     async def port(self, node: str, timeout_s: float) -> PortState:
@@ -220,16 +220,16 @@ class Clocks(Protocol):
 class Share:
     """What a node gets of its machine; None: all that there is."""
 
-    cpu: float | None = None  # of one processor
+    cpu: float | None = None  # of one CPU
     memory: int | None = None  # bytes
 
 
 @dataclass(frozen=True, slots=True)
 class LimitProbe:
-    """Measured limits of a node: the processor time that it got together with a busy loop in the same group, and the
+    """Measured limits of a node: the CPU time that it got together with a busy loop in the same group, and the
     limits that the kernel reports."""
 
-    cpu: float  # of one processor
+    cpu: float  # of one CPU
     cpu_most: float | None
     memory_most: int | None  # bytes
 
@@ -239,7 +239,7 @@ class LimitProbe:
 
 
 class Limits(Protocol):
-    """Processor time and memory of single nodes. Levers raise LeverError."""
+    """CPU time and memory of single nodes. Levers raise LeverError."""
 
     async def limit(self, node: str, share: Share) -> str:
         """Give the node this share from now on; return what was done."""

@@ -94,7 +94,7 @@ class Flaw(StrEnum):
     LEAK_REQUESTS = "leak-requests"
     """Accepts heartbeats and never answers them."""
     GROW_SLOWER = "grow-slower"
-    """Spends a little more processor time on each send than on the one before."""
+    """Spends a little more CPU time on each send than on the one before."""
     SEARCH_SENT = "search-sent"
     """Searches all earlier messages at each send."""
     KEEP_CLOSED = "keep-closed"
@@ -102,7 +102,7 @@ class Flaw(StrEnum):
     FORGET_ANSWER = "forget-answer"
     """Now and then stores a message and never answers its producer."""
     SLOW_GROUP = "slow-group"
-    """The broker of a group whose name ends with b spends 50 ms of processor time on each send."""
+    """The broker of a group whose name ends with b spends 50 ms of CPU time on each send."""
 
 
 def parse_flaws(text: str) -> frozenset[Flaw]:

@@ -105,7 +105,7 @@ def advised() -> Candidate:
         *(LUCKY, UNDECIDED, LOSING, UNSYNCED, UNTRIED, SAFE),
         changes=(ACKS, FLUSH),
         advised_rows=(stopped, cured(UNDECIDED), cured(LOSING), cured(UNSYNCED), UNTRIED, SAFE),
-        worsenings={"kill-leader": Worsening(Worse.LONGER_DOWNTIME, "producers stood still until the run ended")},
+        worsenings={"kill-leader": Worsening(Worse.LONGER_DOWNTIME, "producers stalled until the run ended")},
         exposures=(exposure("kafka", "kafka-unclean", is_remedied=True),),
         latency_cost=COST,
     )

@@ -18,7 +18,7 @@ from tests.examples import THOROUGH, examples
 from tests.live.repeated_runs import made_again
 
 os.environ["BROKERLAB_OFFLINE"] = "1"  # a command under test downloads no server by itself
-gc.set_threshold(100_000)  # with Python's default, collections take a tenth of the tests' processor time
+gc.set_threshold(100_000)  # with Python's default, collections take a tenth of the tests' CPU time
 settings.register_profile(
     "same-everywhere",
     max_examples=examples(20, 100),

@@ -25,7 +25,7 @@ NO_ROUTES: Final = "no routes"
 EFFECTS: Final = (FAILOVER, REPLICA_LAGS, SENDS_FAIL, NO_ROUTES)
 FAILED_SENDS_MIN: Final = 5
 LAG_NS: Final = 1_500_000_000
-"""A replica lags if its log stands still for this last part of the cut, while that of another grows."""
+"""A replica lags if its log stalls for this last part of the cut, while that of another grows."""
 LEADING_ROLES: Final = ("ASYNC_MASTER", "SYNC_MASTER", "leader")
 WIDTH, HEIGHT_FOR_EACH_HOST = 230, 24
 BOX_WIDTH, BOX_HEIGHT = 60, 17

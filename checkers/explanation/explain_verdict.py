@@ -220,7 +220,7 @@ def _machine_pause_text(facts: Facts) -> str:
 
 
 def _processor_wait_text(records: Sequence[Record]) -> str:
-    """Return a sentence about the longest time for which a node waited for a processor during an outage."""
+    """Return a sentence about the longest time for which a node waited for a CPU during an outage."""
     outages = (
         row
         for record in records

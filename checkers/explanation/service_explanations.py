@@ -11,11 +11,11 @@ from checkers.reasons import Sentence, SentenceKind
 from checkers.verdict import Record
 
 LONG_S: Final = 3.0
-"""A shorter standstill is only a figure."""
+"""A shorter stall is only a figure."""
 
 
 def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
-    """Yield a sentence about a long standstill of the consumers that began with no fault, and one about a long outage
+    """Yield a sentence about a long stall of the consumers that began with no fault, and one about a long outage
     in which no progress was owed."""
     details = {record.checker: record.details for record in records}
     standstill = details.get(CheckCode.RECOVERY_TIME, {}).get("standstill")
@@ -32,7 +32,7 @@ def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[Sentenc
         until = "to the end of the load" if standstill["seconds"][1] is None else f"to {end:.1f} s"
         yield Sentence(
             SentenceKind.STANDSTILL,
-            f"Consumers stood still from {begin:.1f} s {until} while messages waited"
+            f"Consumers stalled from {begin:.1f} s {until} while messages waited"
             + (f"; that began {cause}." if facts.windows else "."),
         )
     yield from details.get(CheckCode.PROGRESS_WITH_QUORUM, {}).get("not owed", ())[:1]

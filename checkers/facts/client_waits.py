@@ -60,7 +60,7 @@ class ClientWaits:
 
     def held_back(self, window: Window) -> int:
         """Return how many sends the clients would have made, at `rate`, in the time that they waited in sends while a
-        fault was in effect. Time in which the machine stood still does not count. The answer is 0 for histories of
+        fault was in effect. Time in which the machine was paused does not count. The answer is 0 for histories of
         earlier releases, which do not say until when sends were due."""
         if not self._facts.history.meta.time_limit_ns:
             return 0

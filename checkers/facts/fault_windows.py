@@ -209,7 +209,7 @@ def _cut(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tupl
     """Return the ordered pairs of hosts whose packets a fault loses; None if a network fault does not tell.
 
     They stand in the event or, for network faults, follow from the connectivity matrix of the proof. Hosts that are no
-    targets may be among them: a data centre that loses its power takes the hosts of its clients with it.
+    targets may be among them: a zone that loses its power takes the hosts of its clients with it.
     """
     recorded_pairs = value.get("cut")
     if recorded_pairs is None and Effect.CUTS_NETWORK not in effects:

@@ -1,4 +1,4 @@
-"""Finds when the whole machine stood still. A virtual machine can be paused or moved, and all timers have run out when
+"""Finds when the whole machine was paused. A virtual machine can be paused or moved, and all timers have run out when
 it goes on.
 
 During such a pause neither the clients nor the lab record anything. That silence alone proves little, for clients are
@@ -46,8 +46,8 @@ class PollSchedule:
 
 
 def machine_pauses(facts: Facts) -> tuple[Span, ...]:
-    """Return the spans in which the machine stood still, in order. Takes O(n) time: the events are almost sorted by
-    time. Virtual time never stands still."""
+    """Return the spans in which the machine was paused, in order. Takes O(n) time: the events are almost sorted by
+    time. Virtual time never pauses."""
     if facts.history.meta.simulated:
         return ()
     observed = facts.observed
@@ -73,10 +73,10 @@ def total_seconds(spans: Iterable[Span]) -> float:
 
 def pause_excuse(pauses: Iterable[Span], begin: int, end: int, excess_s: float) -> str:
     """Return a text that excuses a measured time which exceeds its limit by `excess_s` seconds, because the machine
-    stood still for at least as long meanwhile; empty if it did not."""
+    stalled for at least as long meanwhile; empty if it did not."""
     paused_s = total_seconds(clip_spans(pauses, begin, end))
     return (
-        f"this machine stood still for {paused_s:.1f} s, which may be the reason"
+        f"this machine was paused for {paused_s:.1f} s, which may be the reason"
         if paused_s and paused_s >= excess_s
         else ""
     )

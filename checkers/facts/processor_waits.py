@@ -1,6 +1,6 @@
-"""Finds how long nodes had no processor although they were ready to run, as the kernel tells of their cgroups.
+"""Finds how long nodes had no CPU although they were ready to run, as the kernel tells of their cgroups.
 
-All nodes share one machine. If it has too few processors, a start or an election takes longer than in production.
+All nodes share one machine. If it has too few CPUs, a start or an election takes longer than in production.
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ def longest_processor_wait(facts: Facts, begin: int, end: int) -> tuple[str, flo
 def processor_wait_text(wait: Mapping[str, Any]) -> str:
     """Return the sentence for the member `processor_wait` of an outage in a verdict."""
     return (
-        f"This machine had no processor for {wait['node']} for {wait['s']:.0f} s of the outage, "
-        "which is shorter with more processors."
+        f"This machine had no CPU for {wait['node']} for {wait['s']:.0f} s of the outage, "
+        "which is shorter with more CPUs."
     )
 
 

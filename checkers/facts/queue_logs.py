@@ -36,7 +36,7 @@ class QueueLogs:
     By value number: `promised` (SEND_OK), `attempted`, `failed`, `seen` (in any read), `drained` (in the final drain)
     and `sender` (its row in `Sends`).
 
-    By queue number: `alias` marks topics that hold second copies, and `rewound` queues whose end may rightly have moved
+    By queue number: `alias` marks topics that hold duplicates, and `rewound` queues whose end may rightly have moved
     back.
     """
 

@@ -15,7 +15,7 @@ from typing import Any, BinaryIO, Final
 import zstandard
 
 PIECE: Final = 1 << 18
-"""How many bytes are read from an uncompressed file at a time; a piece should fit into the processor's cache."""
+"""How many bytes are read from an uncompressed file at a time; a piece should fit into the CPU's cache."""
 
 COMPRESSED_PIECE: Final = 1 << 14
 """How many bytes are read from a compressed file at a time."""

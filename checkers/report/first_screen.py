@@ -73,4 +73,4 @@ def _figures(summary: Summary) -> Iterator[tuple[str, str, bool]]:
     standstill = summary.longest_standstill_s
     if standstill is not None and (summary.consumer_standstill_s or standstill[0] > outage_s + 1):
         is_bad = standstill[1] is None or standstill == summary.consumer_standstill_s
-        yield outage_text(standstill), "consumers stood still", is_bad
+        yield outage_text(standstill), "consumers stalled", is_bad

@@ -80,7 +80,7 @@ def read_series(history: History, lost: Int | None = None) -> Series:
     kinds = reads.kind[entries.read]
     pulled = (kinds == POLL) | (kinds == READ)
     counted = np.ones(len(kinds), dtype=bool)
-    if groups := history.meta.consumer_groups:  # what other readers get must not hide a group that stands still
+    if groups := history.meta.consumer_groups:  # what other readers get must not hide a group that stalls
         counted = np.any([reads_of(history, group) for group in groups], axis=0)[entries.read]
     ordinary = counted & (pulled if bool((pulled & counted).any()) else kinds == HANDLE)
     when = events.time[reads.returned[entries.read[ordinary]]] / 1e9

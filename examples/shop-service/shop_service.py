@@ -21,7 +21,7 @@ async def main(count, servers):
     stream = connection.jetstream()
     for number in range(1, count + 1):
         while True:
-            try:  # the id lets the stream drop a second copy after a retry
+            try:  # the id lets the stream drop a duplicate after a retry
                 await stream.publish("orders", f"order-{number}".encode(), 1, headers={"Nats-Msg-Id": str(number)})
                 break
             except (nats.errors.Error, TimeoutError):

@@ -181,20 +181,20 @@ class Row:
     lost_age_s: Interval | None = None  # how old the oldest of them was at the fault, as a lower and an upper bound
     second_copies: int | None = None  # messages that are stored more than once
     redelivered: int | None = None  # deliveries to the consumer group after a message's first
-    producers_down_s: Interval | None = None  # the longest standstill; without an upper bound it never ended
+    producers_down_s: Interval | None = None  # the longest stall; without an upper bound it never ended
     consumers_down_s: Interval | None = None
-    waited_for_healing: tuple[str, ...] = ()  # "producers" and "consumers", if their standstill ended with the fault
+    waited_for_healing: tuple[str, ...] = ()  # "producers" and "consumers", if their stall ended with the fault
     is_promised: bool | None = None  # of a valid row: the settings promise this result; False: it may have been luck
     promise: str = ""  # of a valid row: why it is promised, or why not
     operator: str = ""  # what the lab did as an operator; empty if the system needed none
     notes: tuple[str, ...] = ()
-    exceeds_downtime: bool = False  # producers or consumers stood still for longer than --downtime
+    exceeds_downtime: bool = False  # producers or consumers stalled for longer than --downtime
     is_accepted: bool = False  # by --accept, so the row does not count for the exit code
     is_applicable: bool = True  # False: no machine can try the event on this cluster, so the row does not count either
     advice: Advice | None = None  # only of a row that `needs_advice`, and only if advice was asked for
     report: Path | None = None  # the page of its run
     command: str = ""  # repeats its run
-    processor_wait_s: float = 0.0  # so much of the standstill a node waited for a processor of this machine, if much
+    processor_wait_s: float = 0.0  # so much of the stall a node waited for a CPU of this machine, if much
     never_recovered: bool = False  # the cluster did not serve again, although every fault was healed
     findings: tuple[str, ...] = ()  # what failed checks found beside a loss, each as a clause in plain words
     never_handled: int = 0  # those of `lost` that the consumer group missed, although no broker is known to lack them
@@ -232,7 +232,7 @@ class Row:
         return evidence is not None and bool(evidence.window_s and evidence.count) and not evidence.acknowledged
 
     def down_s(self, who: str) -> Interval | None:
-        """Return the longest standstill of `PRODUCERS` or `CONSUMERS`."""
+        """Return the longest stall of `PRODUCERS` or `CONSUMERS`."""
         return self.producers_down_s if who == PRODUCERS else self.consumers_down_s
 
     @property

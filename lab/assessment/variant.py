@@ -192,7 +192,7 @@ def users_variant(
         assumed.append(
             "The consumers are slower than the producers, since an empty queue has nothing to lose. If a whole queue "
             "is lost, your loss is as large as your backlog. They work on what they have fetched while the cluster is "
-            "down, so faster consumers may stand still some seconds longer."
+            "down, so faster consumers may stall some seconds longer."
         )
     if from_start := variant.lacking(variant.claims.to_keep_progress.settings):
         tables = with_changes(tables, from_start)
@@ -211,7 +211,7 @@ def users_variant(
             tables = with_changes(tables, {feature.setting: feature.off})
             assumed.append(
                 f"The servers ran without {feature.name}, which the load does not use. On one machine its work would "
-                f"lengthen every standstill; `--set {feature.setting}={feature.on}` keeps it."
+                f"lengthen every stall; `--set {feature.setting}={feature.on}` keeps it."
             )
     completed = replace(configuration, assumed=tuple(assumed), conditions=tuple(conditions))
     changed = (slot for slot in slots_in(tables) if value_at(tables, slot) != value_at(configuration.tables, slot))

@@ -150,7 +150,7 @@ def _masters_without_slave(cluster: Cluster) -> Iterator[Finding]:
                 Severity.LOSS,
                 f"{name} has no slave",
                 broker.place("brokerName"),
-                "if its disk is lost, so are its messages; until it is back its queues stand still",
+                "if its disk is lost, so are its messages; until it is back its queues stall",
                 "add a broker on another host: the same brokerName and controllerAddr"
                 if broker.appointed
                 else "add two members on other hosts, and name all three in dLegerPeers"

@@ -64,7 +64,7 @@ def unhandled_finding(
 ) -> Finding:
     """Return what it means that some of the keys, which are in the order of their acknowledgement, were not handled.
 
-    Consumers that have handled the newest key have skipped the others. Otherwise they may only stand still.
+    Consumers that have handled the newest key have skipped the others. Otherwise they may only stall.
     """
     names, counted = ", ".join(program.name for program in programs), f"{len(missing)} of {len(keys)} acknowledged keys"
     if missing[-1] != keys[-1]:

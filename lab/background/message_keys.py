@@ -167,7 +167,7 @@ class MessagesByKey:
         return found_too_seldom(single_keys(acknowledged, found), found)
 
     def are_shared(self, acknowledged: Mapping[str, int]) -> bool:
-        """Return whether different messages have the same keys, so that a second one with a key is no second copy."""
+        """Return whether different messages have the same keys, so that a second one with a key is no duplicate."""
         shared = sum(
             count > REPEATS_MAX or (count > 1 and len({message.body for message in self._by_key.get(key, ())}) > 1)
             for key, count in acknowledged.items()

@@ -70,7 +70,7 @@ class ProgramFault:
         return Done(self._hosts(), render_outcome(descriptions, self._refused), world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every thread of a paused program stands still. A killed one is gone, and by the signal that was meant."""
+        """Every thread of a paused program is frozen. A killed one is gone, and by the signal that was meant."""
         holds, evidence = not self._refused, {}
         for target in self._hit:
             seen: dict[str, object] = {"pid": target.pid}

@@ -69,4 +69,4 @@ def interrupting_fault(faults: Sequence[FaultTimes], times_ns: Sequence[int], se
 
 def standstill_text(program: str, fault: FaultTimes, silence: str) -> str:
     """Return the sentence about a program that did not go on after a fault. ``silence`` says what it failed to do."""
-    return f"{program} stood still after {fault.spec} ({fault.id}): {silence}"
+    return f"{program} stalled after {fault.spec} ({fault.id}): {silence}"

@@ -60,7 +60,7 @@ class Application:
     key: str | None = None
     consumers: Sequence[Sequence[str]] = ()
     handled: str | None = None  # matches the output of the consumers; without any, that of the command
-    once: Collection[str] = ()  # "stored", "handled": where a second copy is a failure
+    once: Collection[str] = ()  # "stored", "handled": where a duplicate is a failure
     creates_topic: bool = False
     resume_s: float | None = None
 
@@ -201,7 +201,7 @@ def _judge(programs: FaultedPrograms, application: Application, findings: list[F
 
 
 def _await_consumers(programs: FaultedPrograms, messages: Messages, printed: Acknowledged) -> set[str]:
-    """Wait until the consumers have handled all keys, or stand still. Returns the keys that have turned out to be lost,
+    """Wait until the consumers have handled all keys, or stall. Returns the keys that have turned out to be lost,
     for which nobody waits."""
     consumers, lost, first_wait_s = programs.consumers, set[str](), min(TOLD_AFTER_S, programs.handle_s)
     if await_handling(printed, consumers, first_wait_s) or await_shared_keys(printed.counts, consumers, first_wait_s):
@@ -274,7 +274,7 @@ def _second_copies(
 ) -> list[Finding]:
     """Return a finding each for keys that are stored, and that were handled, more than once."""
     if messages.are_shared(keys):
-        shared = "several messages share a key, so the lab has only compared their numbers, and counts no second copies"
+        shared = "several messages share a key, so the lab has only compared their numbers, and counts no duplicates"
         text = f"{shared}: have the programs print something unique, such as the message's id"
         return [Finding("unproven", Severity.UNDECIDED if once else Severity.NOTE, text)]
     findings, handled = [], handled_counts(consumers, keys)
@@ -283,7 +283,7 @@ def _second_copies(
         try:
             repeated["stored"] = messages.duplicates(keys)
         except UnprovenError as error:
-            findings.append(doubt(f"second copies cannot be counted for --once stored: {error}"))
+            findings.append(doubt(f"duplicates cannot be counted for --once stored: {error}"))
     repeated["handled"] = [key for key in keys if handled[key] > 1]
     for word, twice in repeated.items():
         if twice:

@@ -91,7 +91,7 @@ class FaultedPrograms:
         return [*doubts, standstill] if standstill else doubts
 
     def late_consumers(self) -> Finding | None:
-        """Return the standstill of consumers that had work, and went on only later than they may."""
+        """Return the stall of consumers that had work, and went on only later than they may."""
         handled_ns = sorted(t_ns for consumer in self.consumers for t_ns in consumer.handled_ns)
         if fault := late_resumption(self.faults, handled_ns, self.handle_s):
             early_ns = range(end_of(fault), end_of(fault) + round(self.handle_s * 1e9 / 2))

@@ -239,7 +239,7 @@ def _prove(
         )
     power = os.geteuid() == 0 and Path("/dev/loop-control").exists()
     if not power:
-        notes.append("without root and loop devices no power can be cut: hosts and data centres are killed instead")
+        notes.append("without root and loop devices no power can be cut: hosts and zones are killed instead")
 
     rows = prove(domains, to / "plans", Path(RUNS), execution, show_for(), power=power, **options)
     return sorted(rows, key=lambda row: row.rank), notes

@@ -47,7 +47,7 @@ times_option = click.option(
 @click.option(
     "--resume-within",
     metavar="TIME",
-    help="How long a program may stand still after a healing. By default what the system's timers explain, and at "
+    help="How long a program may stall after a healing. By default what the system's timers explain, and at "
     "least 35s, for consumers 90s.",
 )
 @click.option("--plan", type=click.Path(path_type=Path), help="Take cluster and faults from this plan.")

@@ -269,12 +269,12 @@ def _skipped_text(verdict: Verdict) -> str | None:
 
 
 def _consumers_text(summary: Summary) -> str | None:
-    """Render the figures of the consumers; None if they got every message once and never stood still for certain."""
+    """Render the figures of the consumers; None if they got every message once and never stalled for certain."""
     parts = [f"{summary.never_handled:,} never handled"] if summary.never_handled else []
     if summary.redelivered:
         parts.append(f"{summary.redelivered:,} redelivered")
     if summary.longest_standstill_s is not None:
-        parts.append(f"stood still for {outage_text(summary.longest_standstill_s, digits=1)}")
+        parts.append(f"stalled for {outage_text(summary.longest_standstill_s, digits=1)}")
     return ", ".join(parts) or None
 
 

@@ -57,7 +57,7 @@ def _fetch(
 @click.option("--client", help="Library of the clients: python (ours), java or grpc (RocketMQ's own).")
 @click.option("--client-version", metavar="VERSION|DIR", help="Release of client java (5.3.3 by default).")
 @click.option("--route-poll", metavar="TIME", help="How often clients ask for routes (30s by default).")
-@click.option("--latency", metavar="TIME", help="Round-trip time between the plan's data centres.")
+@click.option("--latency", metavar="TIME", help="Round-trip time between the plan's zones.")
 @click.option("--workload", help="What clients do: queue, log, transactions, pipeline, timers or ordered.")
 @click.option("--nemesis", multiple=True, metavar="FAULT[:TARGET]", help="Draw faults from these; may be repeated.")
 @click.option("--rate", type=int, metavar="N", help="Sends a second.")

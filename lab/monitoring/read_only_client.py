@@ -33,7 +33,7 @@ REQUESTS_AT_ONCE: Final = 2
 UNPACED_REQUESTS: Final = 50
 """How many requests of a series are sent without a pause; that is all of them in a small cluster."""
 PAUSE_S: Final = 0.01
-"""The pause before each further request of a series. Without it the node and the monitor each use a whole processor
+"""The pause before each further request of a series. Without it the node and the monitor each use a whole CPU
 for seconds, which delays sends on a small machine."""
 TABLE_TIMEOUT_FACTOR: Final = 5
 """A request for a whole table, such as all topics, may take so many times as long as others."""

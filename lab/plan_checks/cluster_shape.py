@@ -1,4 +1,4 @@
-"""Checks of the data centres and the storage of a plan."""
+"""Checks of the zones and the storage of a plan."""
 
 import re
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ SITE_NAME = re.compile(r"site-[a-z0-9][a-z0-9-]{0,30}")
 
 
 def wrong_sites(plan: Plan) -> Iterator[Mistake]:
-    """Yield mistakes about data centres: each host is in one of them at most, and their names must be usable in
+    """Yield mistakes about zones: each host is in one of them at most, and their names must be usable in
     faults."""
     rooms, topology = plan.sites.hosts, topology_of(plan)
     site_of: dict[str, str] = {}

@@ -15,13 +15,13 @@ from nodes.flaws import Flaw
 
 NOT_JUDGED: Final[Mapping[str, str]] = {
     "latency": "computing takes no time in a simulation",
-    "nodes-stay-steady": "simulated nodes have no memory, files, threads or processor time of their own",
+    "nodes-stay-steady": "simulated nodes have no memory, files, threads or CPU time of their own",
 }
 """The checks that have nothing to look at in a simulated run, with the reason."""
 NO_PROGRAMS: Final = "only brokerlab's own nodes and clients run in virtual time"
 REAL_RUNS: Final = "it needs a real run, as `lab run` makes by default and `lab search` with --real-nodes"
 UNMET_NEEDS: Final[Mapping[Need, str]] = {
-    Need.RESOURCE_LIMITS: "simulated nodes share no processor and no memory",
+    Need.RESOURCE_LIMITS: "simulated nodes share no CPU and no memory",
     Need.PORT_FILTER: "the simulated network cuts whole hosts only",
 }
 """The needs of faults that a simulation cannot meet, with the reason."""

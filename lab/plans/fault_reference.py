@@ -55,7 +55,7 @@ def sections() -> tuple[Section, ...]:
                     "a node or host by its name; `lab run --dry-run` and `lab status` list them",
                     "pause:broker-a-1",
                 ),
-                Entry("site-b", "all hosts in this data centre of the plan, clients included", "power:site-b"),
+                Entry("site-b", "all hosts in this zone of the plan, clients included", "power:site-b"),
                 Entry("…+…", "both", "kill:leader+namesrv-1"),
             ),
         ),

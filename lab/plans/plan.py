@@ -436,19 +436,19 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
 
 class Sites(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """Data centres, and the latency between them."""
+    """Availability zones, and the latency between them."""
 
     hosts: Annotated[
         dict[str, tuple[str, ...]],
         key_doc(
-            "the hosts of each data centre, whose name begins with site-; a host that is in none has no added latency",
+            "the hosts of each zone, whose name begins with site-; a host that is in none has no added latency",
             {"site-a": ["namesrv-1", "broker-a-0"], "site-b": ["broker-a-1"]},
         ),
     ] = {}
     latency: Annotated[
         Duration,
         key_doc(
-            "the round trip time between any two data centres, as ping measures it",
+            "the round trip time between any two zones, as ping measures it",
             "20ms",
             least=Duration(0),
             most=FARTHEST,

@@ -121,7 +121,7 @@ class Topology:
 
     @property
     def target_names(self) -> list[str]:
-        """What faults may name beside hosts: groups, data centres, and roles in the singular and the plural."""
+        """What faults may name beside hosts: groups, zones, and roles in the singular and the plural."""
         roles = (word for role in (self.broker_role, *self.others) for word in (role, plural(role)) if role != BROKER)
         of_namesrvs = [NAMESRV] * bool(self.namesrvs) + [CONTROLLER, plural(CONTROLLER)] * self.has_controllers
         hosted = [self.hosted_role] if self.hosted_role else []
@@ -145,7 +145,7 @@ class Topology:
         return f"{many(len(self.namesrvs), 'name server')}, {brokers}" if self.namesrvs else brokers
 
     def site_of(self, host: str) -> str:
-        """Return the data centre of a host, or an empty text if the plan names none."""
+        """Return the zone of a host, or an empty text if the plan names none."""
         return next((site for site, hosts in self.sites.items() if host in hosts), "")
 
     def group_of(self, node: str) -> Group | None:
@@ -247,7 +247,7 @@ def needs_slow_links(plan: Plan) -> bool:
 
 
 def site_latencies(plan: Plan, topology: Topology) -> dict[tuple[str, str], float]:
-    """Return the travel time of a packet in seconds, for each ordered pair of hosts in different data centres."""
+    """Return the travel time of a packet in seconds, for each ordered pair of hosts in different zones."""
     sites = plan.sites
     single = {frozenset(pair.split()): latency for pair, latency in sites.latencies.items()}
     travel_s: dict[tuple[str, str], float] = {}

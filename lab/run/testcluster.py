@@ -35,7 +35,7 @@ from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
 from nemesis.world import LeverError, NodeState, Pair, World
 
 ZONES: Final = "sites"
-"""Replaces the id of a fault for the delays between data centres, which exist from the beginning."""
+"""Replaces the id of a fault for the delays between zones, which exist from the beginning."""
 ZONE_CHECKS: Final = 5
 RESTART_S: Final = 1.0
 """How long after its exit a node is started again, if its role says so."""
@@ -152,11 +152,11 @@ class TestCluster:
         )
 
     def _zone_links(self) -> dict[Pair, Impairment]:
-        """Return the links between hosts in different data centres, with their delays."""
+        """Return the links between hosts in different zones, with their delays."""
         return {pair: Impairment(delay_s=seconds) for pair, seconds in site_latencies(self.plan, self.topology).items()}
 
     async def _delay_zone_links(self) -> None:
-        """Delay packets between data centres as the plan says, and check the delays. Raises SetupError."""
+        """Delay packets between zones as the plan says, and check the delays. Raises SetupError."""
         links = self._zone_links()
         if not links:
             return
@@ -171,7 +171,7 @@ class TestCluster:
             ]
             if not differences:
                 return
-        raise SetupError(f"the delay between data centres is not what the plan says: {differences[0]}")
+        raise SetupError(f"the delay between zones is not what the plan says: {differences[0]}")
 
     # --- life
 

@@ -187,7 +187,7 @@ class SimulatedProcesses(NodeTable[_Process]):
         return "" if ended is None else ended.signal or f"exit code {ended.code}"
 
     def starved_ns(self, node: str) -> int | None:
-        """Return 0 for a running node: no process waits for a processor."""
+        """Return 0 for a running node: no process waits for a CPU."""
         return 0 if self.runs(node) else None
 
     def running_pids(self) -> dict[str, int]:

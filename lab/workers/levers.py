@@ -56,7 +56,7 @@ class NodesAndWorkers:
         return await self._nodes.gone(pid) if worker is None else worker.is_gone()
 
     async def stopped(self, node: str) -> bool:
-        """Return whether all its threads stand still."""
+        """Return whether all its threads are frozen."""
         if node not in self._incarnations:
             return await self._nodes.stopped(node)
         return self._pool.processes[node].is_stopped()

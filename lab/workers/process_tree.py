@@ -35,7 +35,7 @@ class WorkerProcess(Protocol):
         ...
 
     def is_stopped(self) -> bool:
-        """Return whether it exists and all its threads stand still."""
+        """Return whether it exists and all its threads are frozen."""
         ...
 
 

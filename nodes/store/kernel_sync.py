@@ -2,7 +2,7 @@
 IOCB_CMD_FDSYNC).
 
 A sync in a thread costs more: the thread must be woken, must take the interpreter's lock twice and must wake the loop
-again. That takes 0.16 ms more for a sync of 0.27 ms, and three times the processor time. The kernel syncs in its own
+again. That takes 0.16 ms more for a sync of 0.27 ms, and three times the CPU time. The kernel syncs in its own
 worker and signals an eventfd that the loop watches. The disadvantage: when a process is killed, the kernel releases its
 AIO context, which takes a grace period, before it closes the sockets. Other nodes notice the death 35 ms after the
 signal instead of 2 ms, and an election begins later by as much. An error comes with the completion, for the file that

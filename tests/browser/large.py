@@ -43,7 +43,7 @@ def write_page(path: Path, operations: int = OPERATIONS) -> None:
 
 def seconds_to_open(browser: Browser, path: Path) -> tuple[float, float]:
     """From the address to the moment when charts and list are drawn and answer; and how long the thread that does this
-    had a processor, which is what a machine that does nothing else needs."""
+    had a CPU, which is what a machine that does nothing else needs."""
     page = browser.new_page(viewport={"width": 1280, "height": 800})
     before, began = page_threads(), perf_counter()
     page.goto(path.resolve().as_uri())
@@ -55,7 +55,7 @@ def seconds_to_open(browser: Browser, path: Path) -> tuple[float, float]:
 
 
 def page_threads() -> dict[int, float]:
-    """The processor time of the first thread of each process that shows pages."""
+    """The CPU time of the first thread of each process that shows pages."""
     found = {}
     for process in psutil.Process().children(recursive=True):
         with suppress(psutil.Error):
@@ -72,7 +72,7 @@ def main(report: Path) -> None:
         browser.close()
     size = report.stat().st_size / 1e6
     wall, busy = (median(times) for times in zip(*openings, strict=True))
-    print(f"{size:.2f} MB, opens in {wall:.2f} s, {busy:.2f} s of processor (medians)")  # noqa: T201
+    print(f"{size:.2f} MB, opens in {wall:.2f} s, {busy:.2f} s of CPU time (medians)")  # noqa: T201
 
 
 if __name__ == "__main__":

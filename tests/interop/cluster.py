@@ -293,7 +293,7 @@ class ElectedCluster(OurCluster):
             "dLegerPeers": peers,
             "dLegerSelfId": f"n{index}",
             "maxWaitAckTimeMs": PATIENCE_MS,
-            # A leader that stands still for a moment goes on leading; a killed one is missed at once all the same.
+            # A leader that stalls for a moment goes on leading; a killed one is missed at once all the same.
             "minElectTimeIntervalMs": "5000",
             "maxElectTimeIntervalMs": "6000",
         }

@@ -33,7 +33,7 @@ from tests.simulated import SMALL
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 280.0
 LIGHT = ("--rate", "60")
-"""A load that is enough for a verdict. Most processor time of a run goes to its load."""
+"""A load that is enough for a verdict. Most CPU time of a run goes to its load."""
 FEW_POLLS = 'consumers = 1\nqueues = 1\npoll_pause = "100ms"\n'
 SIMULATED = ("--simulated",)
 simulated_and_real = pytest.mark.parametrize(

@@ -51,7 +51,7 @@ def test_a_group_survives_what_its_machines_do(tmp_path):
 
 
 def test_a_killed_lab_takes_disks_and_limits_along(tmp_path):
-    """SIGKILL while a broker is without power, one has a disk that hangs and one next to no processor time."""
+    """SIGKILL while a broker is without power, one has a disk that hangs and one next to no CPU time."""
     plan = tmp_path / "plan.toml"
     plan.write_text(HURT)
     argv = [sys.executable, "-m", "lab", "run", str(plan), "--out", str(tmp_path)]

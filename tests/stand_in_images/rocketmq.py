@@ -5,7 +5,7 @@ from lab.errors import SetupError
 from lab.systems.rocketmq.apache.jvm_programs import OPENED, compiler_options
 from lab.systems.rocketmq.apache.release import ReleaseMissing, resolve
 
-VERSION = "4.9.7"  # an idle broker of 5.x takes much more processor time
+VERSION = "4.9.7"  # an idle broker of 5.x takes much more CPU time
 USER = 3000
 PROGRAMS = {
     "mqnamesrv": ("namesrv.NamesrvStartup", "128m"),

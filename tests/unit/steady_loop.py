@@ -1,11 +1,11 @@
-"""An event loop on which no time passes while the machine stands still, and whose ports are nobody else's.
+"""An event loop on which no time passes while the machine stalls, and whose ports are nobody else's.
 
-Whole clusters live in the process of a unit test. When that gets no processor for a second, a second is over for all
+Whole clusters live in the process of a unit test. When that gets no CPU for a second, a second is over for all
 who wait, and nobody could answer: a leader is deposed, a send ends as unknown, and the product is right. Here time
-passes while the loop waits, as long as it meant to wait, and while its thread has a processor. It never goes faster
+passes while the loop waits, as long as it meant to wait, and while its thread has a CPU. It never goes faster
 than the machine's clock.
 
-Both count in short pieces. A wait for another process or thread is long, and those stand still with the machine. And a
+Both count in short pieces. A wait for another process or thread is long, and those stall with the machine. And a
 single turn may compute for long: the garbage of thousands of tests takes 0.2 s to collect, as long as some time-outs.
 
 A port that the kernel gave is free when its server has ended, and another test, in another process, may be given it. A

@@ -1,6 +1,6 @@
 """How many messages were redelivered, and after which fault? A part of the check "delivery".
 
-A redelivery is each delivery of a message to a group after the first, also that of a second copy in the log. It belongs
+A redelivery is each delivery of a message to a group after the first, also that of a duplicate in the log. It belongs
 to the last fault that began before it, unless a handler had refused the message and so asked for it.
 """
 

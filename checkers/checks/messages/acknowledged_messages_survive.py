@@ -191,7 +191,7 @@ def _report_duplicates(facts: Facts, findings: Findings) -> None:
     history, logs = facts.history, facts.logs
     rows = np.flatnonzero(logs.observed & (logs.value >= 0))
     copies = np.bincount(logs.value[rows], minlength=len(history.values))
-    # Values that were read only from topics of second copies count as delivered once.
+    # Values that were read only from topics of duplicates count as delivered once.
     only_alias = logs.seen & (copies == 0)
     copies = copies + only_alias
     known = logs.attempted & (copies > 0)

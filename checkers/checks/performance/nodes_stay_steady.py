@@ -72,7 +72,7 @@ COMPARED: Final = 30
 FORGETFUL: Final = 3
 """Fewer unanswered requests than this may be accidents, and are notes."""
 
-WORK: Final = Figure("cost-growth", "processor time for an operation", Limit(1e-4, 0.05, 1.5), "ms")
+WORK: Final = Figure("cost-growth", "CPU time for an operation", Limit(1e-4, 0.05, 1.5), "ms")
 """The CPU time that a node needs for each operation, as far as it does not grow with what clients need."""
 
 

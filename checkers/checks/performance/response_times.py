@@ -1,7 +1,7 @@
 """How long did each node take to answer, and which requests did it not answer while it served others? Parts of C22.
 
 A request that ends by its timeout proves little alone: an overloaded node answers nobody in time, and a client's
-process that stands still receives nothing. But if the same node was asked later by clients of the same process and
+process that stalls receives nothing. But if the same node was asked later by clients of the same process and
 answered them soon, in every quarter of the wait, neither was late: the node forgot the answer.
 """
 

@@ -2,7 +2,7 @@
 
 A consumer that is dead, paused or left without a partition records no failure. So the waiting of the messages is taken
 for the operations of a scope, and `checkers/facts/outages.py` finds the outages in them as it does in sends. Such a
-standstill belongs to a fault only if it began with it.
+stall belongs to a fault only if it began with it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from checkers.history.columns import HANDLE, NEVER, Int
 DELIVERY: Final = "delivery"
 
 STANDSTILL_NS: Final = 1_000_000_000
-"""Consumers stand still once they have asked in vain for this long. A standstill that is as old at an injection did
+"""Consumers stall once they have asked in vain for this long. A stall that is as old at an injection did
 not begin with that fault."""
 
 BUSY: Final = 0.9
@@ -94,7 +94,7 @@ class Standstills:
         return self._not_busy_ns(begin, end) >= max(min(WAIT_NS, end - begin), (1 - BUSY) * (end - begin))
 
     def without_fault(self, scopes: Sequence[Scope]) -> Outage | None:
-        """Return the longest standstill in these scopes that began with no fault. A queue may wait for any one member,
+        """Return the longest stall in these scopes that began with no fault. A queue may wait for any one member,
         so none of them may have been busy."""
         periods = list(zip(self._facts.windows, self._periods, strict=True))
         unexplained = []

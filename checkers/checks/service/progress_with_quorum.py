@@ -423,7 +423,7 @@ def _starvation_excuse(facts: Facts, stall: Stall) -> str:
 
 
 def _pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
-    """Return a text that excuses a stall because the machine stood still; empty if that does not explain it.
+    """Return a text that excuses a stall because the machine was paused; empty if that does not explain it.
 
     All timers have run out after a pause, so that groups elect anew. What remains of the stall without the pauses, and
     a grace period after each, must be no longer than a window.
@@ -434,7 +434,7 @@ def _pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
     remaining = subtract_spans(merge_spans((begin, end + grace) for begin, end in near_pauses), stall.begin, stall.end)
     if not near_pauses or any(end - begin > settings.window_s * 1e9 for begin, end in remaining):
         return ""
-    pause_text = f"stood still for {total_seconds(near_pauses):.1f} s until {seconds_text(near_pauses[-1][1])}"
+    pause_text = f"stalled for {total_seconds(near_pauses):.1f} s until {seconds_text(near_pauses[-1][1])}"
     return f"; but this machine {pause_text}: the machine may be the reason"
 
 

@@ -60,7 +60,7 @@ ALL_SENDS: Final = "send"
 
 NOTABLE_WAIT_S: Final = 1.5
 NOTABLE_WAIT_SHARE: Final = 0.2
-"""A node's wait for a processor is told with an outage if it is that long, and that share of the outage."""
+"""A node's wait for a CPU is told with an outage if it is that long, and that share of the outage."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ class Recovery:
 
     `gap` is the longest time without a success from the injection on. `answers` counts the operations that were
     refused, answered with a weaker status, and not answered, until the next fault. `has_later_faults` is set if another
-    fault began during the outage. With `began_before` the consumers stood still already, so there is no figure.
+    fault began during the outage. With `began_before` the consumers stalled already, so there is no figure.
     """
 
     window: Window
@@ -436,7 +436,7 @@ def _spread_of_queues(rows: Sequence[Recovery]) -> dict[str, Any]:
 
 def _processor_wait(facts: Facts, row: Recovery) -> dict[str, Any]:
     """Return the node that this machine kept waiting for much of an outage, as JSON; empty if there is none, or if a
-    fault may have taken the processor away."""
+    fault may have taken the CPU away."""
     if row.lower < NOTABLE_WAIT_S or any(window.has(Effect.LIMITS_RESOURCES) for window in facts.windows):
         return {}
     node, waited_s = longest_processor_wait(facts, *row.certain)
@@ -464,7 +464,7 @@ def _bounded(findings: Findings, row: Recovery, bound: float | None, affected: s
     excuse = (
         pause_excuse(pauses, *row.certain, row.lower - bound)
         if row.lower > bound
-        else "they stood still before it"
+        else "they stalled before it"
         if row.began_before
         else "the measurement is too coarse to tell"
     )

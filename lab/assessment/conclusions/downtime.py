@@ -1,4 +1,4 @@
-"""How long producers or consumers stood still in the rows of a table."""
+"""How long producers or consumers stalled in the rows of a table."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

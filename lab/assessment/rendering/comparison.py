@@ -85,7 +85,7 @@ def _differences(other: Candidate, first: Candidate) -> Iterator[str]:
 
 
 def _drawbacks(rows: Sequence[Row]) -> Iterator[str]:
-    """Yield the harm in the worst of the invalid rows, and where clients stood still for too long."""
+    """Yield the harm in the worst of the invalid rows, and where clients stalled for too long."""
     table = Table(rows)
     failing = table.failures
     yield from (" ".join(filter(None, _failure(row))) for row in failing[:NAMED])

@@ -80,7 +80,7 @@ class ShownRow:
 
     @property
     def endless_figures(self) -> tuple[str, ...]:
-        """The names of the standstills that had not ended with the run."""
+        """The names of the stalls that had not ended with the run."""
         named = zip(FIGURES[-2:], (PRODUCERS, CONSUMERS), strict=True)
         return tuple(name for name, who in named if downtime_of([self.row], who).endless)
 
@@ -105,7 +105,7 @@ def shown_row(row: Row) -> ShownRow:
     remarks = [row.reason, row.evidence.text if row.evidence else "", row.promise, row.operator, *row.notes]
     remarks += map(_group_text, row.groups_down)
     if row.exceeds_downtime:
-        remarks.append("Producers or consumers stood still for longer than --downtime allows.")
+        remarks.append("Producers or consumers stalled for longer than --downtime allows.")
     if row.is_excused:
         remarks.append("This event changes the exit code only if it loses messages, or if --only names it.")
     if row.redelivered:
@@ -161,7 +161,7 @@ def _lost(row: Row) -> str:
 
 
 def standstill(interval: Interval | None, *, until_healed: bool = False) -> str:
-    """Format how long clients stood still. Without an upper bound, they still did when the run ended."""
+    """Format how long clients stalled. Without an upper bound, they still did when the run ended."""
     if interval is None:
         return NOTHING
     if interval[1] is None:

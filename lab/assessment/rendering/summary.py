@@ -75,7 +75,7 @@ def reason_text(assessment: Assessment) -> str:
 
 
 def _reason(assessment: Assessment, found: Headline) -> str:
-    limit = "" if assessment.downtime_s is None else f", and no standstill exceeded {assessment.downtime_s:g} s"
+    limit = "" if assessment.downtime_s is None else f", and no stall exceeded {assessment.downtime_s:g} s"
     excepted = found.excepted_events
     reason = {
         Ground.LOSS: f"messages were lost {_where_lost(assessment.candidates)}",
@@ -109,7 +109,7 @@ def _where_lost(candidates: Sequence[Candidate]) -> str:
 
 
 def three_answers(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:
-    """Return what was lost, how long the service stood still, and what to do."""
+    """Return what was lost, how long the service stalled, and what to do."""
     return (
         _losses(Table(candidate.rows)),
         _standstills(candidate.rows),
@@ -223,14 +223,14 @@ def _damage(row: Row) -> str:
 def _standstills(rows: Sequence[Row]) -> str:
     producers = _longest(PRODUCERS, rows)
     consumers = _longest(CONSUMERS, rows)
-    texts = [*producers, *consumers] or ["how long the service stands still was not measured"]
+    texts = [*producers, *consumers] or ["how long the service stalls was not measured"]
     if partial := [row for row in rows if row.groups_down]:
         texts.append(f"{named_events(partial)}, one group was down and the cluster went on acknowledging")
     if exceeding := len(Table(rows).too_slow):
         texts.append(f"{many(exceeding, 'event')} exceeded the allowed downtime")
     if delayed := [row for row in rows if row.processor_wait_s]:
         waits = named_events(delayed, lambda row: f" (up to {row.processor_wait_s:.0f} s)")
-        texts.append(f"the test machine's lack of processors added to the standstill {waits}")
+        texts.append(f"the test machine's lack of CPUs added to the stall {waits}")
     if operated := [row for row in rows if row.operator]:
         texts.append(f"an operator has to act {named_events(operated)}; the lab did so within seconds")
     return " ".join(map(sentence, texts))
@@ -239,15 +239,15 @@ def _standstills(rows: Sequence[Row]) -> str:
 def _longest(who: str, rows: Sequence[Row]) -> list[str]:
     downtime = downtime_of(rows, who)
     if downtime.endless:
-        return [f"{who} stood still until the run ended {named_events(downtime.endless)}"]
+        return [f"{who} stalled until the run ended {named_events(downtime.endless)}"]
     waiting = downtime.until_healed
-    events = named_events(waiting, lambda row: f" (a standstill of {cell(row.down_s(who), ' s')}{_fault_length(row)})")
+    events = named_events(waiting, lambda row: f" (a stall of {cell(row.down_s(who), ' s')}{_fault_length(row)})")
     texts = [f"{events}, {who} resume only after the fault has ended"] if waiting else []
     if downtime.longest and downtime.longest[0]:
         seconds, row = downtime.longest
         subject = "in the other events they" if waiting else who
-        texts.append(f"{subject} stood still for at most {cell(seconds, ' s')} ({when(row)})")
-    return texts or ([f"{who} never stood still"] if downtime.is_measured else [])
+        texts.append(f"{subject} stalled for at most {cell(seconds, ' s')} ({when(row)})")
+    return texts or ([f"{who} never stalled"] if downtime.is_measured else [])
 
 
 def _fault_length(row: Row) -> str:

@@ -1,4 +1,4 @@
-"""The table that sets the losses of candidates against their standstills and latency, with and without the advice."""
+"""The table that sets the losses of candidates against their stalls and latency, with and without the advice."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -13,7 +13,7 @@ from lab.stored.formatting import NOTHING, cell
 from lab.stored.spread import SEND_FIGURES, Spread
 
 TITLE: Final = "Safety and its cost"
-HEAD: Final = ("candidate", "result", "producers stood still", *(f"send: {label}" for label in SEND_FIGURES.values()))
+HEAD: Final = ("candidate", "result", "producers stalled", *(f"send: {label}" for label in SEND_FIGURES.values()))
 METHOD: Final = (
     "A send takes so long until it is acknowledged, while there is no fault; the lowest and the highest run are in "
     "brackets; where they overlap, the difference is within the noise. The times include each system's client library, "
@@ -73,7 +73,7 @@ def _line(name: str, rows: Sequence[Row], latency: Sequence[Spread]) -> tuple[st
 
 
 def _standstills(rows: Sequence[Row]) -> str:
-    """Return the longest standstill that ended by itself. The others depend on how long the fault or the run lasted."""
+    """Return the longest stall that ended by itself. The others depend on how long the fault or the run lasted."""
     downtime = downtime_of(rows, PRODUCERS)
     unbounded = {"until the run ended": downtime.endless, "until the fault ends": downtime.until_healed}
     clauses = [f"{how_long} in {_events(where)}" for how_long, where in unbounded.items() if where]

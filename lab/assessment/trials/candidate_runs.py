@@ -43,7 +43,7 @@ SKIPPED: Final = "Not run with the advice; --thorough runs it."
 
 @dataclass(frozen=True, slots=True)
 class Gate:
-    """What decides the exit code besides the verdicts: the longest allowed standstill, and the excused events."""
+    """What decides the exit code besides the verdicts: the longest allowed stall, and the excused events."""
 
     downtime_s: float | None = None
     accepted: Collection[str] = ()

@@ -42,7 +42,7 @@ def operator_text(faults: Mapping[str, ObservedFault], claims: Claims, lost: int
     if promoted := promoted_in(faults):
         promotion = (
             f"No node takes over by itself, so the lab promoted {promoted[0]} after a few seconds, as an operator "
-            "would. Add your operator's time to the standstill."
+            "would. Add your operator's time to the stall."
         )
         sentences.insert(0, promotion)
         if claims.has_comparable_followers:

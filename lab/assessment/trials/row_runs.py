@@ -26,7 +26,7 @@ from lab.stored.outcome import Outcome
 
 _REPEATED: Final = "A node waited for a CPU while other runs went on, so the downtime is from a second run, made alone."
 _SHARED_STANDSTILL: Final = (
-    "In an earlier run with several events on one cluster, clients stood still without a fault. That counts here."
+    "In an earlier run with several events on one cluster, clients stalled without a fault. That counts here."
 )
 _SHARED_EVIDENCE: Final = "The sends in the window are those of an earlier run with several events on one cluster."
 _ONLY_SHARED: Final = (
@@ -92,7 +92,7 @@ class RowRuns:
         return [*self._part(), *self._of(self.own)]
 
     def _with_shared_findings(self, again: RowRun) -> RowRun:
-        """Early acknowledgements count for their event, and a standstill that began with no event for the first one."""
+        """Early acknowledgements count for their event, and a stall that began with no event for the first one."""
         for shared in (each.run.outcome for each in self._shared_runs()):
             if (outcome := with_early_acknowledgements_of(shared, self.own.event.name, again.run.outcome)) is not None:
                 again = again.with_outcome(outcome, _SHARED_EVIDENCE)

@@ -132,7 +132,7 @@ def needs_advice(outcome: Outcome) -> bool:
 
 
 def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtime_s: float | None) -> Row:
-    """Return the row of an event's run with a cluster that has these claims. `downtime_s` is the allowed standstill."""
+    """Return the row of an event's run with a cluster that has these claims. `downtime_s` is the allowed stall."""
     if not outcome.ran:
         return replace(untried_row(event, outcome.reason), command=command)
     observed = observed_in(outcome)
@@ -190,7 +190,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
 def row_of_runs(chosen: Row, others: Sequence[Row]) -> Row:
     """Return the row of an event from that of its `worst_run` and those of its other runs, which it names.
 
-    One of those takes its place if only that fails the gate, as by a standstill in a run that put nothing at risk.
+    One of those takes its place if only that fails the gate, as by a stall in a run that put nothing at risk.
     A row without a loss has the evidence of any run that has acknowledged too early.
     """
     row, *others = sorted([chosen, *others], key=lambda each: each.result.gate != INVALID)
@@ -297,7 +297,7 @@ def _reaches_back(outcome: Outcome, faults: Faults) -> bool:
 
 
 def _fault_notes(event: Event, fault: ObservedFault) -> Iterator[str]:
-    """Yield how far the standstills depend on the length of a fault."""
+    """Yield how far the stalls depend on the length of a fault."""
     lasted = f"{fault.lasted_s:.0f} s"
     if fault.reaction.failover is False:
         yield f"No other node took over in the {lasted} that the fault lasted."
@@ -315,7 +315,7 @@ def _redelivery_notes(outcome: Outcome, fault: ObservedFault, redelivery_s: floa
     yield f"What a dead consumer held may wait for up to {redelivery_s:.0f} s."
     if (outcome.consumer_rto_s or (0.0,))[0] > redelivery_s + fault.lasted_s:
         yield (
-            "The standstill was longer than that. With several partitions, it counts until every partition is "
+            "The stall was longer than that. With several partitions, it counts until every partition is "
             "read again, and a consumer may first work off the backlog of the others."
         )
 
@@ -334,19 +334,19 @@ def _roll_notes(handover: Handover, observed: Observed) -> Iterator[str]:
 
 
 def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
-    """Judge the standstills of a row. One that may be too long makes a valid row unknown."""
+    """Judge the stalls of a row. One that may be too long makes a valid row unknown."""
     standstills = [interval for interval in (row.producers_down_s, row.consumers_down_s) if interval is not None]
     if any(lower > allowed_s for lower, _ in standstills):
         return replace(row, exceeds_downtime=True)
     if row.stalls:
-        return replace(row, exceeds_downtime=True, notes=(*row.notes, "Such a standstill exceeds every limit."))
+        return replace(row, exceeds_downtime=True, notes=(*row.notes, "Such a stall exceeds every limit."))
     doubtful = [interval for interval in standstills if interval[1] is None or interval[1] > allowed_s]
     still_waited = any(fault.reaction.consumers is False for fault in faults.values())
     if row.verdict == VALID and not standstills:
-        reason = "No standstill of the clients was measured, so --downtime cannot be judged."
+        reason = "No stall of the clients was measured, so --downtime cannot be judged."
         return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")
     if row.verdict != VALID or not (doubtful or still_waited):
         return row
     length = f"for {outage_text(doubtful[0], 1)}" if doubtful else "until the fault was healed"
-    reason = f"Clients stood still {length}, which may be more than --downtime allows."
+    reason = f"Clients stalled {length}, which may be more than --downtime allows."
     return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")

@@ -98,7 +98,7 @@ def part_for(event: str, shared: Outcome) -> Outcome | None:
 
 
 def _has_finding(outcome: Outcome) -> bool:
-    """A standstill that no single fault explains counts, too, since it would be in no row."""
+    """A stall that no single fault explains counts, too, since it would be in no row."""
     if outcome.verdict != VALID or lost_in(outcome) or outcome.consumer_standstill_s:
         return True
     explained_s = (outcome.rto_s or (0.0, 0.0))[1]
@@ -139,7 +139,7 @@ def keepers_of_findings(shared: Outcome, repeated: Mapping[str, Sequence[Outcome
 
 
 def with_standstill_of(shared: Outcome, again: Outcome) -> Outcome | None:
-    """Return the outcome of a repetition with the standstill that the consumers of a valid shared run had without a
+    """Return the outcome of a repetition with the stall that the consumers of a valid shared run had without a
     fault; None if they had none, or a shorter one."""
     longer, own = shared.consumer_standstill_s, again.consumer_standstill_s
     if shared.verdict != VALID or longer is None or (own is not None and own[0] >= longer[0]):

@@ -1,4 +1,4 @@
-"""The longest standstills of a run, for its row. Clients wait whether or not a standstill began with the event."""
+"""The longest stalls of a run, for its row. Clients wait whether or not a stall began with the event."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -16,13 +16,13 @@ SAME_OUTAGE_S: Final = 1.0
 
 
 def producers_standstill(event: Event, outcome: Outcome) -> Interval | None:
-    """Return the bounds of the longest standstill of the producers; None if none was measured."""
+    """Return the bounds of the longest stall of the producers; None if none was measured."""
     gap_s = _gap_without_fault_s(event, outcome)
     return _longest(outcome.rto_s, (0.0, gap_s) if gap_s else None)
 
 
 def consumers_standstill(outcome: Outcome, observed: Observed) -> Interval | None:
-    """Return the same for the consumers. Messages that they never got are a loss, and no endless standstill."""
+    """Return the same for the consumers. Messages that they never got are a loss, and no endless stall."""
     unrelated = outcome.consumer_standstill_s
     if unrelated and unrelated[1] is None and outcome.never_handled:
         unrelated = None
@@ -32,7 +32,7 @@ def consumers_standstill(outcome: Outcome, observed: Observed) -> Interval | Non
 
 def groups_down(event: Event, observed: Observed) -> tuple[GroupOutage, ...]:
     """Return the longest outage of each group that was down while others served. There are none if the longest
-    standstill of the producers was one of the whole cluster, as in a step of a roll."""
+    stall of the producers was one of the whole cluster, as in a step of a roll."""
     faults = [fault for name, fault in observed.faults.items() if name not in (*event.preparations, OPERATOR)]
     longest = max(faults, key=_producers_down_s, default=None)
     if longest is None or (_producers_down_s(longest) > SAME_OUTAGE_S and not longest.groups_down):
@@ -47,7 +47,7 @@ def _producers_down_s(fault: ObservedFault) -> float:
 
 
 def standstill_notes(event: Event, outcome: Outcome) -> Iterator[str]:
-    """Yield a sentence for each long standstill that did not begin with the event."""
+    """Yield a sentence for each long stall that did not begin with the event."""
     yield from texts_of(outcome.sentences_of(SentenceKind.STANDSTILL))
     if gap_s := _gap_without_fault_s(event, outcome):
         yield f"Apart from the event, no send was acknowledged for {gap_s:.1f} s."

@@ -9,7 +9,7 @@ from lab.assessment.result import CONSUMERS, INVALID, NOT_TRIED, PRODUCERS, VALI
 
 WORSE_FACTOR: Final = 2.0
 WORSE_MARGIN_S: Final = 2.0
-"""A standstill is worse only if it is longer by this factor and this margin; elections alone vary twofold."""
+"""A stall is worse only if it is longer by this factor and this margin; elections alone vary twofold."""
 
 
 def worsenings_of(rows: Sequence[Row], advised_rows: Sequence[Row]) -> dict[str, Worsening]:
@@ -31,7 +31,7 @@ def what_got_worse(before: Row, after: Row) -> Worsening | None:
     for who in (PRODUCERS, CONSUMERS):
         first, second = before.down_s(who), after.down_s(who)
         if first is not None and second is not None and _is_much_longer(second[0] - after.processor_wait_s, first):
-            clause = f"{who} stood still for {outage_text(second, 1)} instead of {outage_text(first, 1)}"
+            clause = f"{who} stalled for {outage_text(second, 1)} instead of {outage_text(first, 1)}"
             return Worsening(Worse.LONGER_DOWNTIME, clause)
     return None
 

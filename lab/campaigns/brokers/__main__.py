@@ -59,7 +59,7 @@ def _assessed(name: str, out: Path, jobs: int) -> Column:
     cluster, load_before = CLUSTERS[name], os.getloadavg()[0]
     assessment = assess(cluster.write_plan(out / f"{name}.toml"), latency=False, jobs=jobs, out=out, thorough=True)
     circumstances = (
-        f"The runs ended on {datetime.now(UTC):%Y-%m-%d}, on {os.cpu_count()} processors, {jobs} at a time; "
+        f"The runs ended on {datetime.now(UTC):%Y-%m-%d}, on {os.cpu_count()} CPUs, {jobs} at a time; "
         f"the load average before them was {load_before:.1f}."
     )
     return column_of(assessment, circumstances)

@@ -24,8 +24,8 @@ RESULTS: Final = (
     "section of a broker explains each of its other results."
 )
 DOWNTIMES: Final = (
-    "Each cell has the longest standstill of the producers, and below it that of the consumers. It depends on the "
-    "machine and on the clients' timeouts. A standstill *until healed* ended only because the lab ended the fault."
+    "Each cell has the longest stall of the producers, and below it that of the consumers. It depends on the "
+    "machine and on the clients' timeouts. A stall *until healed* ended only because the lab ended the fault."
 )
 NOT_ANNOUNCED: Final = "We know of no passage in the vendor's manual that announces this loss."
 
@@ -48,7 +48,7 @@ def _blocks(columns: Mapping[str, Column]) -> Iterator[str]:
     advised = {cluster.title: column.with_advice for cluster, column in assessed if column.with_advice}
     yield from ("## As shipped", RESULTS, _table(as_shipped, _result), DOWNTIMES, _table(as_shipped, _downtimes))
     if advised:
-        yield from ("## With the advice", _table(advised, _result), "The standstills:", _table(advised, _downtimes))
+        yield from ("## With the advice", _table(advised, _result), "The stalls:", _table(advised, _downtimes))
     for cluster, column in assessed:
         yield from _section(cluster, column)
 

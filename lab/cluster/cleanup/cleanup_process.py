@@ -3,7 +3,7 @@
 The death signal reaches the processes that the lab started, but not *their* children (for example the JVM that a shell
 wrapper started). The cleanup process, a shell in its own session, holds one end of a pipe. When the lab ends for any
 reason, the pipe is closed. The shell then kills every process group and cgroup that it was given, removes the cgroups
-and the lab's temporary folder, and ends. A node that had almost no processor time may take long to die, so the shell
+and the lab's temporary folder, and ends. A node that had almost no CPU time may take long to die, so the shell
 tries for a minute.
 """
 

@@ -84,7 +84,7 @@ class Cgroup:
         (self.folder / "cgroup.freeze").write_text("1" if frozen else "0")
 
     def frozen(self) -> bool:
-        """Whether the kernel reports that every thread inside stands still."""
+        """Whether the kernel reports that every thread inside is frozen."""
         return "frozen 1" in (self.folder / "cgroup.events").read_text()
 
     def starved_ns(self) -> int | None:
@@ -99,7 +99,7 @@ class Cgroup:
         return int(total) * 1000 if total.isdecimal() else None
 
     def used_ns(self) -> int:
-        """Return the processor time that was used in this cgroup and in those below it."""
+        """Return the CPU time that was used in this cgroup and in those below it."""
         fields = dict(line.split() for line in (self.folder / "cpu.stat").read_text().splitlines())
         return int(fields["usage_usec"]) * 1000
 

@@ -1,4 +1,4 @@
-"""Limits the processor time and memory of single nodes. Implements ``nemesis.world.Limits``.
+"""Limits the CPU time and memory of single nodes. Implements ``nemesis.world.Limits``.
 
 The cgroup controllers for both are in trees of their own (version 1) or in the tree in which nodes are frozen (version
 2, see `lab.cluster.processes.node_cgroups`). Every node's process is in its limiting cgroup from its start, because
@@ -40,7 +40,7 @@ class Limits:
         elif (tree := find_tree()) is not None and tree.version == 1:
             self._tree, self._prefix = tree, f"brokerlab-{os.getpid()}-{os.urandom(4).hex()}-"
         else:
-            raise LeverError("this process cannot limit processor time or memory; `lab doctor` says what to change")
+            raise LeverError("this process cannot limit CPU time or memory; `lab doctor` says what to change")
         self._supervisor = supervisor
         self._manifest = manifest
         self._nodes: set[str] = set()  # those with cgroups of version 1
@@ -77,7 +77,7 @@ class Limits:
         return _render_limits(node, share)
 
     async def look(self, node: str) -> LimitProbe:
-        """See ``nemesis.world.Limits``. A busy loop competes with the node for a moment, to use all the processor time
+        """See ``nemesis.world.Limits``. A busy loop competes with the node for a moment, to use all the CPU time
         that the limit allows."""
         cpu, memory = self._cpu(node), self._memory(node)
         try:
@@ -119,14 +119,14 @@ class Limits:
         return self._tree.memory / f"{self._prefix}{node}"
 
     def _used_ns(self, node: str) -> int:
-        """Return the processor time of the processes in the node's cgroup."""
+        """Return the CPU time of the processes in the node's cgroup."""
         if self._tree.version == 2:
             return Cgroup(self._cpu(node)).used_ns()
         return sum(_run_ns(pid) for pid in Cgroup(self._cpu(node)).pids())
 
 
 def _render_limits(node: str, share: Share) -> str:
-    limits = [] if share.cpu is None else [f"{share.cpu:.0%} of a processor"]
+    limits = [] if share.cpu is None else [f"{share.cpu:.0%} of a CPU"]
     limits += [] if share.memory is None else [f"{share.memory >> 20} MB of memory"]
     return f"{node} has {' and '.join(limits) or 'no limit'}"
 
@@ -146,7 +146,7 @@ def _set_memory(folder: Path, maximum: int | None) -> None:
 
 
 def _run_ns(pid: int) -> int:
-    """Return the processor time of all threads of a process, 0 if it has ended."""
+    """Return the CPU time of all threads of a process, 0 if it has ended."""
     total = 0
     with contextlib.suppress(OSError):
         for task in os.listdir(f"/proc/{pid}/task"):

@@ -1,6 +1,6 @@
 """The cgroups (version 2) of one lab: one for the lab, and one below it for the processes of each node.
 
-A process is in only one cgroup of version 2. So if this tree also limits processor time and memory, a node has two
+A process is in only one cgroup of version 2. So if this tree also limits CPU time and memory, a node has two
 cgroups, one below the other: ``NODE`` has the limits and outlasts restarts, ``NODE/processes`` is frozen and killed.
 """
 

@@ -297,7 +297,7 @@ def _differences(tables: Table) -> Iterator[str]:
     """Yield a sentence for each thing in the file that the lab does otherwise than an engine."""
     services = tables["services"]
     if limited := [key for key, table in services.items() if has_limits(table)]:
-        yield f"the limits on memory and processors of {joined(limited)} are not applied"
+        yield f"the limits on memory and CPUs of {joined(limited)} are not applied"
     unapplied = {name: unapplied_keys(table) for name, table in services.items()}
     for key in dict.fromkeys(key for keys in unapplied.values() for key in keys):
         yield f"the key {key} of {joined([name for name, keys in unapplied.items() if key in keys])} is not applied"

@@ -62,7 +62,7 @@ class RunningServices:
         }
 
     def processor_s(self, name: str) -> float:
-        """Return the processor time that the processes of a service have used."""
+        """Return the CPU time that the processes of a service have used."""
         return float(sum(sum(times[:4]) for times in self._of_processes(name, psutil.Process.cpu_times)))
 
     def place(self, name: str, path: str) -> Path | None:

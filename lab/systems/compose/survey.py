@@ -42,7 +42,7 @@ CLIENT: Final = "client-1"
 POLL_S: Final = 0.3
 STILL_S: Final = 2.0
 """The services have started when for so long no port has opened, and none that is unknown has worked."""
-BUSY_SHARE: Final = 0.03  # of a processor; a server that starts takes more, however crowded the machine is
+BUSY_SHARE: Final = 0.03  # of a CPU; a server that starts takes more, however crowded the machine is
 STRAGGLERS_S: Final = 90.0
 """How long after the last recognized port the lab waits for services that may still turn out to be brokers."""
 HOPELESS_S: Final = 20.0

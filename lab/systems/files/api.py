@@ -180,7 +180,7 @@ class Promise:
     to_keep_progress: Mapping[str, str] = field(default_factory=dict)
     """Advised if the group skipped messages that no consumer ever received."""
     resends: bool | None = None
-    """True: the client retries plainly, so second copies are counted. False: a second copy is a violation, because the
+    """True: the client retries plainly, so duplicates are counted. False: a duplicate is a violation, because the
     client does not retry or the system is idempotent. None: the system's attribute ``resends`` decides."""
     consuming_removes: bool = False
     """True if `Client.read` does not return what the group has acknowledged, as in a work queue. The members then leave

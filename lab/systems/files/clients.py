@@ -120,7 +120,7 @@ class FileProcess(ClientProcess):
         self._connections_made = 0
         self._ends: dict[int, tuple[int, int]] = {}  # by partition: its end for this client, and since when
         self._mistake: CallFailedError | None = None
-        self._numbers: Numbers = {}  # kept after a restart of all nodes, too: another number would be a second copy
+        self._numbers: Numbers = {}  # kept after a restart of all nodes, too: another number would be a duplicate
 
     async def send(self, queue: Queue, body: bytes, *, roaming: bool, is_late: bool) -> Completion:
         """Send one message in one attempt. It has certainly failed only if no client could be made, or if the file says

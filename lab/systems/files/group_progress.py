@@ -22,7 +22,7 @@ from lab.workloads.client_process import Sentinel
 POLL_S: Final = 0.1
 MARGIN_S: Final = 3.0  # added to the file's redelivery_s
 GAP_MAX_NS: Final = int(4 * RECEIVE_S * 1e9)
-"""The most that counts of the time between two empty answers, so that a member which stood still proves nothing."""
+"""The most that counts of the time between two empty answers, so that a member which stalled proves nothing."""
 
 
 class Event(msgspec.Struct):

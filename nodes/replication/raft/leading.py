@@ -93,7 +93,7 @@ class Leading:
         long."""
         state = self._state
         if now - self._last_tick_at > _STALLED_HEARTBEATS * state.timing.heartbeat:
-            self._running_since = now  # this process stood still: silence in between says nothing about the others
+            self._running_since = now  # this process was paused: silence in between says nothing about the others
         self._last_tick_at = now
         if not self._has_quorum_contact(now) and Flaw.DEPOSED_LEADER_ACKS not in state.flaws:
             state.event("lost its quorum")

@@ -14,5 +14,5 @@ def test_every_phase_is_measured_in_processor_time_and_wall_time():
     done = CliRunner().invoke(BENCH.command(), words)
     figures = {row["name"]: row for row in json.loads(done.stdout)["figures"]}
     assert len(figures) == 2 * 10
-    assert figures["half messages, restart: processor time"]["value"] > 0
+    assert figures["half messages, restart: CPU time"]["value"] > 0
     assert figures["filtered messages, pull: wall time"]["compared_to"].endswith("s for 200")

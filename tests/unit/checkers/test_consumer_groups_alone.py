@@ -69,10 +69,8 @@ def test_the_reader_hides_no_standstill_from_the_check_the_headline_or_the_chart
     assert groups == ["partition-0", "partition-1"]
     assert "stalls without an end" not in record.counts
     figures = first_screen(judge(story.events, only=["C14"]).summary).figures
-    assert [(text[:4], is_bad) for text, label, is_bad in figures if label == "consumers stood still"] == [
-        ("12.1", True)
-    ]
-    assert "Consumers stood still from 6.0 s to 18.1 s while messages waited." in judge(story.events).summary.why
+    assert [(text[:4], is_bad) for text, label, is_bad in figures if label == "consumers stalled"] == [("12.1", True)]
+    assert "Consumers stalled from 6.0 s to 18.1 s while messages waited." in judge(story.events).summary.why
     series = read_series(story.history())
     delivered = [rate for number, rate in enumerate(series.delivered) if 7 < number * series.width < 17]
     assert set(delivered) == {0}

@@ -189,7 +189,7 @@ def handlers_that_took_what_was_read(run: Recording) -> None:
 
 
 def message_that_was_sent_back(run: Recording) -> None:
-    """A second copy of it stands in a retry topic, written much later."""
+    """A duplicate of it stands in a retry topic, written much later."""
     value = run.ack().value
     for node, lines in run.dumps.items():
         last = lines[-1]

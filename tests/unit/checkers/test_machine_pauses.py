@@ -112,7 +112,7 @@ def test_what_it_cannot_explain_does():
 
 @pytest.mark.parametrize(("stops_at", "valid"), [(2, Validity.INVALID), (10, Validity.UNKNOWN)])
 def test_only_a_standstill_within_the_outage_explains_it(stops_at, valid):
-    """The service is away for eight seconds after 8 s; three are allowed, and the machine stands still for six."""
+    """The service is away for eight seconds after 8 s; three are allowed, and the machine stalls for six."""
     watched = Watched(bounds={"rto_s": 3})
     for until, answer in ((2, "ok"), (8, "ok"), (10, "fail"), (16, "fail"), (30, "ok")):
         if watched.story.now >= stops_at * SECOND and until == stops_at + 6:

@@ -150,7 +150,7 @@ GROWING: list[tuple[str, dict[str, Any], str]] = [
     ),
     ("request", {"requests": lambda ops: (ops * 7) % 11 + ops // 200}, "waiting requests grew from"),
     ("latency", {"took": lambda node, number: 4 + (node == A) * number / 1000}, "time for sends grew from"),
-    ("cost", {"cpu_s": lambda ops: 1e-4 * ops + 1e-8 * ops**2}, "processor time for an operation grew from 0.1"),
+    ("cost", {"cpu_s": lambda ops: 1e-4 * ops + 1e-8 * ops**2}, "CPU time for an operation grew from 0.1"),
 ]
 FURTHER_SLOPES = (0, 9)
 """Rows of GROWING that show a steeper growth of what another row shows."""
@@ -202,7 +202,7 @@ def test_some_sends_that_take_ever_longer_are_found_though_most_do_not() -> None
 
 
 def test_a_pause_that_grows_is_found_and_a_machine_that_gets_busier_is_none() -> None:
-    """A node stands still every half second, ever longer: few of its sends are late."""
+    """A node stalls every half second, ever longer: few of its sends are late."""
 
     def pause(node: str, number: int) -> float:
         since_ms = number * 1000 / RATE % 500
@@ -299,7 +299,7 @@ def test_a_node_much_slower_than_its_fellow_is_found_unless_it_had_no_processor(
 
 @pytest.mark.slow
 def test_answers_that_slow_down_with_the_whole_machine_are_no_growth() -> None:
-    """Clients wait ever longer for a processor, and the node does not. One that has more and more to do is found."""
+    """Clients wait ever longer for a CPU, and the node does not. One that has more and more to do is found."""
     busy = client(24, turns=lambda t: t // MS, delayed_ns=lambda t: t / S * t / 6)  # 8 ms at each turn in the end
     slowing: dict[str, Any] = {"took": lambda node, number: 4 + (node == A) * number / 1000, "beside": [busy]}
     record = steady(**slowing)
@@ -333,7 +333,7 @@ def test_polls_without_an_answer_are_found_though_their_host_has_no_other_reader
 
 
 def test_timeouts_of_a_node_that_answers_nobody_are_no_forgotten_answers() -> None:
-    """It is overloaded, or stands still; other checks ask for how long."""
+    """It is overloaded, or stalls; other checks ask for how long."""
 
     def stands_still(_: str, number: int) -> float:
         """From 6 s to 8 s; then it answers what is still asked for."""

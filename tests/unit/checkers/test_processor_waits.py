@@ -1,4 +1,4 @@
-"""An outage that this machine prolonged for lack of processors is told as such."""
+"""An outage that this machine prolonged for lack of CPUs is told as such."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from tests.unit.checkers.raft import RaftStory
 
 
 def verdict_of(waited_s, fault="pause"):
-    """Return the verdict of a run in which sends fail for ten seconds, while a node waits so long for a processor."""
+    """Return the verdict of a run in which sends fail for ten seconds, while a node waits so long for a CPU."""
     teller = Teller(RaftStory(), Path())
     for phrase in (
         "load until 5 s",
@@ -31,7 +31,7 @@ def verdict_of(waited_s, fault="pause"):
 def test_a_long_wait_stands_beside_the_outage():
     verdict = verdict_of(6)
     assert verdict.faults[0]["rto"]["processor_wait"] == {"node": "broker-a-1", "s": 6.0}
-    assert any("had no processor for broker-a-1 for 6 s" in sentence for sentence in verdict.told)
+    assert any("had no CPU for broker-a-1 for 6 s" in sentence for sentence in verdict.told)
 
 
 @pytest.mark.parametrize(("waited_s", "fault"), [(1.7, "pause"), (6, "starve")])

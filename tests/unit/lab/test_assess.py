@@ -213,7 +213,7 @@ def exit_code(*options):
         ("--only pause-leader,power-all", 1),
         ("--only pause-leader,power-all --accept power-all", 0),
         ("--only pause-leader --downtime 5s", 0),
-        ("--only pause-leader --downtime 4.1", 3),  # it stood still for 4.0 to 4.2 s
+        ("--only pause-leader --downtime 4.1", 3),  # it stalled for 4.0 to 4.2 s
         ("--only pause-leader --downtime 3s", 1),
         ("--only pause-leader,kill-consumer", 0),  # the system has no consumers
         ("--only kill-consumer", 3),

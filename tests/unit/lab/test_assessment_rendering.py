@@ -103,7 +103,7 @@ def test_the_verdict_names_the_candidates_that_lost_and_the_downtime_that_was_ke
     assert verdict_text(three).endswith(f"lost by “old” in 2 events, and by “now” and “new” {where}")
     for row in (UNDECIDED, UNTRIED, replace(LOSING, is_accepted=True)):
         assert "lost none" not in verdict_text(assessment(candidate(SAFE, row), now))
-    assert verdict_text(replace(assessment(planned), downtime_s=30.0)).endswith("no standstill exceeded 30 s")
+    assert verdict_text(replace(assessment(planned), downtime_s=30.0)).endswith("no stall exceeded 30 s")
 
 
 def test_an_accepted_loss_is_still_told():
@@ -134,19 +134,19 @@ def test_the_first_sentence_claims_no_more_than_the_rows(rows, expected):
 
 def test_a_standstill_without_an_end_is_worse_than_any_other():
     endless = replace(SAFE, producers_down_s=(2.0, None))
-    assert three_answers(candidate(LOSING, endless))[1].startswith("Producers stood still until the run ended when a")
+    assert three_answers(candidate(LOSING, endless))[1].startswith("Producers stalled until the run ended when a")
 
 
 def test_a_standstill_that_ended_with_the_fault_is_not_told_as_a_recovery():
     healed = replace(UNSYNCED, producers_down_s=(60.0, 60.0), waited_for_healing=("producers",))
     assert shown_row(healed).figures[3] == "60.0 s, until healed"
     assert three_answers(candidate(LUCKY, healed))[1].startswith(
-        "When all nodes lose power (a standstill of 60.0 s), producers resume only after the fault has ended. "
-        "In the other events they stood still for at most 9.3"
+        "When all nodes lose power (a stall of 60.0 s), producers resume only after the fault has ended. "
+        "In the other events they stalled for at most 9.3"
     )
     assert "60.0 s for a fault of 5 s)" in three_answers(candidate(replace(healed, fault_s=5.0)))[1]
     longest = replace(healed, consumers_down_s=(70.0, 70.0))
-    assert "Consumers stood still for at most 70.0 s" in three_answers(candidate(LUCKY, longest))[1]
+    assert "Consumers stalled for at most 70.0 s" in three_answers(candidate(LUCKY, longest))[1]
 
 
 @every_form
@@ -270,8 +270,8 @@ def test_the_first_lines_have_the_damage_and_the_share_of_the_machine():
     damaged = replace(SAFE, verdict="invalid", findings=("a log has a gap",), processor_wait_s=9.0)
     losses, standstills, _ = three_answers(candidate(damaged))
     assert losses.endswith("(a log has a gap).")
-    assert "lack of processors" in standstills
-    assert "lack of processors" not in three_answers(candidate(SAFE))[1]
+    assert "lack of CPUs" in standstills
+    assert "lack of CPUs" not in three_answers(candidate(SAFE))[1]
 
 
 @every_form

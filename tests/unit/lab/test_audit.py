@@ -40,7 +40,7 @@ def kinds(cluster: Cluster) -> set[str]:
     ],
 )
 def test_the_examples_of_the_page(name: str, expected: set[str]) -> None:
-    """The configuration files, and the topologies made from them, to which data centres were added."""
+    """The configuration files, and the topologies made from them, to which zones were added."""
     assert kinds(read_configurations(AUDITED / name)) == expected
     completed = read_cluster(AUDITED / f"{name}.toml")
     rooms = {"one-room", "name-servers-one-room"} if name == "one-room" else set()

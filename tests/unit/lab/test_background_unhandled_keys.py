@@ -84,7 +84,7 @@ def test_a_producer_that_a_fault_has_interrupted_must_go_on(cluster, last_s, is_
     (shop,), cluster.resume_s = cluster._programs, 0
     shop.acknowledged_ns, shop.has_unawaited_keys, shop.ended = [0.8e9, last_s * 1e9], is_unawaited, ended
     shop.last_key_seen_ns = None
-    assert cluster._standstill("shop-1").startswith("shop-1 stood still after kill:leader (f1)") is stands
+    assert cluster._standstill("shop-1").startswith("shop-1 stalled after kill:leader (f1)") is stands
 
 
 def test_no_keys_or_no_programs_prove_nothing(cluster):

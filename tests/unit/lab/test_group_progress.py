@@ -43,7 +43,7 @@ def test_work_that_did_not_end_is_not_handled():
         pytest.param("as", range(1, 7), "quiet", id="long enough"),
         pytest.param("as", range(1, 6), None, id="too short"),
         pytest.param("as", (), None, id="a member does not ask"),
-        pytest.param("as", (1, 60), None, id="a member stood still"),
+        pytest.param("as", (1, 60), None, id="a member stalled"),
         pytest.param("ab", range(1, 60), None, id="the sentinel has not come"),
     ],
 )

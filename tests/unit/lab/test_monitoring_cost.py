@@ -1,4 +1,4 @@
-"""What keeps the monitor from taking processor time from the brokers of a large cluster."""
+"""What keeps the monitor from taking CPU time from the brokers of a large cluster."""
 
 import asyncio
 

@@ -251,7 +251,7 @@ def test_copies_are_what_the_settings_guarantee(settings: dict[str, str], copies
 
 
 def test_packets_between_sites_take_half_of_what_ping_tells() -> None:
-    """A host that is in no data centre has no added latency."""
+    """A host that is in no zone has no added latency."""
     hosts = {"site-a": ["namesrv-1", "broker-a-0"], "site-b": ["broker-a-1"], "site-c": ["client-1"]}
     sites = {"hosts": hosts, "latency": "20ms", "latencies": {"site-c site-a": "2ms"}}
     plan = build_plan({"sites": sites}, "plan.toml")

@@ -135,11 +135,11 @@ CALM, STEP = (900, 700), (400, 0)
         ([DONE], 1, True),
         ([MUTE, AHEAD, MUTE, DONE], 4, True),
         ([STEP, STEP, DONE], 3, True),  # not behind what it may dispatch, which is not the end of the log
-        ([AHEAD] * 99, 6, True),  # it stands still, and has lost what it lacks
+        ([AHEAD] * 99, 6, True),  # it stalls, and has lost what it lacks
         ([STEP] * 99, 6, True),
         ([CALM] * 99, 6, True),  # others came after the end
         ([MUTE] * 99, 21, False),
-        ([AHEAD, MUTE] * 99, 21, False),  # without processor time nobody gets on
+        ([AHEAD, MUTE] * 99, 21, False),  # without CPU time nobody gets on
         ([look for look in NEARER for _ in range(5)] + [DONE] * 9, 21, True),
         ([look for look in (*NEARER, AHEAD) for _ in range(5)] * 9, 21, False),
     ],
@@ -147,7 +147,7 @@ CALM, STEP = (900, 700), (400, 0)
 def test_an_index_is_complete_or_stands_still_or_nobody_knows(
     looks: list[tuple[int, int] | None], asked: int, known: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What lacks in it is called lost: so not while a broker that is short of processor time may still write it."""
+    """What lacks in it is called lost: so not while a broker that is short of CPU time may still write it."""
     monkeypatch.setattr(system, "release_of", lambda plan: Release("5.3.3", tmp_path))
     slave = Slave(build_plan({"cluster": {"system": "rocketmq", "version": "5.3.3"}}, "plan"), tmp_path)
     remaining, now = list(looks), 0.0

@@ -53,7 +53,7 @@ async def until_true(condition: Callable[[], Awaitable[bool]], description: str 
 
 
 class LoopClock:
-    """The wall clock, except that no time passes while the machine stands still (`tests/unit/steady_loop.py`)."""
+    """The wall clock, except that no time passes while the machine stalls (`tests/unit/steady_loop.py`)."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()

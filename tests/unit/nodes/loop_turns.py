@@ -8,9 +8,9 @@ from contextlib import contextmanager
 
 
 class LoopTurns:
-    """The iterations of a running event loop since `restart`, by the processor time that each of them took.
+    """The iterations of a running event loop since `restart`, by the CPU time that each of them took.
 
-    Processor time does not grow while other programs use the machine.
+    CPU time does not grow while other programs use the machine.
     """
 
     def __init__(self) -> None:

@@ -11,7 +11,7 @@ from tests.unit.nodes.loop_turns import measured_turns
 
 COUNT = 20_000
 TURN_MAX_S = 0.15
-"""Of processor time; without time slices each of these steps takes several times as long."""
+"""Of CPU time; without time slices each of these steps takes several times as long."""
 
 
 @pytest.mark.thorough

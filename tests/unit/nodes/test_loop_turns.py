@@ -70,7 +70,7 @@ def fill(node: Node, queues: int = QUEUES) -> None:
 
 
 async def longest_turns(node: Node) -> dict[str, float]:
-    """Send every request once. Returns the processor time of the longest turn of the loop until its answer."""
+    """Send every request once. Returns the CPU time of the longest turn of the loop until its answer."""
     longest: dict[str, float] = {}
     fill(node)
     with measured_turns() as turns:

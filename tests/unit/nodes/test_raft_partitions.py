@@ -85,7 +85,7 @@ def test_the_group_goes_on(shape: Callable[[tuple[str, ...], str], Pairs], voter
             for node in world.nodes.values():
                 node.append("x")
             world.run(1.0)
-            assert world.invariants.agreed_end > agreed, f"{shape.__name__} seed {seed}: it stands still"
+            assert world.invariants.agreed_end > agreed, f"{shape.__name__} seed {seed}: it stalls"
             agreed = world.invariants.agreed_end
         assert len(world.invariants.leaders) == terms, f"{shape.__name__} seed {seed}: the lead changes again"
         led = [node for node in world.nodes.values() if node.raft.role is Role.LEADER]

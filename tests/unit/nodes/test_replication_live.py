@@ -345,7 +345,7 @@ def test_a_silent_primary_is_given_up_and_found_again() -> None:
         replica.stop()
         await primary.stop()
 
-    asyncio.run(story())  # on uvloop a machine that stands still is silence, too
+    asyncio.run(story())  # on uvloop a machine that stalls is silence, too
 
 
 def test_a_connection_that_says_nothing_does_not_keep_a_place_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -299,7 +299,7 @@ class RocketMQSystem(PythonSystem):
         The dispatcher reports its lag behind the offset up to which it may dispatch. That is not always the end of the
         log: a slave in controller mode may dispatch only what it knows to be confirmed, and 5.3 with SYNC_FLUSH only
         what is synced. So the queues themselves must point to the end, too. Return None if the dispatcher does not
-        report its lag or still makes progress at the deadline. It may lack processor time, so it is unknown which
+        report its lag or still makes progress at the deadline. It may lack CPU time, so it is unknown which
         entries are lost.
         """
         clock = asyncio.get_running_loop().time

@@ -201,7 +201,7 @@ def table(head: str, rows: str) -> str:
         # only the consumer names partitions, and one of them lags
         (table("id", "1 2 3 4 5 6"), table("id,partition", "2,0 1,1 4,0 6,0"), "unknown", 0),
         (table("id", "1 2 3 4 5 6"), table("id,partition", "2,0 1,1 4,0 5,1 6,0"), "invalid", 1),
-        # the consumer of one queue stands still, the other one's does not
+        # the consumer of one queue stalls, the other one's does not
         (table("id,queue,ts", "1,0,1790000001 2,1,1790000002 3,0,1790000003 4,1,1790000009"),
          table("id,ts", "1,1790000001 2,1790000002 4,1790000009"), "unknown", 0),
         # it goes on with what others sent
