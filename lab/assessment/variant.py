@@ -123,11 +123,9 @@ class Variant:
     def plan_of(self, event: Event, *, holds_fsyncs: bool = True) -> Plan:
         """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
         steps = event.steps(replace(self.target, holds_fsyncs=holds_fsyncs))
-        load, consume_within = event.load, Drain().consume_within.s
-        rate = self.plan.load.rate
-        least_rate = max(event.least_rate, event.least_group_rate * len(self.plan.cluster.nodes))
-        if 0 < rate < least_rate:
-            rate, load = least_rate, {**load, "rate": least_rate}
+        raised = self._raised_load(event)
+        load, consume_within = {**event.load, **raised}, Drain().consume_within.s
+        rate = raised.get("rate", self.plan.load.rate)
         if event.victim is Victim.CONSUMER:  # it catches up with what was sent while the group waited for it
             consume_within += self.claims.redelivery_s or 0.0
             rate = min(rate, RATE_OF_CONSUMER)
@@ -158,6 +156,11 @@ class Variant:
     def kind_of(self, key: str) -> ChangeKind:
         """Return what the change with this key applies to."""
         return ChangeKind.TOPOLOGY if is_of_topology(key) else _KINDS[self.checked.settings.declared.scope_of(key)]
+
+    def _raised_load(self, event: Event) -> dict[str, int]:
+        """Return the keys of the load of which the event needs more than the common load has."""
+        least = {"rate": event.least_group_rate * len(self.plan.cluster.nodes), **event.least_load}
+        return {key: value for key, value in least.items() if 0 < getattr(self.plan.load, key) < value}
 
     def _checked_plan(self, name: str, text: str, steps: Sequence[Step], load: Mapping[str, Any], **keys: Any) -> Plan:
         tables = {**self._tables, "name": name, "text": text, "seed": SEED, "time_limit": str(MIN_TIME_LIMIT), **keys}

@@ -41,7 +41,7 @@ def test_a_slow_disk_stops_a_stream_that_syncs_each_message(tmp_path, interval, 
 def test_a_full_disk_meets_the_next_snapshot(tmp_path, stops, stalls):
     settings = ("appendonly=no", "save=900 1", f"stop-writes-on-bgsave-error={stops}")
     row = row_with(tmp_path, "valkey", "disk-full", *settings)
-    assert (row["verdict"], "producers" in row["waited_for_healing"]) == ("valid", stalls), row
+    assert (row["verdict"], row["producers_down_s"][0] > 1) == ("valid", stalls), row
 
 
 def test_a_server_that_refuses_a_zeroed_tail_is_reported_with_its_fatal_line(tmp_path):

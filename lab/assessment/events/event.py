@@ -47,7 +47,7 @@ class Event:
     victim: Victim = Victim.PART_OF_CLUSTER
     preparations: tuple[str, ...] = ()  # the ids of faults that only prepare the main one
     load: Mapping[str, Any] = field(default_factory=dict)  # keys that overrule the common load
-    least_rate: int = 0  # sends a second
+    least_load: Mapping[str, int] = field(default_factory=dict)  # keys that overrule only lower values
     least_group_rate: int = 0  # sends a second, to each group of brokers
     notes: Notes | None = None
     may_share_cluster: bool = False  # it needs no load of its own, and cluster and clients are soon as before

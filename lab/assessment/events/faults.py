@@ -37,8 +37,8 @@ FULL_DISK_S: Final = 90.0
 SLOW_DISK_S: Final = 20.0
 """So long the lab waits at most for a node to need its disk."""
 RESTART_DELAY: Final = "300ms"
-RESTART_RATE: Final = 100
-"""With so many sends a second, even that short a fault meets the gate attempts_per_fault."""
+RESTART_LOAD: Final = {"rate": 100, "clients": 30}
+"""With it, even that short a fault meets the gate attempts_per_fault, also if each producer waits in a single send."""
 HOLD_S: Final = 75.0
 """A hold ends when sends succeed over new connections, or else after this time. A client of Kafka may need 30 s to give
 up its connection to the leader, and 30 s more for that to another broker."""

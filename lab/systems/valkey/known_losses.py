@@ -39,7 +39,7 @@ KNOWN_LOSSES: Final = (
         source="Valkey's manual, replication",
     ),
     KnownLoss(
-        "the use of a node, which does not start if a power cut leaves zeros at the end of its append-only file",
+        "a node does not start if a power cut leaves zeros at the end of its append-only file",
         "valkey-damaged-tail",
         seen_in=("9.1.0",),
         affects=BY_DESIGN,

@@ -146,4 +146,4 @@ def test_a_full_disk_that_clients_do_not_notice_lasts_until_each_queue_has_neede
 
 def test_a_quick_restart_meets_the_gate_of_sends_during_a_fault_even_under_the_light_load():
     plan = Variant({"cluster": {"mode": "dledger", "replicas": 3}, "load": LIGHT_LOAD}).plan_of(EVENT["bounce-leader"])
-    assert plan.load.rate * plan.fault[0].lasting.s > Gates().attempts_per_fault
+    assert min(plan.load.clients, plan.load.rate * plan.fault[0].lasting.s) > Gates().attempts_per_fault

@@ -84,6 +84,13 @@ KNOWN_LOSSES: Final = (
         affects=UNBOUNDED,
     ),
     KnownLoss(
+        "After a power cut that leaves zeros at the end of a file, an entry of a consume queue does not point at its "
+        "message, even with `SYNC_FLUSH`.",
+        "rocketmq/damaged-tail",
+        seen_in=("4.9.7",),
+        affects=UNBOUNDED,
+    ),
+    KnownLoss(
         "DLedger reuses queue offsets after two of three members were killed.",
         "rocketmq/dledger-majority-killed",
         seen_in=("5.3.3", "5.5.0"),
