@@ -103,9 +103,11 @@ class ServiceWatch:
         if until in OF_DISKS:
             return await self._reaction_to_disk(clock, until, record, leaders, deadline_ns)
         led = {name for name, node in leaders if node in record.targets}
+        has_rival = any(name in led and node not in record.targets for name, node in leaders)
+        deposed = frozenset() if has_rival and self._claims().may_split else leaders  # another side goes on as it is
 
         def has_failed_over() -> bool:
-            successors = {name for name, node in self.leaders() - leaders if node not in record.targets}
+            successors = {name for name, node in self.leaders() - deposed if node not in record.targets}
             return bool(led) and led <= successors
 
         seen = {"failover": await _await(clock, has_failed_over, deadline_ns)} if until == FAILOVER else {}

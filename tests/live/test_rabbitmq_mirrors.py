@@ -1,6 +1,5 @@
 """Mirrored queues on real servers, beside the quorum queues that the lab advises."""
 
-import json
 import sys
 
 import pytest
@@ -18,13 +17,9 @@ def _server():
     server_or_skip("rabbitmq", "3.13.7")
 
 
-def causes_in(folder):
-    return json.loads(next(folder.rglob("verdict.json")).read_text())["causes"]
-
-
 def test_autoheal_loses_confirmed_messages_and_the_advised_quorum_queue_none(tmp_path):
     mirrored = lab(tmp_path, "run", "rabbitmq-autoheal")
-    causes = causes_in(tmp_path)
+    causes = mirrored.verdict["causes"]
     assert (mirrored.code, {cause["name"] for cause in causes}) == (1, {"split-brain"}), str(mirrored)
     assert causes[0]["settings"] == {"topic.x-queue-type": "quorum"}
     advised = lab(tmp_path, "run", "rabbitmq-autoheal", "--set", "topic.x-queue-type=quorum")

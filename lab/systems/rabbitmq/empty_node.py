@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from lab.interpreter import python_command
 from lab.systems.files.api import Node
-from lab.systems.rabbitmq import erlang
+from lab.systems.rabbitmq import erlang, split_cluster
 from lab.systems.rabbitmq.erlang import DISTRIBUTION_PORT
 
 CALL_S: Final = 30.0
@@ -42,10 +42,10 @@ GROW: Final = """
 
 
 def commands(
-    node: Node, cookie: str, arguments: Mapping[str, Any], set_policies: str = "true"
+    node: Node, cookie: str, arguments: Mapping[str, Any], set_policies: str = "true", *, joins_sides: bool = False
 ) -> tuple[list[str | Path], list[str | Path]]:
     """Return the commands to run before a node's server and beside it. `arguments` are those of the load's queue, and
-    `set_policies` is the Erlang expression that sets its policies."""
+    `set_policies` is the Erlang expression that sets its policies. `joins_sides` is for `forget`."""
     others = [address for address in node.peers.values() if address != node.address]
     files = (node.folder / "has-run", node.folder / "not-restored", node.store / f"rabbit@{node.address}")
 
@@ -54,11 +54,17 @@ def commands(
         return ["sh", "-c", script, *files, *program]
 
     after_start = command(AFTER_START, "restore", node.settings.topic, arguments, set_policies)
-    return command(BEFORE_START, "forget", others), after_start
+    return command(BEFORE_START, "forget", others, joins_sides), after_start
 
 
-def forget(address: str, cookie: str, others: Sequence[str]) -> None:
-    """Have one of the other nodes remove this one from the cluster. While none of them runs, none can refuse it."""
+def forget(address: str, cookie: str, others: Sequence[str], joins_sides: bool = False) -> None:
+    """Have one of the other nodes remove this one from the cluster. While none of them runs, none can refuse it.
+
+    With `joins_sides` a partition among them is ended first. Autoheal waits for all members, and so never begins once
+    one side has forgotten this node.
+    """
+    for other in others if joins_sides else ():
+        split_cluster.restart_if_smaller(other, cookie)
 
     def ask_one() -> None:
         for other in others:

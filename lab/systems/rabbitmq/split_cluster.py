@@ -12,7 +12,8 @@ from typing import Final
 from lab.interpreter import python_command
 from lab.systems.rabbitmq import erlang
 
-CALL_S: Final = 120.0
+ASK_S: Final = 10.0
+RESTART_S: Final = 120.0
 PAUSE_S: Final = 2.0
 _OWN_SIDE: Final = "Own = lists:sort(mnesia:system_info(running_db_nodes))"
 MUST_RESTART: Final = f"""
@@ -32,14 +33,19 @@ def command(address: str, cookie: str) -> list[str]:
     return [*python_command(__name__, address, cookie)]
 
 
+def restart_if_smaller(address: str, cookie: str) -> None:
+    """Restart the brokers of the node's side, if it is the first node of a side that has to give way."""
+    with contextlib.suppress(OSError, RuntimeError):  # the broker does not run
+        if erlang.evaluate(address, erlang.DISTRIBUTION_PORT, cookie, MUST_RESTART, ASK_S):
+            sys.stderr.write(f"brokerlab restarts the side of the partition with {address}, as an operator would\n")
+            erlang.evaluate(address, erlang.DISTRIBUTION_PORT, cookie, RESTART, RESTART_S)
+
+
 def watch(address: str, cookie: str) -> None:
-    """Restart the brokers of the node's side whenever that is the smaller one. It never returns."""
+    """Look after a node until this process is ended."""
     while True:
         time.sleep(PAUSE_S)
-        with contextlib.suppress(OSError, RuntimeError):  # the broker does not run
-            if erlang.evaluate(address, erlang.DISTRIBUTION_PORT, cookie, MUST_RESTART, CALL_S):
-                sys.stderr.write("brokerlab restarts this side of the partition, as an operator would\n")
-                erlang.evaluate(address, erlang.DISTRIBUTION_PORT, cookie, RESTART, CALL_S)
+        restart_if_smaller(address, cookie)
 
 
 if __name__ == "__main__":

@@ -68,8 +68,11 @@ class System:
         configuration = values.table(Scope.SERVER, node.role)
         server.check_keys(configuration, libraries)
         server.write_files(node, configuration)
-        before, beside = empty_node.commands(node, COOKIE, self.queue_arguments(node), self.policies_expression(node))
         operator = [split_cluster.command(node.address, COOKIE)] if stays_split_after(values) else []
+        joins_sides = mirrors.is_mirrored(values) and not operator
+        before, beside = empty_node.commands(
+            node, COOKIE, self.queue_arguments(node), self.policies_expression(node), joins_sides=joins_sides
+        )
         return Program(
             [libraries / "rabbitmq/sbin/rabbitmq-server"],
             5672,

@@ -9,6 +9,7 @@ from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.settings.read_back import differences
 from lab.sources.reading import configuration_of
 from lab.systems.files.system_file import system_file_of
+from lab.systems.rabbitmq import empty_node, split_cluster
 from lab.systems.rabbitmq.mirrors import all_policies
 from lab.systems.rabbitmq.queue_setup import arguments_of, policy_body
 from lab.systems.rabbitmq.read_back import queue_settings
@@ -161,3 +162,19 @@ def test_the_audit_judges_the_policy(keys, found, tmp_path):
 def test_the_audit_of_a_dump_knows_the_disk_limit(limit, is_late, tmp_path):
     _, audit = audited(written(tmp_path, dump(limit) | definitions(ALL)))
     assert ("late-disk-alarm" in {one["kind"] for one in audit["findings"]}) == is_late
+
+
+@pytest.mark.parametrize("joins_sides", [True, False])
+def test_a_partition_is_ended_before_an_empty_node_is_forgotten(joins_sides, monkeypatch):
+    calls = []
+
+    def evaluate(address, port, cookie, expression, timeout_s):
+        calls.append((address, expression))
+        return expression != split_cluster.MUST_RESTART or address == "smaller"
+
+    monkeypatch.setattr("lab.systems.rabbitmq.erlang.evaluate", evaluate)
+    empty_node.forget("empty", "cookie", ["larger", "smaller"], joins_sides)
+    assert [address for address, expression in calls if expression == split_cluster.RESTART] == [
+        "smaller"
+    ] * joins_sides
+    assert calls[-1][1].endswith(empty_node.FORGET)
