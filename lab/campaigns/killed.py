@@ -77,7 +77,7 @@ class Cleanup:
 def run_and_kill(plan: Path, out: Path, after_s: float, by_hand: Sequence[str] | None = None) -> Cleanup:
     """Start a lab, kill it `after_s` seconds after its first output, and wait until its resources are gone.
 
-    The lab runs the plan. With `by_hand` it is that of `lab up`, and these faults are injected by `lab hurt`.
+    The lab runs the plan. With `by_hand` it is that of `lab up`, and these faults are injected by `lab inject`.
     """
     before = list_resources(out)
     environment = {**os.environ, "HOME": str(out.absolute() / "home"), "TMPDIR": str(out.absolute() / "tmp")}

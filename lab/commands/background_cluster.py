@@ -1,4 +1,4 @@
-"""Carries out `lab status`, `hurt`, `heal`, `exec` and `down` on a cluster that runs in the background.
+"""Carries out `lab status`, `inject`, `heal`, `exec` and `down` on a cluster that runs in the background.
 
 These commands only talk to the background process, so they import nothing of plans, faults and nodes.
 """

@@ -19,13 +19,13 @@ _ROUTES_USAGE: Final = """
 These addresses exist inside the lab only. A program reaches them from one of its hosts, where NAMESRV_ADDR is set:
   lab exec {client} mqadmin clusterList
   lab exec {client} YOUR-PROGRAM
-Inject a fault: `lab hurt kill:master` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
+Inject a fault: `lab inject kill:master` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
 
 _USAGE: Final = """
 These addresses exist inside the lab only. A program reaches them from one of its hosts:
   lab exec {client} YOUR-PROGRAM
 It gets the variables {variables}.
-Inject a fault: `lab hurt kill:leader` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
+Inject a fault: `lab inject kill:leader` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
 
 
 def bring_up(path: Path | None, options: RunOptions, out: Path) -> str:

@@ -11,7 +11,7 @@ MODULES: Final = {
     "assess": "assess",
     "audit": "audit",
     "audit_log": "audit-log",
-    "cluster_commands": "up status hurt heal promote exec down serve admin",
+    "cluster_commands": "up status inject hurt heal promote exec down serve admin",
     "fetch": "fetch",
     "machine_commands": "doctor clean",
     "monitor": "monitor",
@@ -26,13 +26,14 @@ MODULES: Final = {
 """The modules of this package that have commands, with the names of their commands."""
 
 SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
-    "Test a cluster": {
-        "assess": "What can lose your messages, and what to change",
-        "run": "Run a plan: load, faults, and a verdict",
-        "new": "Write a commented plan to begin with",
+    "Start here": {
+        "audit": "In seconds: find the risks in your configuration files",
+        "assess": "In minutes: break that cluster, and try what to change",
+        "run": "Your own experiment: a plan with load, faults and a verdict",
+    },
+    "Prepare experiments": {
+        "new": "Write a commented plan, or an example deployment",
         "faults": "What can be broken, with an example each",
-        "scenario": "Plans with the verdict that each configuration must reach",
-        "suite": "Which configuration survives which fault, as a table",
         "search": "Search for lost messages, on real servers or in simulation",
     },
     "Read results": {
@@ -48,22 +49,23 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     "Test your own program": {
         "try": "Run your program while brokers fail, and look for lost messages",
         "try-system": "Try each method of the file that describes your own message system",
+        "audit-log": "Find lost messages: a producer's log against a consumer's",
         "ci": "Run plans in a pipeline: JUnit XML, Markdown, annotations",
     },
     "Break a cluster by hand": {
         "up": "Start a cluster in the background",
         "status": "The nodes with their state and role, and the active faults",
         "exec": "Run a command on one of its hosts",
-        "hurt": "Inject a fault now",
+        "inject": "Inject a fault now",
         "heal": "Heal one fault, or all",
-        "promote": "Make a slave the master of its group",
-        "admin": "Inspect and change it with the subcommands of RocketMQ's mqadmin",
+        "promote": "Make a follower the leader of its group",
         "down": "Stop it",
     },
-    "Look after a cluster that runs elsewhere": {
-        "monitor": "Watch any RocketMQ cluster; reads only",
-        "audit": "Find what can lose its messages, from its files alone",
-        "audit-log": "Find lost messages: a producer's log against a consumer's",
+    "For RocketMQ only": {
+        "scenario": "Plans with the verdict that each configuration must reach",
+        "suite": "Which configuration survives which fault, as a table",
+        "admin": "The subcommands of mqadmin, for the cluster of `lab up`",
+        "monitor": "Watch a cluster that runs elsewhere; reads only",
     },
     "This machine": {
         "fetch": "Download a server and its client library; list the cache",
@@ -93,7 +95,12 @@ def _print_version(context: click.Context, _: click.Parameter, is_wanted: bool) 
     help="Show the version and the commit, and exit.",
 )  # fmt: skip
 def main() -> None:
-    """A lab that proves, or disproves, that a message cluster keeps its promises when things break.
+    """Find out which failures make a message broker lose acknowledged messages, and what prevents that.
 
-    Begin with `lab run demo`; `lab COMMAND --help` lists the options of a command.
+    \b
+    lab new --example nats conf   # or take your own files
+    lab audit conf
+    lab assess conf
+
+    `lab COMMAND --help` lists the options of a command.
     """

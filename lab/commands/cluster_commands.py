@@ -1,4 +1,4 @@
-"""The commands on a cluster in the background: `up`, `status`, `hurt`, `heal`, `promote`, `exec`, `down`, `admin`."""
+"""The commands on a cluster in the background: `up`, `status`, `inject`, `heal`, `promote`, `exec`, `down`, `admin`."""
 
 import os
 import shlex
@@ -44,9 +44,13 @@ def status(out: Path, as_json: bool) -> None:
 @click.command()
 @click.argument("fault", metavar="FAULT[:TARGET]")
 @out_option
-def hurt(out: Path, fault: str) -> None:
-    """Inject a fault now, for example kill:master or partition:halves; exit 3 if it could not be proven."""
+def inject(out: Path, fault: str) -> None:
+    """Inject a fault now, for example kill:leader or partition:halves; exit 3 if it could not be proven."""
     _send_command(out, {"do": "hurt", "fault": fault})
+
+
+hurt = click.Command("hurt", callback=inject.callback, params=inject.params, help=inject.help, hidden=True)
+"""The name of `inject` up to release 0.3.0."""
 
 
 @click.command()
@@ -61,7 +65,7 @@ def heal(out: Path, fault: str | None) -> None:
 @click.argument("node")
 @out_option
 def promote(out: Path, node: str) -> None:
-    """Make a slave the master of its group."""
+    """Make a follower the leader of its group, in a system without automatic failover."""
     _send_command(out, {"do": "hurt", "fault": f"promote:{node}"})
 
 

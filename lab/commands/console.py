@@ -44,7 +44,7 @@ COMMAND_SYNONYMS = {
     **dict.fromkeys(("start", "launch"), ("up",)),
     **dict.fromkeys(("stop", "shutdown"), ("down",)),
     **dict.fromkeys(("ps", "top", "state"), ("status",)),
-    **dict.fromkeys(("kill", "break", "inject", "partition", "pause"), ("hurt",)),
+    **dict.fromkeys(("kill", "break", "partition", "pause"), ("inject",)),
     **dict.fromkeys(("repair", "recover", "fix"), ("heal",)),
     **dict.fromkeys(("ssh", "shell", "enter"), ("exec",)),
     **dict.fromkeys(("diagnose", "doc"), ("doctor",)),
@@ -65,7 +65,7 @@ ASCII_REPLACEMENTS = {
     "”": "'",
 }
 """ASCII replacements for terminals without Unicode. None is a double quote, which would end a JSON string."""
-DESTRUCTIVE = ("clean", "down", "hurt", "promote")
+DESTRUCTIVE = ("clean", "down", "inject", "promote")
 """Commands that stop or break something: they are suggested only for a word that is nearly the same."""
 
 out_option = click.option(

@@ -39,10 +39,38 @@ def faults(word: str) -> None:
     f"shipped one: {', '.join(SHIPPED_SYSTEMS)}.",
 )
 @click.option("--mode", help="With --system SYSTEM: its topology, such as master-slave or zookeeper.")
+@click.option("--example", metavar="SYSTEM", help="Write a broker's example files into a folder, instead of a plan.")
 def new(
-    file: Path | None, source: str | None, all_keys: bool, listed: bool, system: Path | None, mode: str | None
+    file: Path | None,
+    source: str | None,
+    all_keys: bool,
+    listed: bool,
+    system: Path | None,
+    mode: str | None,
+    example: str | None,
 ) -> None:
-    """Write a commented plan to begin with. An existing file is never overwritten."""
+    """Write a commented plan to begin with, or an example deployment. An existing file is never overwritten."""
+    if example is None:
+        _new_plan(file, source, all_keys, listed, system, mode)
+    if source or all_keys or listed or system or mode:
+        raise click.UsageError("--example takes no other option")
+    _new_example(system_named(example), file or Path(example))
+
+
+def _new_example(system: str, folder: Path) -> NoReturn:
+    """Write the configuration files of a system's example into a folder."""
+    from lab.sources.shipped_examples import example_files
+
+    texts = example_files(system)
+    _write_all_new({folder / name: text for name, text in texts.items()})
+    path = shlex.quote(str(folder))
+    end(ExitCode.VALID, f"wrote {', '.join(texts)} to {folder}\nnext: lab audit {path}; then: lab assess {path}")
+
+
+def _new_plan(
+    file: Path | None, source: str | None, all_keys: bool, listed: bool, system: Path | None, mode: str | None
+) -> NoReturn:
+    """Write the plan that the options of `lab new` ask for, or list the shipped ones."""
     from lab.plans.plan_template import new_plan
     from lab.plans.shipped_plans import render_plans, shipped_text
     from lab.plans.synonyms import nearest
@@ -83,13 +111,17 @@ def _new_system(system: Path, plan: Path, source: str | None) -> NoReturn:
     if plan == system:
         raise PlanError(f"--system {system}: the plan needs another name than its system file")
     source = source and system_named(source)
-    texts = {system: first_system_file(source), plan: first_plan(plan, system, source)}
+    _write_all_new({system: first_system_file(source), plan: first_plan(plan, system, source)})
+    name = shlex.quote(str(plan))
+    end(ExitCode.VALID, f"wrote {system} and {plan}; try each method: lab try-system {name}; then: lab run {name}")
+
+
+def _write_all_new(texts: dict[Path, str]) -> None:
+    """Write these files, or none if one of them exists. Raises PlanError and SetupError."""
     if existing := [path for path in texts if path.exists()]:
         raise PlanError(f"{existing[0]} exists already and was not changed; choose another name")
     for path, text in texts.items():
         _write_new(path, text)
-    name = shlex.quote(str(plan))
-    end(ExitCode.VALID, f"wrote {system} and {plan}; try each method: lab try-system {name}; then: lab run {name}")
 
 
 def _write_new(file: Path, text: str) -> None:

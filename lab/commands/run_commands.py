@@ -46,13 +46,13 @@ def _fetch(
 @click.option("--namesrvs", type=int, metavar="N", help="Name servers.")
 @click.option("--role", "roles", multiple=True, metavar="ROLE=N", help="Nodes of a further role, such as controller=3.")
 @click.option("--proxies", type=int, metavar="N", help="Proxies for gRPC clients.")
-@click.option("--lever", help="How partitions are cut: nft or iptables.")
+@click.option("--lever", hidden=True, help="How partitions are cut: nft or iptables.")
 @click.option(
     "--set",
     "settings",
     multiple=True,
     metavar="KEY=VALUE",
-    help="A RocketMQ property, or a setting of the system file.",
+    help="A setting of the servers, the topic or the clients.",
 )
 @click.option("--client", help="Library of the clients: python (ours), java or grpc (RocketMQ's own).")
 @click.option("--client-version", metavar="VERSION|DIR", help="Release of client java (5.3.3 by default).")
@@ -70,9 +70,13 @@ def _fetch(
     help="Test a monitoring, too: lab, or a command that exits with 0 while all is well.",
 )
 @click.option("--monitor-alarm", metavar="TEXT", help="For a command that always exits with 0: the text of its alarms.")
-@click.option("--flaw", "flaws", multiple=True, metavar="NAME", help="Plant a flaw into the nodes.")
-@click.option("--lever-flaw", "lever_flaws", multiple=True, metavar="NAME", help="Plant a flaw into the nemesis.")
-@click.option("--client-flaw", "client_flaws", multiple=True, metavar="NAME", help="Plant a flaw into the clients.")
+@click.option("--flaw", "flaws", multiple=True, metavar="NAME", hidden=True, help="Plant a flaw into the nodes.")
+@click.option(
+    "--lever-flaw", "lever_flaws", multiple=True, metavar="NAME", hidden=True, help="Plant a flaw into the nemesis."
+)
+@click.option(
+    "--client-flaw", "client_flaws", multiple=True, metavar="NAME", hidden=True, help="Plant a flaw into the clients."
+)
 @simulated_option
 @out_option
 @verbose_option

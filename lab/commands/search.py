@@ -88,7 +88,7 @@ def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "
 )
 @click.option("--rate", type=int, metavar="N", help="Sends a second; fewer make a seed cheaper.")
 @click.option("--time-limit", metavar="TIME", help="How long the load of each run lasts.")
-@click.option("--flaw", "flaws", multiple=True, metavar="NAME", help="Plant a flaw into the nodes.")
+@click.option("--flaw", "flaws", multiple=True, metavar="NAME", hidden=True, help="Plant a flaw into the nodes.")
 @click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted call.")
 @click.option("--json", "as_json", is_flag=True, help="The result as JSON on stdout.")
 @out_option

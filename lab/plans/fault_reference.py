@@ -15,7 +15,7 @@ from nemesis.vocabulary import EVERY_KIND, KINDS, MOMENTS, SHAPES, STANDS
 WIDTH_MAX: Final = 110
 INTRO: Final = """\
 A fault is written KIND:TARGET, with options after commas (partition:isolate-leader,clients=split):
-in a plan's [[fault]] as kind = "kill:leader", in `lab run --nemesis kill:leader`, in `lab hurt kill:leader`.
+in a plan's [[fault]] as kind = "kill:leader", in `lab run --nemesis kill:leader`, in `lab inject kill:leader`.
 `lab faults WORD` shows one word alone."""
 
 

@@ -1,0 +1,16 @@
+"""The example deployments that are installed with the lab: each broker's files, as its vendor recommends them."""
+
+from pathlib import Path
+from typing import Final
+
+from lab.errors import PlanError
+
+FOLDER: Final = Path(__file__).with_name("examples")
+
+
+def example_files(system: str) -> dict[str, str]:
+    """Return the text of each file of a system's example, by its name. Raises PlanError if the system has none."""
+    systems = sorted(path.name for path in FOLDER.iterdir() if path.is_dir())
+    if system not in systems:
+        raise PlanError(f"--example {system}: no such example; choose one of {', '.join(systems)}")
+    return {path.name: path.read_text("utf-8") for path in sorted((FOLDER / system).iterdir()) if path.is_file()}
