@@ -22,7 +22,7 @@ def with_changes(tables: Mapping[str, Any], changes: Mapping[str, str]) -> dict[
 
 def _with_topology(tables: Mapping[str, Any], remedy: Remedy) -> Mapping[str, Any]:
     plan, _ = plan_from_tables(tables)
-    if plan.cluster.names_compose_file:
+    if product_of(plan).survey is not None:
         raise PlanError("the lab runs a compose file as it is, so it cannot add nodes or change the mode")
     if (mode := remedy.topology.get(MODE, plan.cluster.mode)) != plan.cluster.mode:
         tables = apply_options(tables, RunOptions(mode=mode))

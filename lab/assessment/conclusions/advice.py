@@ -86,7 +86,8 @@ def effect_of_advice(candidate: Candidate, step: AdviceStep) -> AdviceEffect:
     """Compare the table of a step with that of the user's settings."""
     advised = Table(step.rows)
     shown = {row.event for row in (*advised.valid, *advised.losing, *advised.skipped)}
-    unconfirmed = [row for row in candidate.rows if row.verdict != NOT_TRIED and row.event not in shown]
+    tried = {row.event for row in (*candidate.rows, *step.rows) if row.verdict != NOT_TRIED}
+    unconfirmed = [row for row in candidate.rows if row.event in tried - shown]
     worse = [row for row in candidate.rows if row.event in step.worsenings]
     is_disputed = any(change.vendor for change in step.changes)
     only = _only_unsafe_row(candidate) if is_disputed and not advised.losing and not unconfirmed else None

@@ -13,10 +13,12 @@ from lab.assessment.claimed_advice import claimed_steps, stops_sends, with_servi
 from lab.assessment.conclusions.advice import Remainder, effect_of_advice, remainders_of
 from lab.assessment.events.catalogue import EVENTS
 from lab.assessment.rendering import render_html, render_markdown, render_text
-from lab.assessment.result import Goal
+from lab.assessment.result import AdviceStep, Goal
 from lab.assessment.variant import Variant
 from lab.sources.reading import configuration_of
 from lab.systems.files.product import UsersFile
+from tests.assessments import ACKS, LOSING, UNDECIDED, cured
+from tests.assessments import candidate as candidate_of
 from tests.unit.lab.test_assess import FAULT, SURVIVED, TO_COPY, assess, losing
 from tests.unit.lab.test_assess import runs as runs
 
@@ -97,6 +99,12 @@ def test_what_a_step_leaves_is_named_and_no_service_is_claimed(runs):
     remainders = {row.event: remainder for row, remainder in remainders_of(candidate, step)}
     assert remainders == {"kill-leader": Remainder.UNEXPLAINED_STALL, "destroy-leader": Remainder.UNAVOIDABLE_LOSS}
     assert effect_of_advice(candidate, step).resumed_within_s is None
+
+
+def test_an_undecided_event_that_only_the_advised_cluster_has_is_not_confirmed():
+    absent = replace(UNDECIDED, verdict="not tried", is_applicable=False)
+    step = AdviceStep(Goal.ONE_NODE, (ACKS,), (cured(LOSING), UNDECIDED))
+    assert effect_of_advice(candidate_of(LOSING, absent), step).unconfirmed == [absent]
 
 
 def test_a_change_of_the_application_comes_with_the_best_of_the_servers(runs, monkeypatch):
