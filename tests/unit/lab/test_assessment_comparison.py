@@ -125,7 +125,7 @@ def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_lo
     text = text_below(MOVING, now, new)
     assert "tested with `allAck=true`;" in text
     assert "found 2 losses without a known remedy" in text
-    ((of_both, of_new, _),) = closing_lists(assessment(now, new)).values()
+    (of_both, of_new, _), _ = closing_lists(assessment(now, new)).values()
     assert of_both.endswith("affect “conf” and “new”.")
     assert of_new.endswith("affect “new”.")
 

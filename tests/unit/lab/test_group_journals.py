@@ -42,10 +42,10 @@ def append(folder, text):
         journal.write(text)
 
 
-def outcome(group, monotonic_ns=lambda: 100 * SECOND):
+def outcome(group, monotonic_ns=lambda: 100 * SECOND, marked=(QUEUE,)):
     """Return the proof and the lag after a wait whose deadline is 0."""
     cluster = SimpleNamespace(clock=SimpleNamespace(monotonic_ns=monotonic_ns))
-    is_settled, _ = asyncio.run(group.settle(cluster, {}, 0))
+    is_settled, _ = asyncio.run(group.settle(cluster, dict.fromkeys(marked, 2), 0))
     state = asyncio.run(group.final_state(cluster, {}))
     assert is_settled == state["ok"] == (state["proof"] is not None)
     return state["proof"], state["lag"][NAME]
@@ -88,3 +88,9 @@ def test_a_redelivery_is_waited_for_twice_the_quiet_time_after_the_deadline(seco
         return now * SECOND
 
     assert outcome(group, monotonic_ns)[0] == proof
+
+
+def test_without_an_end_marker_the_wait_ends_at_the_deadline(group):
+    seconds = itertools.count()
+    assert outcome(group, lambda: next(seconds) * SECOND, marked=()) == (None, 1)
+    assert next(seconds) == 1

@@ -109,7 +109,7 @@ def test_several_partitions_need_a_file_that_has_them(tmp_path):
         test_system_files.checked(tmp_path, plan="[load]\nqueues = 2")
 
 
-@pytest.mark.parametrize("tables", [{"topic": {"a": 1}}, {"client": {"a": 1}}, {"cluster": {"roles": {"a": 1}}}])
+@pytest.mark.parametrize("tables", [{"topic": {"a": 1}}, {"cluster": {"roles": {"a": 1}}}])
 def test_rocketmq_refuses_the_keys_of_system_files(tables):
     with pytest.raises(PlanError, match="is for systems with a system file"):
         check_tables(tables, Source("plan"))

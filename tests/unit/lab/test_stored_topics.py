@@ -26,7 +26,7 @@ class Cluster:
     """Three brokers led by a, and a controller. ``changes`` has what happens at which second."""
 
     routes = not_yet_visible = list_topics = describe_topics = None
-    consuming_removes = False
+    consuming_removes = has_topic_kinds = False
 
     def __init__(self, monkeypatch, visible=2, **changes):
         self.now, self.changes = 0.0, changes

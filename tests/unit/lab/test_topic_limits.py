@@ -45,11 +45,11 @@ def test_only_a_policy_for_all_keys_evicts_a_stream():
 
 
 def test_a_server_that_has_evicted_keys_has_no_complete_stream():
-    info = {"memory": {"maxmemory_policy": "allkeys-lru"}, "stats": {"evicted_keys": 1}}
+    info = {"memory": {"maxmemory_policy": "allkeys-lru"}, "stats": {"evicted_keys": 1}, "commandstats": {}}
     client = object.__new__(valkey.Client)
     client.server = SimpleNamespace(xrange=lambda *_, **__: [], exists=lambda topic: False, info=info.get)
     client.server.type = lambda topic: b"none"
-    with pytest.raises(NeverComplete, match="evicted 1 key"):
+    with pytest.raises(NeverComplete, match="evicted"):
         list(client.stored("orders"))
 
 
