@@ -32,14 +32,20 @@ templates_path = ["."]
 html_additional_pages = {"index": "index.html"}
 
 
+def navigation_of(part: str) -> str:
+    """Return the sidebar's section for one part of the manual, given its heading and the text below that."""
+    heading, _, text = part.partition("\n")
+    pages = "\n".join(dict.fromkeys(target for _, target in LINK.findall(text) if target.endswith(".md")))
+    return f"\n```{{toctree}}\n:hidden:\n:caption: {heading}\n\n{pages}\n```\n"
+
+
 def adapt_page(_: Sphinx, name: str, source: list[str]) -> None:
     """Add the navigation to the first page, and turn each link to a folder of the sources into its name."""
     folder = (ROOT / name).parent
     source[0] = LINK.sub(lambda link: link[1] if (folder / link[2]).is_dir() else link[0], source[0])
     if name == root_doc:
-        links = LINK.findall(source[0].partition("\n## Manual\n")[2])
-        pages = "\n".join(dict.fromkeys(target for _, target in links if target.endswith(".md")))
-        source[0] += f"\n```{{toctree}}\n:hidden:\n{pages}\n```\n"
+        parts = source[0].partition("\n## Manual\n")[2].split("\n### ")[1:]
+        source[0] += "".join(map(navigation_of, parts))
 
 
 def setup(app: Sphinx) -> None:

@@ -1,4 +1,4 @@
-"""The rules that hold for every system: their ids, and what each says. docs/audit.md lists them."""
+"""The rules that hold for every system: their ids, and what each says. docs/audit-rules.md lists them."""
 
 from collections.abc import Mapping
 from dataclasses import replace

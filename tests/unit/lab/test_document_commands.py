@@ -4,6 +4,7 @@ So their plans, files, settings and faults must exist and fit together. test_doc
 """
 
 import shlex
+import shutil
 from pathlib import Path
 
 import pytest
@@ -31,6 +32,8 @@ USERS_FILES = {
         ),
         "brokerName=broker-a\nbrokerId=0\nbrokerRole=ASYNC_MASTER\n",
     ),
+    "k8s/rabbitmq.yaml": "apiVersion: rabbitmq.com/v1beta1\nkind: RabbitmqCluster\nmetadata: {name: mq}\n"
+    "spec: {replicas: 3}\n",
     "check.sh": "#!/bin/sh\n",
     "build/nats-server": "#!/bin/sh\necho nats-server: v2.12.1\n",
 }
@@ -65,7 +68,10 @@ def failures(lines):
 
 @pytest.mark.parametrize("page", sorted(set(PAGES) - {ROOT / "README.zh-CN.md"}), ids=lambda path: path.name)
 def test_the_commands_of_a_chapter_pass_as_dry_runs(page: Path, readers_folder):
-    assert failures(typed(page.read_text())) == []
+    lines = list(typed(page.read_text()))
+    if any(line.startswith("lab new --example") and line.endswith(" conf") for line in lines):
+        shutil.rmtree("conf")  # this reader has no files yet
+    assert failures(lines) == []
 
 
 @pytest.mark.parametrize("system", ENTRIES)

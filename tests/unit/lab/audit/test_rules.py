@@ -189,7 +189,7 @@ def test_every_rule_is_tested_and_in_the_manual():
     tested = {case[1] for case in (*WEAKER, *NO_WEAKER)} | {case[0] for case in DEPLOYED}
     tested |= {"ordered-start"}  # in test_deployment_events.py
     assert RULES.keys() - tested == {"known-defect", "manual-failover"}
-    manual = (EXAMPLES.parents[1] / "docs/audit.md").read_text()
+    manual = (EXAMPLES.parents[1] / "docs/audit-rules.md").read_text()
     assert [kind for kind in RULES if f"`{kind}" not in manual] == []
 
 
