@@ -12,6 +12,7 @@ from lab.assessment.auditing import READ_SINGLY, audit_of
 from lab.assessment.result import AdviceStep, Candidate, Goal
 from lab.audit.accepting import with_accepted
 from lab.audit.finding import Finding, Severity
+from lab.audit.forecast import Failure
 from lab.audit.result import Audit
 from lab.audit.rules import KNOWN_DEFECT
 from lab.errors import PlanError
@@ -132,7 +133,8 @@ def _finished(patch: Patch, draft: Draft, before: Configuration, path: Path) -> 
     """Write the edits that a draft has got since ``before``, if any, and add what they rely on."""
     if not (revisions := draft.take_revisions()):
         return patch
-    cautions = (*_of_options(before.named), *_new_errors(audit_of(before), audit_of(draft.state.configuration)))
+    old, new = audit_of(before), audit_of(draft.state.configuration)
+    cautions = (*_of_options(before.named), *_losses_by_restart(old), *_new_errors(old, new))
     return written(replace(patch, steps=(*patch.steps, *cautions)), revisions, before.named.source or Path(), path)
 
 
@@ -141,6 +143,18 @@ def _of_options(named: Named) -> Iterator[ManualStep]:
     options += [f"`--{name} {value}`" for name, value in (("replicas", named.replicas), ("mode", named.mode)) if value]
     if options:
         text = f"Make sure that your cluster is as {listed(options)} described it. The patch relies on that."
+        yield ManualStep(StepKind.PREREQUISITE, text)
+
+
+def _losses_by_restart(audit: Audit) -> Iterator[ManualStep]:
+    """Yield a warning if the rolling restart that deploys a patch may itself lose the stored messages."""
+    restart = frozenset({Failure.PROCESS_ENDS, Failure.REPLACEMENT})
+    losses = (one for one in audit.findings if one.severity is Severity.LOSS and one.harms(restart))
+    if kinds := sorted({f"`{one.kind}`" for one in losses}):
+        text = (
+            f"A restart of the servers may lose the stored messages, since `lab audit` reports {listed(kinds)}. Before "
+            "any restart, stop the producers and let all messages be consumed."
+        )
         yield ManualStep(StepKind.PREREQUISITE, text)
 
 

@@ -13,7 +13,8 @@ from checkers.report.passwords import is_secret
 LINE_MAX: Final = 400
 _SUSPECT: Final = re.compile(
     r"(?i)pass|pw|secret|token|auth|cred|(?<!val)(?<!all)key|seed|jwt|cookie|salt|hash|licen[cs]e|cert|sasl|jaas|user"
-    r"|login|acl|\bpin\b|rename-command|[:/][^\s,]*@|\?\w+="
+    r"|login|acl|\bpin\b|rename-command|[:/][^\s,]*@|\?\w+=|access|private|bearer|hook"
+    r"|\b(?=[a-z]*\d)(?=\d*[a-z])[a-z\d]{16}"  # a generated value, under any name
 )
 _ORDINARY_WORDS: Final = frozenset(
     """ack acks addr append appendfsync appendonly args bind brokers bytes command dbfilename deliver deserializer dir
@@ -36,7 +37,7 @@ def is_public(lines: Sequence[str], index: int) -> bool:
     line = lines[index].rstrip()
     if len(line) > LINE_MAX or _SUSPECT.search(line) or _continues_secret(lines, index):
         return False
-    code, _, comment = line.partition("#")
+    code, _, comment = re.sub(r"(?<![:\w/])//", "#", line).partition("#")  # NATS has both kinds of comments
     is_prose = _PROSE.fullmatch(comment.strip(_PUNCTUATION)) is not None
     return _has_only_settings(code) and (is_prose or _has_only_settings(comment))
 

@@ -19,6 +19,7 @@ from lab.patches.draft import Draft, Wanted
 from lab.sources.reading import configuration_of
 from lab.systems.configuration import Named
 from lab.systems.editing import StepKind
+from tests.stateful_sets import stateful_set
 from tests.unit.lab.audit.clusters import audited, edited
 
 SECRET = "hunter2"
@@ -230,6 +231,9 @@ def test_git_takes_any_encoding_without_the_secret(saved, following):
     [
         "ADMIN: {}",
         "# was {}",
+        "port: 4222 // was {}",
+        "- VAULT_ROLE_ID={}Zk81LmQp07x",
+        "ALERT_HOOK_PATH: /services/{}",
         "- name: DB_PASSWORD\n  value: {}",
         "- --requirepass\n- {}",
         "routes: [nats://a:{}@b]",
@@ -318,3 +322,9 @@ def test_a_patch_replaces_no_other_file():
     folder = edited(Path("conf"), "nats")
     with pytest.raises(PlanError):
         patch_of_audit(audit(folder), folder / "nats.conf")
+
+
+@pytest.mark.parametrize("is_ephemeral", [True, False])
+def test_a_restart_that_empties_the_stores_has_a_prerequisite(tmp_path, is_ephemeral):
+    (patch,) = advised(stateful_set(tmp_path, is_ephemeral=is_ephemeral), step(SYNC))
+    assert len(of_kind(patch, StepKind.PREREQUISITE)) == is_ephemeral
