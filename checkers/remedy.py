@@ -36,23 +36,26 @@ def is_of_topology(key: str) -> bool:
     return key.startswith("--") and (key[2:] in (MODE, ZONES, *COUNTS) or key[2:].startswith(ROLE))
 
 
-def topology_phrase(key: str, value: str) -> str:
-    """Return one entry of a remedy's topology for a sentence."""
+def topology_phrase(key: str, value: str, *, has_groups: bool = False) -> str:
+    """Return one entry of a remedy's topology for a sentence about a cluster that may have several broker groups."""
     if key == MODE:
         return f"the mode {value}"
     nouns = {REPLICAS: "broker node", GROUPS: "broker group", "namesrvs": "name server", ZONES: "availability zone"}
-    return f"{value} {nouns.get(key, key.removeprefix(ROLE))}{'' if value == '1' else 's'}"
+    where = " in each group" if has_groups and key == REPLICAS else ""
+    return f"{value} {nouns.get(key, key.removeprefix(ROLE))}{'' if value == '1' else 's'}{where}"
 
 
-def topology_step(key: str, value: str, present: str | None = None) -> str:
+def topology_step(key: str, value: str, present: str | None = None, *, has_groups: bool = False) -> str:
     """Return a sentence that tells an operator to make the change of the topology with this key of the flat form."""
     name = key.removeprefix("--")
     if name == MODE:
         return f"Migrate the cluster to the mode {value}."
+    phrase = topology_phrase(name, value, has_groups=has_groups)
     if name == ZONES:
-        return f"Spread each message's replicas, and the nodes that vote, evenly over {topology_phrase(name, value)}."
+        masters = " the masters of the groups," if has_groups else ""
+        return f"Spread each message's replicas,{masters} and the nodes that vote, evenly over {phrase}."
     instead = f" instead of {present}" if present else ""
-    return f"Run {topology_phrase(name, value)}{instead}, on separate machines and if possible in separate zones."
+    return f"Run {phrase}{instead}, on separate machines and if possible in separate zones."
 
 
 class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -101,7 +104,8 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def phrases(self) -> list[str]:
         """Return its parts for a sentence, with settings as code."""
-        parts = [topology_phrase(key, value) for key, value in self.topology.items()]
+        has_groups = GROUPS in self.topology
+        parts = [topology_phrase(key, value, has_groups=has_groups) for key, value in self.topology.items()]
         parts += [f"`{key}={value}`" for key, value in self.settings.items()]
         parts += [f"version {self.version}"] if self.version else []
         parts += [f"the {self.client.capitalize()} client"] if self.client else []

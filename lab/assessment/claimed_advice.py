@@ -11,8 +11,9 @@ from checkers.claims import Claims
 from checkers.outlook import Purpose, Quorum
 from checkers.remedy import REPLICAS, SPREAD, Remedy, combined, is_of_topology
 from lab.assessment.events import Event
+from lab.assessment.events.forecasts import forecast_of
 from lab.assessment.result import Goal
-from lab.audit.forecast import Failure
+from lab.audit.forecast import Failure, Service
 from lab.errors import PlanError
 
 REMEDY_ROUNDS: Final = 3
@@ -65,6 +66,8 @@ def claimed_steps(users: Claiming, events: Sequence[Event]) -> dict[Goal, dict[s
         first = with_service(users, first)
     if any(event.spread for event in events) and _After(users, first).claims.replicas > 1:
         first |= SPREAD
+    for event in events:
+        first = _with_serving_group(users, event.after(first), first)
     second = claimed_advice(_After(users, first), (event for event in events if goal_of(event) is Goal.POWER_CUT))
     return {Goal.ONE_NODE: first, Goal.POWER_CUT: first | second}
 
@@ -143,6 +146,21 @@ def with_service(users: Claiming, changes: Mapping[str, str]) -> dict[str, str]:
         if _serves(users, larger) and users.changed(larger).claims.successor_has_all:
             return larger
     return served
+
+
+def stops_all_groups(event: Event, claims: Claims) -> bool:
+    """Return whether there are several groups, and the loss of some brokers leaves none that takes sends."""
+    has_groups = claims.outlook.independent_groups > 1 and Failure.BROKER_DOWN in event.failures
+    return has_groups and forecast_of(event, claims).service > Service.DEGRADED
+
+
+def _with_serving_group(users: Claiming, event: Event, changes: dict[str, str]) -> dict[str, str]:
+    """Add a replica if a group then goes on. Two synchronous pairs both stop with a zone that has a broker of each."""
+    if (cluster := _changed(users, changes)) is None or not stops_all_groups(event, cluster.claims):
+        return changes
+    larger = changes | Remedy(topology={REPLICAS: str(cluster.claims.replicas + 1)}).changes
+    is_enough = _promises(users, event, larger) and not stops_all_groups(event, users.changed(larger).claims)
+    return larger if is_enough else changes
 
 
 def _fragile_quorums(claims: Claims) -> list[Quorum]:

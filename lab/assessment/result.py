@@ -86,10 +86,11 @@ class Change:
     edit: str = ""  # what to write into the user's files, if no option changes the setting
     vendor: str = ""  # what the vendor recommends instead, if anything
     kind: ChangeKind = ChangeKind.SERVER
+    has_groups: bool = False  # of a change of the topology: the advised cluster has several groups of brokers
 
     def __str__(self) -> str:
         if self.kind is ChangeKind.TOPOLOGY:
-            return topology_phrase(self.setting.removeprefix("--"), self.value)
+            return topology_phrase(self.setting.removeprefix("--"), self.value, has_groups=self.has_groups)
         return f"{self.setting}={self.value}"
 
     def to_json(self) -> dict[str, Any]:

@@ -76,14 +76,28 @@ def _harmful_reboot(subject: Subject) -> frozenset[Failure]:
     return frozenset({Failure.REBOOT, Failure.ALL_DOWN} if subject.claims.successor_has_all else {Failure.REBOOT})
 
 
+def _harmful_crashes(subject: Subject, nodes: NodeSet, storage: Storage) -> Iterator[frozenset[Failure]]:
+    """Yield the failures after which one broker leads again with an empty store.
+
+    After a crash, Kubernetes starts a new container with the old volumes, and Docker the old one with an empty tmpfs.
+    """
+    claims = subject.claims
+    is_emptied_by_crash = storage is (Storage.CONTAINER if nodes.is_pod else Storage.MEMORY)
+    if BROKER not in nodes.roles:
+        return
+    if claims.replicas == 1 and (is_emptied_by_crash or storage is Storage.MEMORY):
+        yield frozenset({Failure.PROCESS_ENDS if is_emptied_by_crash else Failure.REBOOT})
+    elif is_emptied_by_crash and not claims.restart_forces_election:
+        yield frozenset({Failure.QUICK_RESTART})
+
+
 def _of_containers(subject: Subject, nodes: NodeSet) -> Iterator[Finding]:
     storage, names = nodes.storage, nodes.has_stable_names
     if storage is not None and not storage.value.outlives_pod and {BROKER, "controller", "zookeeper"} & {*nodes.roles}:
         problem = f"{nodes.name} keeps its store {_STORAGE_TEXT[storage.value]}"
         found = at_places(finding(subject, "ephemeral-store", Severity.LOSS, problem), [storage.place])
-        yield replace(
-            found, harmed_by=WITH_CONTAINER, event="restart" if subject.claims.replicas == 1 and nodes.is_pod else ""
-        )
+        event = "restart" if subject.claims.replicas == 1 and nodes.is_pod else ""
+        yield replace(found, harmed_by=(*WITH_CONTAINER, *_harmful_crashes(subject, nodes, storage.value)), event=event)
     for folder in nodes.host_folders or ():
         if TEMPORARY.fullmatch(posixpath.normpath(folder.value)):
             problem = f"{nodes.name} keeps its store in the temporary folder {folder.value} of its host"

@@ -55,10 +55,12 @@ def _fitted(event: Event, subject: Subject) -> Event:
 
 
 def _is_crowded(placement: Placement, claims: Claims) -> bool:
-    """Return whether an even placement would lose fewer replicas or quorums with one zone."""
+    """Return whether an even placement would lose fewer replicas, quorums or masters with one zone."""
     loses_quorum = any(_most_members(EVEN, one) <= one.spare < _most_members(placement, one) for one in claims.quorums)
     has_more_replicas = placement.most_replicas(claims.replicas) > EVEN.most_replicas(claims.replicas)
-    return placement.holds_all_brokers or has_more_replicas or loses_quorum
+    masters = [zones[0] for zones in placement.groups] if claims.successor == "by-hand" else []
+    has_all_masters = 1 < len(masters) == most_together(tuple(masters))
+    return placement.holds_all_brokers or has_more_replicas or loses_quorum or has_all_masters
 
 
 def _with_placement(event: Event, placement: Placement) -> Event:
@@ -114,7 +116,20 @@ def _forecast(placement: Placement, event: Event, claims: Claims) -> Forecast:
     if _may_hold_all_copies(together, claims):  # so a store that a reboot empties contradicts the promise
         forecast = replace(forecast, failures=forecast.failures | {Failure.ALL_DOWN})
     outages = (_service_without(one, claims) for one in claims.quorums if _most_members(placement, one) > one.spare)
-    return replace(forecast, service=max([forecast.service, *outages]))
+    return replace(forecast, service=max([forecast.service, *outages, _service_of_groups(placement, claims)]))
+
+
+def _service_of_groups(placement: Placement, claims: Claims) -> Service:
+    """Producers can turn to another group only if the zone has left one that takes sends."""
+    count = max(claims.outlook.independent_groups, len(placement.groups))
+    groups = [placement.of_replicas(number, claims.replicas) for number in range(count)]
+
+    def without(zone: str, group: Zones) -> Service:
+        if len(group) - group.count(zone) < claims.needed_replicas:
+            return Service.STOPS
+        return Service.NEEDS_OPERATOR if claims.successor == "by-hand" and group[0] == zone else Service.CONTINUES
+
+    return max(min(without(zone, group) for group in groups) for zone in groups[0])
 
 
 def _most_members(placement: Placement, quorum: Quorum) -> int:

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, Protocol
 
 from checkers.remedy import SPREAD, ChangeKind, Remedy
-from lab.assessment.claimed_advice import claimed_steps, goal_of, with_service
+from lab.assessment.claimed_advice import claimed_steps, goal_of, stops_all_groups, with_service
 from lab.assessment.events import Event
 from lab.assessment.result import Goal, Row
 from lab.assessment.trials.advice import AdviceSearch, Trial
@@ -151,8 +151,11 @@ class AdviceRuns:
         return [event.name for event in self._tried if event.name in waited and self._can_keep_serving(event)]
 
     def _can_keep_serving(self, event: Event) -> bool:
-        if event.after(self._claimed[Goal.ONE_NODE]) is not event:
+        first = self._claimed[Goal.ONE_NODE]
+        if event.after(first) is not event:
             return True
+        if stops_all_groups(event, self._users.claims):
+            return not stops_all_groups(event, self._users.changed(first).claims)
         is_node_down = event.role or not {Failure.BROKER_DOWN, Failure.FOLLOWER_DOWN}.isdisjoint(event.failures)
         return bool(is_node_down and event.scope is Scope.ONE and with_service(self._users, {}))
 

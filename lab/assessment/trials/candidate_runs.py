@@ -276,6 +276,8 @@ class CandidateRuns:
             chosen, *others = (self._row_of_run(cell, each) for each in found)
             return row_of_runs(chosen, others)
         row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
+        if not cell.cell.obstacle:  # its run may yet lose messages, so nothing excuses it
+            row = replace(row, gates_only_loss=False)
         if cell.is_applicable:
             row = self._audited.row(row, cell.event, cell.variant.changes)
         return replace(row, is_accepted=self._gate.accepts(cell.event))
@@ -316,7 +318,9 @@ class CandidateRuns:
     def _change(self, setting: str, value: str) -> Change:
         kind, current = self.users.kind_of(setting), self.users.given_value(setting)
         if kind is ChangeKind.TOPOLOGY:
-            return Change(setting, value, current, edit=topology_step(setting, value, current), kind=kind)
+            has_groups = len((self.advice.advised or self.users).plan.cluster.nodes) > 1
+            edit = topology_step(setting, value, current, has_groups=has_groups)
+            return Change(setting, value, current, edit=edit, kind=kind, has_groups=has_groups)
         claims, places = self.users.claims, self._locations(setting)
         edit, vendor = claims.edits.get(setting, ""), claims.vendor_advice.get(setting, "")
         return Change(setting, value, current, places, edit, vendor, kind)

@@ -57,6 +57,10 @@ def test_a_single_controller_gets_two_more(tmp_path):
     assert with_service(users, {}) == {"--role.controller": "3"}
 
 
+def test_brokers_are_counted_by_group_where_there_are_several():
+    assert Remedy(topology={"replicas": "3", "groups": "2"}).phrases()[0] == "3 broker nodes in each group"
+
+
 def test_a_topology_survives_the_flat_form_and_becomes_options():
     remedy = Remedy({"quorum": "2"}, topology={"replicas": "3", "role.sentinel": "3"})
     assert Remedy.from_table(remedy.to_table()) == remedy

@@ -294,6 +294,18 @@ def test_an_interrupted_assessment_continues_without_repeating_a_run(runs):
     assert len(runs.plans) == len({(plan.name, *plan.broker.items()) for plan in runs.plans}) == 7
 
 
+def test_no_event_is_excused_before_it_has_run(runs, monkeypatch):
+    def interrupted(_):
+        raise KeyboardInterrupt
+
+    pages = []
+    monkeypatch.setattr("lab.assessment.assess.write_page", lambda assessment, _: pages.append(assessment))
+    runs.outcome_of = interrupted
+    with pytest.raises(KeyboardInterrupt):
+        assess(advice=False)
+    assert {row.gate for row in pages[0].rows if row.is_applicable} == {"unknown"}
+
+
 def test_all_unknown_events_are_named_before_anything_runs(runs):
     with pytest.raises(PlanError, match=r"did you mean 'kill-leader'\?\n--accept: no event is called 'rain'"):
         assess(only="kill-leder", accept="rain")

@@ -3,7 +3,10 @@
 import pytest
 
 from lab.assessment.auditing import audit_of
+from lab.assessment.claimed_advice import claimed_steps
 from lab.assessment.events import NotApplicableError, Target, events_of
+from lab.assessment.events.forecasts import forecast_of
+from lab.assessment.result import Goal
 from lab.assessment.trials.candidate_runs import Gate
 from lab.audit.forecast import Loss, Service
 from lab.audit.placement import HOST, ZONE, Placement
@@ -20,7 +23,7 @@ SCRIPT = {"exec": {"command": ["/ready.sh"]}}
 class Fitted:
     def __init__(self, name, source, changed=(), **options):
         judged = audit_of(configuration_of(source, with_server=False, **options)).groups[0].judged
-        subject = judged.subject
+        self.subject = subject = judged.subject
         self.target = Target(subject.claims, topology_of(subject.plan), 1.0, changed=frozenset(changed))
         (self.event,) = (event for event in events_of(self.target, subject=subject) if event.name == name)
         self.forecast = next((one for one in judged.forecasts if one.event == name), None)
@@ -65,6 +68,26 @@ def test_a_host_takes_its_master_and_its_name_server(tmp_path):
         (tmp_path / f"{number}.conf").write_text(f"{lines}namesrvAddr=10.0.0.1:9876;10.0.0.2:9876\n")
     power, promotion = Fitted("lose-zone", tmp_path).faults
     assert (power.partition(",")[0], promotion) == ("power:broker-a-0+namesrv-1", "promote:follower")
+
+
+@pytest.mark.parametrize(
+    ("zones", "topology"),
+    [("a,b,c,d", {}), ("a,b,b,a", {"--replicas": "3"}), ("a,b,a,b", {"--replicas": "3", "--zones": "3"})],
+)
+def test_synchronous_pairs_that_one_zone_stops_get_a_third_replica(zones, topology):
+    fitted = Fitted("lose-zone", EXAMPLES / "rocketmq", zones=zones)
+    assert fitted.forecast.service is (Service.STOPS if topology else Service.DEGRADED)
+    first = claimed_steps(fitted.subject, [fitted.event])[Goal.ONE_NODE]
+    assert {key: value for key, value in first.items() if key.startswith("--")} == topology
+    after = forecast_of(fitted.event.after(first), fitted.subject.changed(first).claims)
+    assert (after.loss, after.service) == (Loss.NONE, Service.DEGRADED)
+
+
+@pytest.mark.parametrize(("has_volume", "replicas", "loss"), [(False, 1, True), (True, 1, False), (False, 3, False)])
+def test_a_crash_empties_a_pod_without_a_volume(tmp_path, has_volume, replicas, loss):
+    container = {} if has_volume else {"volumeMounts": [{"name": "conf", "mountPath": "/etc/nats"}]}
+    files = stateful_set(tmp_path, is_ephemeral=True, container=container)
+    assert bool(Fitted("bounce-leader", files, settings=[f"topic.num_replicas={replicas}"]).forecast.loss) == loss
 
 
 def test_pods_that_are_tied_to_a_zone_fail_together(tmp_path):
