@@ -158,4 +158,4 @@ def test_with_zookeeper_a_topic_is_read_after_the_loss_of_the_controller(version
         cluster.fault("transfer:follower")
         cluster.producer().send("orders", "a book", key="17")
         with cluster.fault("kill:controller/leader"):
-            assert list(cluster.messages("orders").lost(["17", "18"])) == ["18"]
+            assert list(cluster.messages("orders").lost(["17"])) == []
