@@ -46,7 +46,8 @@ def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | Non
     stays = claims.successor == "never" or (claims.successor == "by-hand" and event.operator is Operator.WAITS)
     stays |= Failure.QUICK_RESTART in failures and not claims.restart_forces_election and not claims.written
     is_replaced = claims.replicas > 1 and not stays
-    if Failure.DISK_LOST in failures and not is_replaced:
+    is_emptied_in_turn = Failure.REPLACEMENT in failures and claims.ephemeral
+    if is_emptied_in_turn or (Failure.DISK_LOST in failures and not is_replaced):
         return Loss.UNBOUNDED, "all messages", None
     if Failure.FROZEN in failures and claims.may_split:
         return Loss.UNBOUNDED, "all that one of two leaders takes", None

@@ -43,6 +43,7 @@ def outcome_with(fault_id, **fault):
         ("pause-follower", {"successor": "by-hand"}, Loss.NONE, Service.CONTINUES),
         ("pause-follower", {"copies": 3}, Loss.NONE, Service.STOPS),
         ("pause-follower", {"spreads_leaders": True}, Loss.BOUNDED, Service.CONTINUES),
+        ("restart", {"ephemeral": True}, Loss.UNBOUNDED, Service.CONTINUES),
         ("slow-disk", {"replicas": 1}, Loss.NONE, Service.CONTINUES),
         ("slow-disk", {"replicas": 1, "synced": True}, Loss.NONE, Service.DEGRADED),
     ],
