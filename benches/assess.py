@@ -21,7 +21,7 @@ from lab.errors import ExitCode, LabError
 from lab.interpreter import python_command
 from lab.sources.reading import configuration_of
 
-GOALS_S: Final = {"nats": 180.0, "valkey": 240.0, "kafka": 420.0, "rocketmq": 480.0}
+GOALS_S: Final = {"nats": 240.0, "valkey": 240.0, "kafka": 720.0, "rocketmq": 480.0}
 SPEED_UP: Final = 5.0
 AGREEING_SHARE: Final = 0.3
 ELECTION_SPREADS_S: Final = {"nats": 5.0, "kafka": 4.0}

@@ -1,1 +1,1 @@
-"""`make brokers`: assesses each shipped broker with its defaults, and writes one page that compares them."""
+"""`make brokers`: assesses each broker as shipped and as recommended, and writes one page that compares them."""

@@ -2,6 +2,7 @@
 
 import os
 import sys
+import time
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -19,13 +20,12 @@ from lab.errors import ExitCode, LabError
 @click.option("--again", is_flag=True, help="Forget the finished assessments of the chosen clusters.")
 @click.option("--page", "path", default="docs/measured/brokers.md", show_default=True, type=click.Path(path_type=Path))
 @click.option("--out", default="runs/brokers", show_default=True, type=click.Path(path_type=Path), help="For the runs.")
-@click.option("--jobs", default=1, show_default=True, type=click.IntRange(1), help="Runs at a time.")
-def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int) -> None:
-    """Assess the shipped brokers as root on a quiet machine, which takes hours, and write one page about them.
+@click.option("--jobs", type=click.IntRange(1), help="Number of parallel runs; by default as many as fit.")
+def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int | None) -> None:
+    """Assess each broker as shipped and as recommended, and write one page. Needs root and a quiet machine.
 
     After an interruption, the same command without --again continues with the run that was under way. A cluster that
-    is not chosen, or whose server has not been fetched, keeps its column from the JSON file beside the page. Two runs
-    of RocketMQ at a time overload two cores.
+    is not chosen, or whose server has not been fetched, keeps its column from the JSON file beside the page.
     """
     chosen, progress, kept = only or tuple(CLUSTERS), out / "columns.json", path.with_suffix(".json")
     finished = {name: column for name, column in _current_columns(progress).items() if not (again and name in chosen)}
@@ -54,15 +54,18 @@ def _current_columns(path: Path) -> dict[str, Column]:
     return {name: column for name, column in read_columns(path).items() if column.version == versions.get(name)}
 
 
-def _assessed(name: str, out: Path, jobs: int) -> Column:
+def _assessed(name: str, out: Path, jobs: int | None) -> Column:
     """Assess one cluster, or continue its assessment. Raises LabError, and KeyboardInterrupt after Ctrl-C."""
     cluster, load_before = CLUSTERS[name], os.getloadavg()[0]
-    assessment = assess(cluster.write_plan(out / f"{name}.toml"), latency=False, jobs=jobs, out=out, thorough=True)
+    plan, began = cluster.write_plan(out / f"{name}.toml"), time.monotonic()
+    assessment = assess(plan, advice=cluster.is_shipped, zones=cluster.zones, latency=False, jobs=jobs, out=out)
+    wall_s = round(time.monotonic() - began, 1)
+    pace = f"{jobs} at a time" if jobs else "as many at a time as fitted"
     circumstances = (
-        f"The runs ended on {datetime.now(UTC):%Y-%m-%d}, on {os.cpu_count()} CPUs, {jobs} at a time; "
+        f"The runs ended on {datetime.now(UTC):%Y-%m-%d}, on {os.cpu_count()} CPUs, {pace}; "
         f"the load average before them was {load_before:.1f}."
     )
-    return column_of(assessment, circumstances)
+    return column_of(assessment, circumstances, wall_s)
 
 
 if __name__ == "__main__":

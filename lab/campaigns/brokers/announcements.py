@@ -1,4 +1,4 @@
-"""What the vendors' manuals say about losses with their defaults, by the names of the events that cause them."""
+"""What the vendors' manuals say about losses, by the names of the events that cause them."""
 
 from typing import Final
 
@@ -12,35 +12,47 @@ KAFKA: Final = {
     "lag-then-lose-leader": "Kafka's manual announces this loss: `acks=all` waits only for the replicas in sync, which "
     "may be one (*Design*, “Availability and Durability Guarantees”).",
 }
+KAFKA_RECOMMENDED: Final = {"power-all": KAFKA["power-all"]}
+RABBITMQ_CLASSIC: Final = {
+    "destroy-leader": "RabbitMQ's manual implies this loss: a classic queue is not replicated (*Classic Queues*).",
+}
 NATS: Final = {
     "power-all": "NATS' manual announces this loss for servers whose operating systems fail together (*JetStream*, "
     "“Syncing data to disk”).",
 }
-VALKEY: Final = {
-    **dict.fromkeys(
-        _FAILOVERS,
-        "Valkey's manual announces this loss: a failover may drop acknowledged writes (*High availability with Valkey "
-        "Sentinel*).",
-    ),
+VALKEY_RECOMMENDED: Final = dict.fromkeys(
+    (*_FAILOVERS, "lose-zone"),
+    "Valkey's manual announces this loss: a failover may drop acknowledged writes (*High availability with Valkey "
+    "Sentinel*).",
+)
+VALKEY: Final = VALKEY_RECOMMENDED | {
+    "bounce-leader": "Valkey's manual warns of this for a master without persistence: if it restarts before a "
+    "failover, its replicas drop their data, too (*Replication*).",
     "power-all": "Valkey's manual announces this loss of all writes since the last snapshot (*Persistence*, “RDB "
     "disadvantages”).",
 }
-_ROCKETMQ: Final = {
+ROCKETMQ: Final = {
     "disk-full": "We know of no passage in RocketMQ's manual that announces this loss. The lab's disk fills at once, "
     "and writes to mapped files fail only at their sync; a disk that fills slowly meets "
     "`diskSpaceWarningLevelRatio` first.",
     "power-all": "RocketMQ's manual announces this loss for asynchronous flushing (*Features*, “Message Reliability”).",
 }
-MASTER_AND_SLAVE: Final = _ROCKETMQ | dict.fromkeys(
+_AFTER_PROMOTION: Final = dict.fromkeys(
     _FAILOVERS,
-    "RocketMQ's manual announces that asynchronous replication loses messages if the master's disk is damaged "
-    "(*Deployment Method*). With an intact disk the loss needs the lab's promotion, which the manual omits.",
+    "RocketMQ's manual does not announce this loss. It follows the lab's promotion of the slave, after which the lab "
+    "empties the old master's store. The vendor's design waits for the master to return.",
 )
-DLEDGER: Final = _ROCKETMQ | {
-    "power-all": f"{_ROCKETMQ['power-all']} Its guides to DLedger do not say that `SYNC_FLUSH` has no effect there.",
+_AFTER_DISK_LOSS: Final = dict.fromkeys(
+    ("destroy-leader", "lag-then-lose-leader"),
+    "RocketMQ's manual announces this loss for asynchronous replication and a master whose disk fails "
+    "(`docs/en/Deployment.md`).",
+)
+MASTER_AND_SLAVE: Final = ROCKETMQ | _AFTER_PROMOTION | _AFTER_DISK_LOSS
+DLEDGER: Final = ROCKETMQ | {
+    "power-all": f"{ROCKETMQ['power-all']} Its guides to DLedger do not say that `SYNC_FLUSH` has no effect there.",
 }
-CONTROLLERS: Final = _ROCKETMQ | dict.fromkeys(
+CONTROLLERS: Final = ROCKETMQ | dict.fromkeys(
     _FAILOVERS,
     "RocketMQ's manual implies this loss: it promises to keep messages with `allAckInSyncStateSet=true`, which its "
-    "sample files set, but which is not the default (*Master-Slave Automatic Failover Mode*).",
+    "sample files set, but which is not the default (`docs/en/controller/deploy.md`).",
 )

@@ -1,11 +1,11 @@
-"""The clusters that the page compares: each broker in its newest tested version, with its vendor's defaults."""
+"""The clusters that the page compares: each broker in its newest tested version, as shipped and as recommended."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
-from lab.campaigns.brokers import announcements
+from lab.campaigns.brokers import announcements, background
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,6 +17,11 @@ class Cluster:
     version: str
     plan_lines: str = ""  # continue the table [cluster] of its plan
     announcements: Mapping[str, str] = field(default_factory=dict)  # by event: what the manual says about its loss
+    background: str = ""
+    correction: str = ""  # of a column that release 0.3.0 has stored
+    is_shipped: bool = True  # it has the vendor's defaults, and so gets the lab's advice
+    recommended: str = ""  # of a shipped cluster: the name of the one that its vendor recommends, which may be itself
+    zones: int | None = None
 
     @property
     def chapter(self) -> str:
@@ -44,16 +49,119 @@ _ROCKETMQ: Final = '[broker]\nflushDiskType = "ASYNC_FLUSH"\nregisterNameServerP
 _MASTER_AND_SLAVE: Final = f'mode = "master-slave"\nreplicas = 2\n{_ROCKETMQ}[master]\nbrokerRole = "ASYNC_MASTER"\n'
 _DLEDGER: Final = f'mode = "dledger"\nreplicas = 3\n{_ROCKETMQ}'
 _CONTROLLERS: Final = f'mode = "controller"\nreplicas = 3\n{_ROCKETMQ}'
-CLUSTERS: Final[Mapping[str, Cluster]] = {
-    "kafka": Cluster("Kafka", "kafka", "4.4.0", _KAFKA, announcements.KAFKA),
-    "rabbitmq": Cluster("RabbitMQ, quorum queue", "rabbitmq", "4.2.5"),
-    "nats": Cluster("NATS JetStream", "nats", "2.15.3", "", announcements.NATS),  # the newest that Go 1.26 builds
-    "valkey": Cluster("Valkey with Sentinel", "valkey", "9.1.0", _VALKEY, announcements.VALKEY),
-    "master-slave": Cluster(
-        "Apache RocketMQ, master and slave", "rocketmq", "5.5.1", _MASTER_AND_SLAVE, announcements.MASTER_AND_SLAVE
+
+_KAFKA_RECOMMENDED: Final = f'roles = {{ controller = 3 }}\n{_KAFKA}"min.insync.replicas" = 2\n'
+_VALKEY_RECOMMENDED: Final = """\
+[broker]
+appendonly = "yes"
+appendfsync = "always"
+min-replicas-to-write = 1
+min-replicas-max-lag = 10
+save = "3600 1 300 100 60 10000"
+repl-diskless-sync-delay = 5
+down-after-milliseconds = 5000
+failover-timeout = 180000
+"""
+_TWO_PAIRS: Final = f"""\
+mode = "master-slave"
+groups = 2
+replicas = 2
+namesrvs = 2
+{_ROCKETMQ}totalReplicas = 2
+inSyncReplicas = 2
+slaveReadEnable = true
+[master]
+brokerRole = "SYNC_MASTER"
+[client]
+retryAnotherBrokerWhenNotStoreOK = true
+"""
+
+_SHIPPED: Final = {
+    "kafka": Cluster(
+        "Kafka",
+        "kafka",
+        "4.4.0",
+        _KAFKA,
+        announcements.KAFKA,
+        background.KAFKA,
+        background.OLDER_KAFKA,
+        recommended="kafka-recommended",
     ),
-    "dledger": Cluster("Apache RocketMQ, DLedger", "rocketmq", "5.5.1", _DLEDGER, announcements.DLEDGER),
+    "rabbitmq-classic": Cluster(
+        "RabbitMQ",
+        "rabbitmq",
+        "4.2.5",
+        '[topic]\nx-queue-type = "classic"\n',
+        announcements.RABBITMQ_CLASSIC,
+        background.RABBITMQ_CLASSIC,
+        recommended="rabbitmq",
+    ),
+    # 2.15.3 is the newest that Go 1.26 builds.
+    "nats": Cluster(
+        "NATS JetStream", "nats", "2.15.3", "", announcements.NATS, background.NATS, recommended="nats", zones=3
+    ),
+    "valkey": Cluster(
+        "Valkey with Sentinel",
+        "valkey",
+        "9.1.0",
+        _VALKEY,
+        announcements.VALKEY,
+        background.VALKEY,
+        background.OLDER_VALKEY,
+        recommended="valkey-recommended",
+    ),
+    "master-slave": Cluster(
+        "Apache RocketMQ, master and slave",
+        "rocketmq",
+        "5.5.1",
+        _MASTER_AND_SLAVE,
+        announcements.MASTER_AND_SLAVE,
+        background.MASTER_AND_SLAVE,
+        background.OLDER_MASTER_AND_SLAVE,
+        recommended="master-slave-recommended",
+    ),
+    "dledger": Cluster(
+        "Apache RocketMQ, DLedger", "rocketmq", "5.5.1", _DLEDGER, announcements.DLEDGER, background.DLEDGER
+    ),
     "controllers": Cluster(
-        "Apache RocketMQ, controllers", "rocketmq", "5.5.1", _CONTROLLERS, announcements.CONTROLLERS
+        "Apache RocketMQ, controllers",
+        "rocketmq",
+        "5.5.1",
+        _CONTROLLERS,
+        announcements.CONTROLLERS,
+        background.CONTROLLERS,
+        recommended="controllers-recommended",
+    ),
+}
+
+
+def _recommended(
+    shipped: str, plan_lines: str, announced: Mapping[str, str], remarks: str, zones: int | None = None
+) -> Cluster:
+    """Return the recommended cluster with the server of the shipped one of this name."""
+    base = _SHIPPED[shipped]
+    title = f"{base.title}, as recommended"
+    return Cluster(title, base.system, base.version, plan_lines, announced, remarks, is_shipped=False, zones=zones)
+
+
+_QUORUM_QUEUE: Final = _recommended(
+    "rabbitmq-classic", '[broker]\ncluster_partition_handling = "pause_minority"\n', {}, background.RABBITMQ_QUORUM
+)
+CLUSTERS: Final[Mapping[str, Cluster]] = _SHIPPED | {
+    "kafka-recommended": _recommended(
+        "kafka", _KAFKA_RECOMMENDED, announcements.KAFKA_RECOMMENDED, background.KAFKA_RECOMMENDED, zones=3
+    ),
+    "rabbitmq": replace(_QUORUM_QUEUE, title="RabbitMQ, quorum queue", correction=background.OLDER_RABBITMQ),
+    "valkey-recommended": _recommended(
+        "valkey", _VALKEY_RECOMMENDED, announcements.VALKEY_RECOMMENDED, background.VALKEY_RECOMMENDED, zones=3
+    ),
+    "master-slave-recommended": _recommended(
+        "master-slave", _TWO_PAIRS, announcements.ROCKETMQ, background.MASTER_AND_SLAVE_RECOMMENDED
+    ),
+    "controllers-recommended": _recommended(
+        "controllers",
+        f"{_CONTROLLERS}allAckInSyncStateSet = true\n",
+        announcements.ROCKETMQ,
+        background.CONTROLLERS_RECOMMENDED,
     ),
 }

@@ -9,8 +9,9 @@ import msgspec
 from checkers.explanation.formatting import sentence
 from checkers.safe_files import replace_file
 from lab.assessment.conclusions.table import Result, Table, result_of
-from lab.assessment.rendering import phrases
-from lab.assessment.result import Assessment, Row, Worse
+from lab.assessment.rendering import phrases, steps
+from lab.assessment.result import AdviceStep, Assessment, Candidate, Goal, Row, Worse
+from lab.campaigns.brokers.forecast_fit import Fit, fit_of
 from lab.campaigns.brokers.older_columns import add_typed_values
 
 
@@ -26,6 +27,19 @@ class Cell:
     consumers_down: str
     reason: str = ""  # why the run is not valid
     operator: str = ""  # what the lab did as an operator
+    fit: Fit | None = None
+    against_forecast: str = ""
+    step: Goal | None = None  # of a cell with the advice
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One step of the advice."""
+
+    goal: Goal
+    title: str
+    changes: Sequence[str]
+    effect: str  # sentences about its runs, its cost and what remains
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,16 +48,19 @@ class Column:
 
     version: str
     conditions: str  # sentences about the cluster, the load, the date and the machine
-    as_shipped: Mapping[str, Cell]
+    as_shipped: Mapping[str, Cell]  # without the lab's advice; also of a recommended cluster
     with_advice: Mapping[str, Cell]  # empty if the lab advises nothing
     advice: Sequence[tuple[str, str]]  # each setting with its value, and the vendor's view of it
     worse: Mapping[str, str]  # what got worse with the advice
     unhelped: Mapping[str, str]  # why a loss has no confirmed remedy
     notes: Sequence[str] = ()
     newly_failing: Sequence[str] = ()  # the events of `worse` in which a check fails only with the advice
+    steps: Sequence[Step] = ()
+    wall_s: float | None = None  # None unless one call has made all runs
+    is_older: bool = False  # measured by release 0.3.0
 
 
-def column_of(assessment: Assessment, circumstances: str) -> Column:
+def column_of(assessment: Assessment, circumstances: str, wall_s: float | None = None) -> Column:
     """Return the column for the assessment of one cluster. `circumstances` says when and where it was made."""
     (candidate,) = assessment.candidates
     unhelped = Table(candidate.rows).unhelped
@@ -57,11 +74,18 @@ def column_of(assessment: Assessment, circumstances: str) -> Column:
         {row.event: phrases.advice_text(row) for row in unhelped},
         [*candidate.notes, *candidate.configuration.assumed],
         [event for event, each in candidate.worsenings.items() if each.kind is Worse.FAILED_CHECK],
+        [_step(candidate, step) for step in candidate.steps],
+        None if any(row.is_resumed for row in candidate.rows) else wall_s,
     )
 
 
+def _step(candidate: Candidate, step: AdviceStep) -> Step:
+    effect = " ".join((steps.effect_text(candidate, step), *steps.remarks(candidate, step)))
+    return Step(step.goal, steps.title(candidate, step), [*map(str, step.changes)], effect)
+
+
 def _cells(rows: Iterable[Row]) -> dict[str, Cell]:
-    return {row.event: _cell(row) for row in rows}
+    return {row.event: _cell(row) for row in rows if row.is_applicable and not row.is_skipped}
 
 
 def _cell(row: Row) -> Cell:
@@ -69,7 +93,17 @@ def _cell(row: Row) -> Cell:
     *_, producers_down, consumers_down = shown.figures
     reason, operator = sentence(row.reason), sentence(row.operator)
     return Cell(
-        row.title, result_of(row), shown.headline, row.lost or 0, producers_down, consumers_down, reason, operator
+        row.title,
+        result_of(row),
+        shown.headline,
+        row.lost or 0,
+        producers_down,
+        consumers_down,
+        reason,
+        operator,
+        fit_of(row),
+        row.against_forecast,
+        row.step,
     )
 
 
@@ -79,6 +113,7 @@ def read_columns(path: Path) -> dict[str, Column]:
     for column in stored.values():
         if "newly_failing" not in column:
             add_typed_values(column)
+        column.setdefault("is_older", True)
     return msgspec.convert(stored, dict[str, Column])
 
 

@@ -1,5 +1,6 @@
 """`make brokers` has plans that the lab accepts, continues after an interruption, and hides no missing cluster."""
 
+import json
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -8,13 +9,16 @@ import pytest
 from click.testing import CliRunner
 
 from lab.assessment.events import EVENTS
+from lab.assessment.result import AdviceStep, Goal
+from lab.audit.forecast import Forecast, Loss, Service
 from lab.campaigns.brokers import __main__ as program
 from lab.campaigns.brokers.clusters import CLUSTERS
-from lab.campaigns.brokers.column import column_of, read_columns
+from lab.campaigns.brokers.column import column_of, read_columns, write_columns
+from lab.campaigns.brokers.forecast_fit import Fit, fit_of
 from lab.campaigns.brokers.page import NOT_ANNOUNCED, page
 from lab.errors import ExitCode, SetupError
 from lab.sources.reading import configuration_of
-from tests.assessments import advised, assessment
+from tests.assessments import LOSING, SAFE, UNDECIDED, UNTRIED, advised, assessment, candidate
 
 
 @pytest.mark.parametrize("name", CLUSTERS)
@@ -29,7 +33,8 @@ def make_brokers(tmp_path, monkeypatch, *options, errors=None):
     """Call the command with canned assessments; return its exit code and the clusters that it began to assess."""
     begun = []
 
-    def assess(plan, **_):
+    def assess(plan, advice, **_):
+        assert advice == (plan.stem != "rabbitmq" and not plan.stem.endswith("-recommended"))
         begun.append(plan.stem)
         if plan.stem in (errors or {}):
             raise errors[plan.stem]
@@ -47,7 +52,7 @@ def test_an_interrupted_call_writes_no_page_and_the_next_one_continues(tmp_path,
     assert make_brokers(tmp_path, monkeypatch) == (0, names[2:])
     assert make_brokers(tmp_path, monkeypatch, "--again", "--only", "nats") == (0, ["nats"])
     shipped, _, with_advice = (tmp_path / "brokers.md").read_text().partition("## With the advice")
-    assert shipped.count("loses 412 of 4,020") == len(CLUSTERS)
+    assert shipped.count("loses 412 of 4,020") == len(CLUSTERS) + 1  # NATS is in two tables
     assert "loses 412" not in with_advice
     assert "recommends replication" in with_advice
 
@@ -62,7 +67,9 @@ def test_one_cluster_is_assessed_anew_without_the_runs_of_the_others(tmp_path, m
     make_brokers(tmp_path, monkeypatch)
     shutil.rmtree(tmp_path / "runs")
     assert make_brokers(tmp_path, monkeypatch, "--only", "nats") == (0, ["nats"])
-    assert (tmp_path / "brokers.md").read_text().count("loses 412 of 4,020") == len(CLUSTERS)
+    assert (tmp_path / "brokers.md").read_text().count("loses 412 of 4,020") == len(
+        CLUSTERS
+    ) + 1  # NATS is in two tables
 
 
 def test_the_column_of_another_version_is_not_kept(tmp_path, monkeypatch):
@@ -84,11 +91,48 @@ def test_each_loss_says_whether_the_manual_announces_it():
 
 
 def test_the_overview_names_every_event_that_was_not_survived():
-    _, _, as_shipped, _, with_advice, _ = line_of_page("| Kafka (4.1.0)").split("|")
+    _, _, as_shipped, _, _, with_advice, _ = line_of_page("| Kafka (4.4.0)").split("|")
     assert "loses messages: `isolate-leader`, `power-all`" in as_shipped
     assert "undecided: `pause-leader`" in as_shipped
     assert "not tried: `disk-full`" in with_advice
     assert "no recovery: `kill-leader`" in with_advice
+
+
+def test_a_cautious_forecast_is_not_counted_as_exactly_right():
+    safe, lossy = Forecast("", Loss.NONE, Service.CONTINUES), Forecast("", Loss.BOUNDED, Service.CONTINUES)
+    cases = [
+        (replace(SAFE, forecast=safe), Fit.EXACT),
+        (replace(LOSING, forecast=lossy), Fit.EXACT),
+        (replace(SAFE, forecast=lossy), Fit.COMPATIBLE),
+        (replace(SAFE, forecast=replace(safe, service=Service.STOPS)), Fit.COMPATIBLE),
+        (replace(LOSING, forecast=safe, against_forecast="It lost."), Fit.CONTRADICTED),
+        (replace(UNDECIDED, forecast=safe), None),
+        (replace(UNTRIED, forecast=safe), None),
+    ]
+    rows = [replace(row, event=str(number)) for number, (row, _) in enumerate(cases)]
+    assert [*map(fit_of, rows)] == [fit for _, fit in cases]
+    assert "| all | 5 | 1 | 4 | 2 |" in page({"kafka": column_of(assessment(candidate(*rows)), "")})
+
+
+def test_steps_and_wall_time_are_stored_and_shown(tmp_path):
+    one = advised()
+    one = replace(one, steps=(AdviceStep(Goal.ONE_NODE, one.changes[:1], one.advised_rows),))
+    write_columns(tmp_path / "columns.json", {"kafka": column_of(assessment(one), "", 321.0)})
+    text = page(read_columns(tmp_path / "columns.json"))
+    assert "step 1: `acks=all`" in text
+    assert "took 321 s" in text
+    assert "0.3.0" not in text
+
+
+def test_a_continued_assessment_has_no_wall_time():
+    assert column_of(assessment(candidate(replace(SAFE, is_resumed=True))), "", 5.0).wall_s is None
+
+
+def test_an_older_column_stays_marked_when_it_is_stored_again(tmp_path):
+    path, empty = tmp_path / "columns.json", {key: {} for key in ("as_shipped", "with_advice", "worse", "unhelped")}
+    path.write_text(json.dumps({"nats": {"version": "2.15.3", "conditions": "", "advice": [], **empty}}))
+    write_columns(path, read_columns(path))
+    assert "0.3.0, and not since:** NATS JetStream." in page(read_columns(path))
 
 
 def test_the_page_of_the_manual_is_that_of_its_stored_columns():

@@ -1,0 +1,34 @@
+"""Compares the forecast of `lab audit` with the run of the same event."""
+
+from enum import StrEnum, auto
+
+from lab.assessment.result import PRODUCERS, Result, Row
+from lab.audit.forecast import Loss, Service
+
+
+class Fit(StrEnum):
+    """How a run relates to its forecast. A forecast names the worst case, so a better run does not contradict it."""
+
+    EXACT = auto()  # messages were lost just if a loss was forecast, and sends fared as forecast
+    COMPATIBLE = auto()  # neither exact nor contradicted
+    CONTRADICTED = auto()
+
+
+def fit_of(row: Row) -> Fit | None:
+    """Return how the row fits its forecast; None if it has no forecast or no decided run."""
+    if row.against_forecast:
+        return Fit.CONTRADICTED
+    if row.forecast is None or row.result in (Result.NOT_TRIED, Result.NOT_APPLICABLE, Result.UNDECIDED):
+        return None
+    if row.result in (Result.FAILED_CHECK, Result.ENDLESS_DOWNTIME):  # a forecast has no value for these
+        return Fit.COMPATIBLE
+    has_same_loss = bool(row.lost) == (row.forecast.loss is not Loss.NONE)
+    return Fit.EXACT if has_same_loss and _service(row) is row.forecast.service else Fit.COMPATIBLE
+
+
+def _service(row: Row) -> Service:
+    if row.never_recovered or row.stalls or PRODUCERS in row.waited_for_healing:
+        return Service.STOPS
+    if row.groups_down:
+        return Service.DEGRADED
+    return Service.NEEDS_OPERATOR if row.needs_promotion else Service.CONTINUES
