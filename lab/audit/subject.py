@@ -91,7 +91,7 @@ class Subject:
 
     def _with_topology(self, remedy: Remedy) -> "Subject":
         """Another mode may remove settings, and add some."""
-        nodes = {"replicas": self.shape.cluster.replicas, "roles": self.shape.cluster.roles}
+        nodes = {name: getattr(self.shape.cluster, name) for name in ("replicas", "roles", "mode")}
         before = {**self.configuration.tables, **{name: getattr(self.plan, name) for name in SETTING_TABLES}}
         before = with_changes(before | {"cluster": {**before.get("cluster", {}), **nodes}}, {})
         after = with_changes(before, remedy.changes)
@@ -190,11 +190,11 @@ def subject_of(configuration: Configuration, plan: Plan, topic: TopicId | None) 
         read = inventory.read_topic(topic)
         if read.mistakes:
             raise PlanError("; ".join(read.mistakes))
-        cluster = msgspec.structs.replace(
-            plan.cluster, replicas=read.cluster["replicas"], roles=read.cluster.get("roles", {})
-        )
-        shape = product_of(plan).with_needs(msgspec.structs.replace(plan, cluster=cluster))
+        replicas, roles, mode = read.cluster["replicas"], read.cluster.get("roles", {}), read.cluster.get("mode", "")
+        cluster = msgspec.structs.replace(plan.cluster, replicas=replicas, roles=roles, mode=mode)
+        shape = msgspec.structs.replace(plan, cluster=cluster)
         subject = Subject(configuration, shape, read.assignments, read.origins, read.unbuilt, read.holders)
+        subject = replace(subject, shape=product_of(plan).with_needs(subject.plan))  # the mode may follow its settings
     left_out = [*subject.unbuilt.left_out, *_defaults_of_topic(subject)]
     return subject.with_values(left_out, without=[one.key for one in left_out]) if left_out else subject
 

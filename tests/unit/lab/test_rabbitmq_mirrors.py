@@ -178,3 +178,9 @@ def test_a_partition_is_ended_before_an_empty_node_is_forgotten(joins_sides, mon
         "smaller"
     ] * joins_sides
     assert calls[-1][1].endswith(empty_node.FORGET)
+
+
+@pytest.mark.parametrize("queues", [("orders", "plain"), ("plain", "orders")])
+def test_the_audit_gives_mirrors_only_to_the_queues_that_the_policy_matches(tmp_path, queues):
+    _, audit = audited(written(tmp_path, CONF | definitions(ALL, queues)))
+    assert sorted("single-copy" in group["findings"] for group in audit["groups"]) == [False, True]
