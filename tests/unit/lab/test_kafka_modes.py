@@ -10,8 +10,10 @@ from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.sources.reading import configuration_of
+from lab.systems.kafka.configuration.ensemble import OLD_PRODUCERS
 from lab.systems.kafka.voters import Voters, fencing_ms, voters_of
 from lab.systems.registry import product_of
+from tests.unit.lab.audit.clusters import audited
 
 BROKER = "broker.id=1\nlog.dirs=/data\ndefault.replication.factor=3\nmin.insync.replicas=2\n"
 ENSEMBLE = "tickTime=500\nsyncLimit=4\ndataDir=/zk\n" + "".join(f"server.{n}=z{n}:2888:3888\n" for n in range(5))
@@ -153,3 +155,10 @@ def test_impossible_clusters_are_refused(tmp_path, beside, version, words):
 def test_the_only_controller_takes_the_metadata_with_its_disk(combined, loss):
     audit = audit_of(configuration_of(None, system="kafka", replicas=4, settings=[f"combined.nodes={combined}"]))
     assert {one.event: one.loss for one in audit.groups[0].judged.forecasts}["destroy-leader"] is loss
+
+
+@pytest.mark.parametrize(("platform", "kafka"), [("5.5.3", "2.5"), ("6.2.0", "2.8"), ("7.0.1", "3.0")])
+def test_an_old_confluent_platform_has_its_own_kafka_and_producers(tmp_path, platform, kafka):
+    configuration = read(tmp_path, {"compose.yml": COMPOSE.replace("7.9.0", platform)})
+    assert configuration.deployment.version.value == kafka
+    assert (OLD_PRODUCERS in audited(tmp_path)[1]["conditions"]) == (kafka < "3")

@@ -17,6 +17,10 @@ from lab.systems.versions import version_numbers
 
 MARK: Final = re.compile(r"(?m)^[ \t]*(?:(?:tickTime|clientPort|syncLimit)[ \t]*=|server\.\d+[ \t]*=.*:\d+:\d+)")
 MEMBER: Final = re.compile(r"server\.\d+")
+OLD_PRODUCERS: Final = (
+    "Before Kafka 3.0 the Java producer has `acks=1` by default, and loses messages in a failover. If yours are as old "
+    "as your servers and do not set `acks`, add `--set acks=1`."
+)
 RULES: Final = Rules(
     replaced={
         ADDRESSES: r"server\.\d+|(secureC|c)lientPort(Address)?|admin\..*|quorumListenOnAllIPs",
@@ -40,6 +44,8 @@ def read_mode(reading: Reading, servers: Sequence[Part]) -> None:
         reading.choose_mode(KRAFT, of_kraft.where("process.roles"))
     elif addresses or files:
         mode = reading.choose_mode(ZOOKEEPER, addresses[0].where if addresses else files[0].where())
+        if reading.settings.version < (3,) and not reading.is_overruled("acks"):
+            reading.conditions.append(OLD_PRODUCERS)
         _take_runnable_version(reading)
         parts = _without_example(reading, [properties_of(reading, file) for file in files], addresses)
         size = _size(reading, parts, addresses)
@@ -61,7 +67,7 @@ def _take_runnable_version(reading: Reading) -> None:
     if is_too_old and (reading.builds or reading.mode == KRAFT):
         reading.conditions.append(
             f"Version {oldest} runs in place of your {reading.version}, since it is the oldest that the lab supports. "
-            "Its defaults and defects may differ; before 3.0 the Java producer has `acks=1` by default."
+            "Its defaults and defects may differ."
         )
         reading.version = cluster["version"] = oldest
 

@@ -15,6 +15,8 @@ from lab.systems.kafka.configuration.servers import DEFAULT_STORE
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED
 
 MAJORS: Final = range(2, 6)
+KAFKA_OF_PLATFORM: Final = {4: (1, 0), 5: (2, 0), 6: (2, 6), 7: (3, 0), 8: (4, 0)}
+"""The Kafka in the first release of each major version of Confluent Platform. Their minor versions rise together."""
 BITNAMI_FILES: Final = ("/bitnami/kafka/config/server.properties", "/opt/bitnami/kafka/config/server.properties")
 APACHE_FILES: Final = ("/mnt/shared/config/server.properties", "/etc/kafka/docker/server.properties")
 SAMPLE_PATH: Final = re.compile(r"(/opt/(bitnami/)?kafka[^/]*/|\./)?config/(kraft/)?server\.properties")
@@ -182,15 +184,16 @@ def _default_store(server: Server) -> str:
 
 
 def _take_version(server: Server) -> None:
-    """Confluent Platform 7.x has Kafka 3.x, and 8.x has 4.x. Other tags may begin with Scala's or Strimzi's version."""
+    """Confluent's tags have the version of its platform. Other tags may begin with Scala's or Strimzi's version."""
     container = server.start.container
     tag = Placed(re.sub(r"^2\.1[123]-|.*kafka-", "", container.image_tag), container.image_place)
     if not _is_confluent(server):
         server.take_version(MAJORS)
         server.version = version_in(tag, MAJORS) or server.version
-    elif platform := version_in(tag, (7, 8)):
-        major, *minor = platform.value.split(".")[:2]
-        server.version = replace(platform, value=".".join([str(int(major) - 4), *minor]))
+    elif platform := version_in(tag, KAFKA_OF_PLATFORM):
+        major, *minor = map(int, platform.value.split(".")[:2])
+        kafka, first_minor = KAFKA_OF_PLATFORM[major]
+        server.version = replace(platform, value=f"{kafka}.{first_minor + minor[0]}" if minor else str(kafka))
         server.assumed.append(f"Confluent Platform {platform.value} is taken for Apache Kafka {server.version.value}.")
 
 
