@@ -42,6 +42,7 @@ def topology_phrase(key: str, value: str, *, has_groups: bool = False) -> str:
         return f"the mode {value}"
     nouns = {REPLICAS: "broker node", GROUPS: "broker group", "namesrvs": "name server", ZONES: "availability zone"}
     where = " in each group" if has_groups and key == REPLICAS else ""
+    nouns |= {f"{ROLE}controller": "dedicated controller"}  # brokers may be controllers, too
     return f"{value} {nouns.get(key, key.removeprefix(ROLE))}{'' if value == '1' else 's'}{where}"
 
 
