@@ -105,7 +105,7 @@ def _forecast(event: Event, claims: Claims) -> Forecast:
     forecast = forecast_of(replace(event, forecast=None), claims)
     if claims.ephemeral:
         return replace(forecast, loss=Loss.UNBOUNDED, extent="all messages", bound_s=None)
-    if forecast.loss and claims.written:
+    if forecast.loss and claims.written and not forecast.loses_only_deliveries:
         return replace(forecast, loss=Loss.BOUNDED, extent="the replication lag", bound_s=None)
     return forecast
 

@@ -13,7 +13,7 @@ from lab.systems.files.api import (
     Stored,
 )
 from lab.systems.valkey.connections import PORT, connect, evicted_keys, keys_of_type, stream_info
-from lab.systems.valkey.lists import jobs_of, why_incomplete
+from lab.systems.valkey.lists import jobs_of, schedules_of, why_incomplete
 from lab.systems.valkey.options import connect_arguments, number
 
 
@@ -48,6 +48,9 @@ class MasterLink:
         if kind == b"list":  # `System.topics` tells whether workers have taken jobs
             jobs = reversed(self.server.lrange(topic, 0, -1))
             yield from (Stored(job, position=number) for number, job in enumerate(jobs, 1))
+            return
+        if kind == b"zset" and topic in schedules_of(self.server):
+            yield from (Stored(job, position=number) for number, job in enumerate(self.server.zrange(topic, 0, -1), 1))
             return
         if kind != b"stream":
             self._check_absence(topic, kind.decode())

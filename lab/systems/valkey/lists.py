@@ -8,11 +8,13 @@ import time
 from typing import Any, Final
 
 from lab.systems.files.api import Delivery
-from lab.systems.valkey.connections import evicted_keys
-from lab.systems.valkey.programs import REMOVALS_FROM_LISTS
+from lab.systems.valkey.connections import evicted_keys, keys_of_type
+from lab.systems.valkey.programs import REMOVALS_FROM_LISTS, REMOVALS_FROM_SORTED_SETS
 
 BLOCK_MAX_S: Final = 0.5  # the socket has a timeout
 RECOVERY_INTERVAL_S: Final = 1.0
+LIST, SORTED_SET = "list", "sorted set"
+REMOVALS: Final = {LIST: REMOVALS_FROM_LISTS, SORTED_SET: REMOVALS_FROM_SORTED_SETS}
 
 
 class PoppingWorker:
@@ -74,15 +76,20 @@ def jobs_of(server: Any, topic: str) -> list[bytes]:
     return [job for content in contents for job in reversed(content)]
 
 
-def why_incomplete(server: Any) -> str:
-    """Return why a job that a list lacks need not be lost; nothing if it is.
+def schedules_of(server: Any) -> list[str]:
+    """Return the sorted sets beside lists. Job queues keep delayed jobs in them, which are not lost."""
+    return keys_of_type(server, "zset") if keys_of_type(server, "list") else []
+
+
+def why_incomplete(server: Any, kind: str = LIST) -> str:
+    """Return why a job that a list or a sorted set lacks need not be lost; nothing if it is.
 
     The server counts commands since its start, including those of scripts and of its master, but not by key.
     """
     statistics = server.info("commandstats")
-    for command in map(bytes.decode, REMOVALS_FROM_LISTS):
+    for command in map(bytes.decode, REMOVALS[kind]):
         if statistics.get(f"cmdstat_{command.lower()}", {}).get("calls"):
-            return f"a client has called {command}, which takes jobs out of a list"
+            return f"a client has called {command}, which takes jobs out of a {kind}"
     return "the server has evicted keys by its maxmemory-policy" if evicted_keys(server) else ""
 
 

@@ -14,6 +14,10 @@ PUSHES: Final = (b"LPUSH", b"RPUSH")
 POPS_OF_LISTS: Final = (b"LPOP", b"RPOP", b"BLPOP", b"BRPOP", b"LMPOP", b"BLMPOP")
 MOVES: Final = (b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH")
 REMOVALS_FROM_LISTS: Final = (*POPS_OF_LISTS, *MOVES, b"LREM", b"LTRIM", b"LSET")
+REMOVALS_FROM_SORTED_SETS: Final = (
+    b"ZREM", b"ZREMRANGEBYSCORE", b"ZREMRANGEBYRANK", b"ZREMRANGEBYLEX",
+    b"ZPOPMIN", b"ZPOPMAX", b"ZMPOP", b"BZPOPMIN", b"BZPOPMAX", b"BZMPOP",
+)  # fmt: skip
 POPS: Final = (*POPS_OF_LISTS, b"ZPOPMIN", b"BZPOPMIN", b"SPOP")
 EARLY: Final = "read a stream from the id 0, and not from $"
 LATE: Final = (

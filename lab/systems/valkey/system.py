@@ -38,7 +38,7 @@ from lab.systems.valkey.connections import (
     server_of,
     topic_status,
 )
-from lab.systems.valkey.lists import MovingWorker, PoppingWorker, jobs_of, why_incomplete
+from lab.systems.valkey.lists import SORTED_SET, MovingWorker, PoppingWorker, jobs_of, schedules_of, why_incomplete
 from lab.systems.valkey.manual_failover import masters_in, write_role
 from lab.systems.valkey.modes import MODES, WITHOUT_SENTINELS
 from lab.systems.valkey.options import checked_values, number
@@ -98,7 +98,7 @@ class System:
         self._topics.clear()
         for peer in self.peers_of(node):
             with server_of(peer) as server:
-                if why_incomplete(server):
+                if why_incomplete(server) or why_incomplete(server, SORTED_SET):
                     server.config_resetstat()  # the next test has lost nothing by those pops and evictions
 
     def peers_of(self, node: Node) -> list[Node]:
@@ -110,7 +110,9 @@ class System:
         with server_of(node) as server:
             streams, lists = keys_of_type(server, "stream"), keys_of_type(server, "list")
             reason = why_incomplete(server)
-        return dict.fromkeys([*lists, *(self._topics if reason else ())], reason) | dict.fromkeys(streams, "")
+            schedules = dict.fromkeys(schedules_of(server), why_incomplete(server, SORTED_SET))
+        queues = dict.fromkeys([*lists, *(self._topics if reason else ())], reason)
+        return queues | schedules | dict.fromkeys(streams, "")
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         changed = {name: value.text for name, value in nodes[0].settings.resolved(DECLARED).deviations().items()}

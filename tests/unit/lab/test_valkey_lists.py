@@ -111,3 +111,22 @@ def test_the_audit_names_the_list_and_forecasts_a_lost_job_only_for_brpop(comman
     harms = {"early-acknowledgement", "kill-consumer", "late-requests"}
     assert harms & {*losing, *audit["groups"][0]["findings"]} == (harms if command == "brpop" else set())
     assert TOPIC_KINDS[command].summary in audit["conditions"]
+
+
+def test_delayed_jobs_are_found_in_the_sorted_sets_beside_a_list(monkeypatch):
+    client = object.__new__(ListClient)
+    server = client.server = Server(b"now")
+    server.scan_iter = lambda count, _type: {"list": [b"jobs"], "zset": [b"schedule"]}.get(_type, [])
+    server.type, server.zrange = Mock(return_value=b"zset"), Mock(return_value=[b"later"])
+    monkeypatch.setattr(valkey, "server_of", lambda node: nullcontext(server))
+    assert valkey.System().topics(Mock()) == {"jobs": "", "schedule": ""}
+    assert [one.body for one in client.stored("schedule")] == [b"later"]
+    server.statistics["cmdstat_zrem"] = {"calls": 1}
+    assert "ZREM" in valkey.System().topics(Mock())["schedule"]
+
+
+def test_a_full_restart_of_a_synced_list_costs_no_more_than_a_rolling_one(tmp_path):
+    (tmp_path / "redis.conf").write_text("appendonly yes\nappendfsync always\n")
+    _, audit = audited(tmp_path, "--set", "receive=brpop")
+    extents = {one["event"]: one["extent"] for one in audit["groups"][0]["forecast"]}
+    assert extents["restart-all"] == extents["restart"] is not None
