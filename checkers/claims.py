@@ -140,6 +140,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """The consumer group takes messages out of the queue, so the final read finds only those that are left."""
     pops_singly: bool = False
     """Each request of a consumer removes one message, and the server sends none ahead."""
+    idle_limit: Limit | None = None
+    """After its `age_s` without a consumer, the server discards the waiting messages."""
     retention_setting: str = ""
     """The setting that says when old messages are deleted."""
     limits: list[Limit] = msgspec.field(default_factory=list)
@@ -226,7 +228,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         if not self.ephemeral:
             del stored["ephemeral"]
         del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"]
-        for name in ("may_split", "followers_restart_empty"):
+        for name in ("may_split", "followers_restart_empty", "idle_limit"):
             if not stored[name]:
                 del stored[name]
         if not self.min_in_sync:

@@ -16,6 +16,7 @@ import numpy as np
 
 from checkers.explanation.diverged_replicas import split_brain, unsynchronised_successor
 from checkers.explanation.formatting import at, capitalized, joined
+from checkers.explanation.idle_consumers import discarded_while_idle
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
 from checkers.explanation.lone_leaders import only_copy_destroyed, with_lone_leader
 from checkers.explanation.loss_evidence import (
@@ -546,6 +547,7 @@ def torn_transaction(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanat
 CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], ...]] = (
     damaged,
     evicted,
+    discarded_while_idle,
     past_the_index,
     acknowledged_early,
     died_in_memory,

@@ -238,6 +238,9 @@ class Promise:
     sends none ahead. The lab can then tell a message that the cluster has lost from one that was lost on its way."""
     to_write: Mapping[str, str] = field(default_factory=dict)
     """Advised after a loss by a kill, if that needs less than `to_sync`."""
+    idle_limit: Limit | None = None
+    """After its `age_s` without a consumer, the server discards the waiting messages. That explains a loss, and does
+    not excuse it."""
 
 
 @dataclass(frozen=True, slots=True)

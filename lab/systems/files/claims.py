@@ -86,6 +86,7 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         consuming_removes=promise.consuming_removes and consumes,
         pops_singly=bool(promise.pops_singly) and consumes,
         limits=_limits(promise, plan.load.message_bytes),
+        idle_limit=Limit(idle.setting, age_s=idle.age_s) if (idle := promise.idle_limit) else None,
         to_copy=to_copy,
         to_copy_after_promotion=to_copy,
         to_copy_despite_lag=_remedy(promise.to_copy_despite_lag),

@@ -55,7 +55,15 @@ def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
         resends=client["retries"] > 0 and not client["message_ids"],
         why_no_replica=why_unreadable(values),
         limits=[*_limits(values, overhead_bytes(topic, has_message_id=client["message_ids"]))],
+        idle_limit=_idle_limit(values, client["inactive_threshold"] / SECOND),
     )
+
+
+def _idle_limit(values: Resolved, idle_s: float) -> Limit | None:
+    """The server deletes an idle consumer, and an interest stream keeps no message without one."""
+    if not idle_s or not values.has("topic.retention", "interest"):
+        return None
+    return Limit(f"client.inactive_threshold={values['client.inactive_threshold']}", age_s=idle_s)
 
 
 def _limits(values: Resolved, overhead: int) -> Iterator[Limit]:

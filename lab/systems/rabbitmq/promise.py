@@ -57,6 +57,7 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
         untried_faults={"destroy": RESET_NODE} if node_count > 1 else {},
         operated_faults={"destroy": AS_OPERATOR},
         limits=_limits(values),
+        idle_limit=_idle_limit(values),
     )
     return _with_mirrors(promise, values, node_count) if replica_count(values, node_count) > 1 else promise
 
@@ -135,6 +136,14 @@ def _why_unreadable(values: Resolved, *, has_consumers: bool) -> str:
     if values.get(DELIVERY_LIMIT) and not values.has(DELIVERY_LIMIT, "-1"):
         return "reading a replica would count towards x-delivery-limit"
     return "consumers take the messages out of the queue" if has_consumers else ""
+
+
+def _idle_limit(values: Resolved) -> Limit | None:
+    """Return the time after which an unused queue is deleted."""
+    expires_ms = values.get(key := "topic.x-expires")
+    if not expires_ms.isdecimal():
+        return None
+    return Limit(f"{values.key_to_change(key)}={expires_ms}", age_s=int(expires_ms) / 1000)
 
 
 def _limits(values: Resolved) -> list[Limit]:
