@@ -54,6 +54,8 @@ def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | Non
     if Failure.LEADER_ALONE in failures and claims.copies == 1:
         if claims.min_in_sync > 1:
             return Loss.BOUNDED, "the sends that wait", None
+        if Failure.DISK_LOST in failures and claims.successor == "in-sync" and not outlook.alone:
+            return Loss.UNBOUNDED, "all messages, if the leader returns empty", None
         return _within(outlook.alone) if outlook.alone else (Loss.UNBOUNDED, "all that the leader takes alone", None)
     if (Failure.ALL_DOWN in failures or not is_replaced) and not claims.synced:
         if outlook.unsynced is None:

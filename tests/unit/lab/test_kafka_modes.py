@@ -162,3 +162,9 @@ def test_an_old_confluent_platform_has_its_own_kafka_and_producers(tmp_path, pla
     configuration = read(tmp_path, {"compose.yml": COMPOSE.replace("7.9.0", platform)})
     assert configuration.deployment.version.value == kafka
     assert (OLD_PRODUCERS in audited(tmp_path)[1]["conditions"]) == (kafka < "3")
+
+
+def test_the_disk_of_the_only_in_sync_replica_may_cost_replicated_messages_too(tmp_path):
+    (tmp_path / "server.properties").write_text(BROKER.replace("replicas=2", "replicas=1") + "zookeeper.connect=a:1")
+    extents = {one["event"]: one["extent"] for one in audited(tmp_path)[1]["groups"][0]["forecast"]}
+    assert extents["lag-then-lose-leader"].startswith("all messages")
