@@ -39,6 +39,7 @@ VALUES = {  # a value, another one, and what the first promises
     "client.message_ids": ("true", "false", {}),
     "client.ack_policy": ("none", "explicit", {"to_acknowledge_late": {"client.ack_policy": "explicit"}}),
     "client.ack_wait": ("5s", "9s", {"redelivery_s": 6}),
+    "client.inactive_threshold": ("8s", "20s", {}),
     "client.max_deliver": ("1", "10", {"to_acknowledge_late": {"client.max_deliver": "-1"}}),
     "client.deliver_policy": ("new", "all", {"to_keep_progress": {"client.deliver_policy": "all"}}),
     "client.max_ack_pending": ("50", "60", {}),
