@@ -10,6 +10,7 @@ from typing import Final
 
 from checkers.claims import Claims
 from checkers.facts.outages import HOLD_NS
+from checkers.history.meta import Gates
 from lab.plans.fault_tables import DISK_USE, FAILOVER, OF_DISKS, SERVING
 from lab.plans.plan import AS_JAVA, PINNED
 from lab.plans.topology import Queue
@@ -82,7 +83,8 @@ class ServiceWatch:
         sends, deliveries = self._sends(clock), self._deliveries(clock)
 
         def serves() -> bool:
-            return all([sends(), deliveries() or not is_first])  # a list, so that both take in the counts
+            is_steady = all([sends(), deliveries() or not is_first])  # a list, so that both take in the counts
+            return is_steady and self._is_warm()
 
         await _await(clock, serves, deadline_ns)
         acknowledged = sum(self._by_group(worker.acknowledged for worker in self._progress()).values())
@@ -155,6 +157,12 @@ class ServiceWatch:
             tests = (sends, deliveries, self._no_failures(clock), self._state.is_level)
             return await _await(clock, lambda: all([test() for test in tests]), deadline_ns)  # noqa: C419 - each takes in counts
         return False
+
+    def _is_warm(self) -> bool:
+        """Return whether each group has acknowledged what the gate demands before a fault. Producers that choose their
+        queues may avoid a group that was slow at its start."""
+        counts = self._by_group([self._acknowledged()]).values()
+        return self._cluster.plan.load.routing == PINNED or all(count >= Gates().warm_send_ok for count in counts)
 
     def _detours(self, clock: LoadClock) -> Callable[[], bool]:
         """Return a test of whether all sends have succeeded for long enough, at whichever group. It never holds for

@@ -386,7 +386,8 @@ class Producer:
             elif self._faults is None:
                 queue = self._rotation.choose(queues, avoid=avoid)
             else:
-                queue = self._rotation.choose(queues, faults=self._faults, now_s=self.client.loop.time())
+                others = [candidate for candidate in queues if candidate.broker_name != avoid]
+                queue = self._rotation.choose(others or queues, faults=self._faults, now_s=self.client.loop.time())
         address = routes.master(queue.broker_name)
         return None if address is None else (queue, address)
 

@@ -366,3 +366,14 @@ async def test_large_bodies_travel_compressed(cluster: FakeCluster) -> None:
     first, second = (command for command in cluster.brokers["a0"].received if command.code == SEND)
     assert (first.ext["f"], len(first.body) < 100) == ("769", True)
     assert (second.ext["f"], len(second.body)) == ("0", 4095)
+
+
+@with_fake_cluster()
+async def test_a_retry_changes_the_group_even_if_all_are_avoided(cluster: FakeCluster) -> None:
+    await cluster.add_broker("b0")
+    cluster.route("T", {"broker-a": {0: "a0"}, "broker-b": {0: "b0"}})
+    cluster.brokers["a0"].scripts[SEND] = refuse(1)
+    async with producing(cluster, retries=1, latency_fault_enable=True) as producer:
+        assert producer._faults is not None
+        producer._faults.record("broker-b", 60_000, producer.client.loop.time(), isolate=False)
+        assert (await producer.send("T", b"x")).broker_name == "broker-b"
