@@ -63,6 +63,7 @@ class HazardKind(StrEnum):
     PARTITION_HANDLING = "partition-handling"
     UNSYNCHRONISED_FOLLOWER = "unsynchronised-follower"
     RESTART_PROMOTES_EMPTY = "restart-promotes-empty"
+    UNSYNCED_METADATA = "unsynced-metadata"
     LATE_DISK_ALARM = "late-disk-alarm"  # free bytes
 
 

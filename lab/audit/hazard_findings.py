@@ -35,6 +35,7 @@ _PROBLEMS: Final = {
     HazardKind.PARTITION_HANDLING: "with {setting} both sides of a network partition go on",
     HazardKind.UNSYNCHRONISED_FOLLOWER: "with {setting} a restarted follower lacks the messages that wait",
     HazardKind.RESTART_PROMOTES_EMPTY: "with {setting} a follower takes over although its restart has emptied it",
+    HazardKind.UNSYNCED_METADATA: "with {setting} the cluster's metadata is not synced to disk",
     HazardKind.LATE_DISK_ALARM: "{setting} blocks producers only when {amount} are left",
 }
 TIMED: Final = (HazardKind.AGE_LIMIT, HazardKind.IDLE_LIMIT, HazardKind.PROGRESS_EXPIRES)
@@ -47,6 +48,7 @@ _ALWAYS: Final = {
     HazardKind.NOT_PERSISTENT: Severity.LOSS,
     HazardKind.NO_ACKNOWLEDGEMENT: Severity.LOSS,
     HazardKind.RESTART_PROMOTES_EMPTY: Severity.LOSS,
+    HazardKind.UNSYNCED_METADATA: Severity.LOSS,
     HazardKind.DISK_CLEANUP: Severity.FACT,
     HazardKind.COMPACTION: Severity.FACT,
 }
@@ -112,7 +114,7 @@ def _of_hazard(subject: Subject, hazard: Hazard) -> Finding:
         found,
         command=f"lab run {hazard.run}" if hazard.run and severity is not Severity.FACT else "",
         event="consumer-away" if hazard.scaled and hazard in limits_of_absence(subject.claims)[:1] else "",
-        harmed_by=tuple(frozenset({failure}) for failure in harmed_by),
+        harmed_by=harmed_by,
     )
 
 
@@ -131,7 +133,13 @@ def _severity(hazard: Hazard, claims: Claims) -> Severity:
     return _ALWAYS.get(hazard.kind, Severity.RISK)
 
 
-def _harmed_by(hazard: Hazard, claims: Claims) -> tuple[Failure, ...]:
+def _harmed_by(hazard: Hazard, claims: Claims) -> tuple[frozenset[Failure], ...]:
+    if hazard.kind is HazardKind.UNSYNCED_METADATA:
+        return (frozenset({Failure.ALL_DOWN, Failure.REBOOT}),)
+    return tuple(frozenset({failure}) for failure in _sufficient_failures(hazard, claims))
+
+
+def _sufficient_failures(hazard: Hazard, claims: Claims) -> tuple[Failure, ...]:
     if hazard.kind is HazardKind.NOT_PERSISTENT:  # followers may copy a leader that has restarted empty
         return (Failure.ALL_DOWN, Failure.REPLACEMENT) if claims.successor_has_all else (Failure.PROCESS_ENDS,)
     if hazard.kind is HazardKind.RESTART_PROMOTES_EMPTY:

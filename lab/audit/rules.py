@@ -88,6 +88,9 @@ RULES: Final = {
     "restart-promotes-empty": Rule(
         "replication", "a rolling restart loses the messages that wait", "synchronise it after each restart"
     ),
+    "unsynced-metadata": Rule(
+        "metadata", "a power cut may lose topics, or make an outdated replica the leader", "sync it"
+    ),
     "late-disk-alarm": Rule("store", "the disk may fill up first, and the node then crashes", "raise it"),
     "temporary-store": Rule(
         "store",

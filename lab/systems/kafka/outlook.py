@@ -35,6 +35,7 @@ SOURCES: Final = {
     "quorum": "Kafka, Operations: KRaft; TopicConfig.java: min.insync.replicas",
     "placement": "Kafka, Operations: Balancing Replicas Across Racks",
     "sync": "Kafka, Operations: Application vs. OS Flush Management",
+    "metadata": "ZooKeeper, Administrator's Guide: forceSync",
     "store": "Kafka, ServerLogConfigs.java: log.dirs",
     "limits": "Kafka, TopicConfig.java: retention.ms, retention.bytes, cleanup.policy",
     "producers": "Kafka, ProducerConfig.java: acks; TransactionLogConfig.java",
@@ -117,5 +118,7 @@ def _hazards(values: Resolved, promise: Promise) -> Iterator[Hazard]:
         yield Hazard(HazardKind.COMPACTION, "log.cleanup.policy")
     if values.has("acks", "0"):
         yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, "acks", Remedy(values.lacking({"acks": "all"})))
+    if values.has("forceSync", "no"):
+        yield Hazard(HazardKind.UNSYNCED_METADATA, "forceSync", Remedy(values.lacking({"forceSync": "yes"})))
     minutes = int(values.get(OFFSETS_RETENTION, "10080"))
     yield Hazard(HazardKind.PROGRESS_EXPIRES, OFFSETS_RETENTION, amount=60 * minutes)

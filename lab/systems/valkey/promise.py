@@ -119,6 +119,8 @@ def _check_consumers(values: Resolved) -> None:
         raise ValueError("write true or false for noack, and at least 1 for count")
     if values[RECEIVE].lower() not in TOPIC_KINDS:
         raise ValueError(f"receive={values[RECEIVE]}: write xreadgroup for a stream, or brpop or blmove for a list")
+    if values.has(RECEIVE, BLMOVE) and values.version < (6, 2):
+        raise ValueError("receive=blmove needs Redis 6.2 or newer")
     if uses_list(values) and (values.get("maxlen") or values.has("noack", "true")):
         raise ValueError(f"receive={values[RECEIVE]} uses a list, and maxlen and noack are options of a stream")
 

@@ -168,3 +168,11 @@ def test_the_disk_of_the_only_in_sync_replica_may_cost_replicated_messages_too(t
     (tmp_path / "server.properties").write_text(BROKER.replace("replicas=2", "replicas=1") + "zookeeper.connect=a:1")
     extents = {one["event"]: one["extent"] for one in audited(tmp_path)[1]["groups"][0]["forecast"]}
     assert extents["lag-then-lose-leader"].startswith("all messages")
+
+
+@pytest.mark.parametrize(("force_sync", "losing"), [("yes", set()), ("no", {"power-all"})])
+def test_synced_brokers_survive_a_power_cut_only_with_a_synced_zookeeper(force_sync, losing, tmp_path):
+    (tmp_path / "server.properties").write_text(f"{BROKER}zookeeper.connect=z0:2181\nlog.flush.interval.messages=1\n")
+    (tmp_path / "zoo.cfg").write_text(f"{ENSEMBLE}forceSync={force_sync}\n")
+    forecasts = audit_of(configuration_of(tmp_path, with_server=False)).judge_topic(None).forecasts
+    assert {one.event for one in forecasts if one.loss} & {"power-all", "power-leader", "restart-all"} == losing

@@ -128,11 +128,6 @@ def _apply(reading: Reading, parts: Sequence[Part]) -> None:
     given = (without(part, [name for name in part.entries if part.value(name) == "-1"]) for part in static)
     reading.apply("broker", [reading.applicable(part, RULES) for part in given], RULES)
     reading.inventory.stores += [*node_values(static, "dataDir"), *node_values(static, "dataLogDir")]
-    if reading.value("forceSync") == "no":
-        reading.conditions.append(
-            f"With `forceSync=no` ({reading.where('forceSync')}), ZooKeeper may forget topics and leaders when its "
-            "servers lose power. The forecast does not take that into account."
-        )
 
 
 def _addresses(parts: Sequence[Part], addresses: Sequence[Entry]) -> list[NodeValue]:
