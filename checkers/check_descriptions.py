@@ -91,7 +91,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         "Does the order of the log agree with real time?",
         "required",
         {
-            "order": "A message stands behind one whose send began after its own acknowledgement.",
+            "order": "A message is stored after one whose send began after its own acknowledgement.",
             "unreliable-offsets": "Undecided: the {position}s of the {queue} contradict each other.",
         },
     ),
@@ -116,7 +116,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "unseen": "Undecided: an acknowledged message was never read, and the drain proves nothing.",
             "lost-write-weak": "Note: readers went past a message that had a weaker answer.",
             "retry-duplicate": "Note: a message that the client sent several times has several {position}s.",
-            "int-send-skip": "Note: other messages stand between those of one batch.",
+            "int-send-skip": "Note: other messages lie between those of one batch.",
             "consume-count": "Note: a consumer group handled messages more than once.",
         },
     ),
@@ -182,7 +182,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         "Does a consumer group find its committed offsets again?",
         "if offsets were fetched",
         {
-            "rollback": "A fetch returned less than an earlier commit; a note if a fault may take commits back.",
+            "rollback": "A fetch returned less than an earlier commit; a note if a fault may roll commits back.",
             "vanished": "A fetch returned no offset, or 0, after a commit.",
             "from-nowhere": "A fetch returned an offset that nobody committed.",
             "lowered-to-end": "Note: a commit lay beyond the end of a queue that lost its tail, and was lowered.",
@@ -306,7 +306,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         },
     ),
     "nodes-stay-steady": Description(
-        "Do nodes stay as small and as fast as they were, and as fast as their peers?",
+        "Do nodes keep their size and speed, and are they as fast as their peers?",
         "if nodes were sampled; with faults, and on other nodes than ours, all findings are notes",
         {
             "memory-growth": f"The memory of a node grows {_LEAK}",
@@ -335,11 +335,11 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         },
     ),
     "received-until-acknowledged": Description(
-        "Does each message come until a consumer acknowledges it, and to one consumer at a time?",
+        "Is each message redelivered until it is acknowledged, and to one consumer at a time?",
         "with gRPC consumers",
         {
             "never-received": "A message is in its topic, and no consumer received it.",
-            "not-redelivered": "A message was not acknowledged, and did not come again.",
+            "not-redelivered": "A message was neither acknowledged nor redelivered.",
             "never-sent": "A consumer received a message that nobody sent, that is damaged, or that was rolled back.",
             "too-early": "A delayed message came more than a second before its time.",
             "too-late": "A delayed message came later after its time than the bound `timer_lateness_s` allows.",

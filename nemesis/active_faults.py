@@ -19,7 +19,7 @@ class ActiveFaults:
 
     def __init__(self) -> None:
         self._cuts: dict[str, frozenset[tuple[str, str]]] = {}
-        self._inject_one: dict[str, list[str]] = {}
+        self._nodes_of_fault: dict[str, list[str]] = {}
         self._lines: dict[str, Mapping[tuple[str, str], Impairment]] = {}
         self._conditions: dict[tuple[str, str], object] = {}  # by fault and node
         self.skips_missed = False
@@ -70,16 +70,16 @@ class ActiveFaults:
 
     def add_nodes(self, fault_id: str, nodes: list[str]) -> None:
         """Remember the nodes that this fault affects until it is healed."""
-        self._inject_one[fault_id] = list(nodes)
+        self._nodes_of_fault[fault_id] = list(nodes)
 
     def remove_nodes(self, fault_id: str) -> None:
         """Forget the nodes that this fault affected."""
-        self._inject_one.pop(fault_id, None)
+        self._nodes_of_fault.pop(fault_id, None)
 
     def later_faults(self, fault_id: str, node: str) -> list[str]:
         """Ids of the active faults that affected this node after this fault did, oldest first: they heal it later."""
-        hurting = [other for other, nodes in self._inject_one.items() if node in nodes]
-        return hurting[hurting.index(fault_id) + 1 :] if fault_id in hurting else hurting
+        on_node = [other for other, nodes in self._nodes_of_fault.items() if node in nodes]
+        return on_node[on_node.index(fault_id) + 1 :] if fault_id in on_node else on_node
 
     def set_condition(self, fault_id: str, node: str, how: object) -> None:
         """Remember how this fault wants a node's clock, disk or share of its machine to be."""
@@ -95,7 +95,7 @@ class ActiveFaults:
 
     def active(self) -> list[str]:
         """Ids of all faults that still intend something, oldest first."""
-        return list(dict.fromkeys([*self._cuts, *self._inject_one, *self._lines]))
+        return list(dict.fromkeys([*self._cuts, *self._nodes_of_fault, *self._lines]))
 
     # The names of these methods in earlier releases:
     hurt = add_nodes

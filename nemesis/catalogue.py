@@ -452,7 +452,7 @@ def _parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ..
         if tail in WORDS or is_data_centre(tail):
             return Shape.ISOLATE, tail, ()
         if _NUMBERED.search(tail):
-            words = f"{text}: a name stands behind a colon: did you mean isolate:{tail}?"
+            words = f"{text}: a name follows a colon: did you mean isolate:{tail}?"
             raise CatalogueError(words, text.replace(f"isolate-{tail}", f"isolate:{tail}"))
         if meant := suggestion(tail, WORDS, grave=GRAVE):
             words = f"{text}: unknown target {tail}; did you mean isolate-{meant}?"

@@ -56,7 +56,7 @@ class Finalize:
         return Proof.of(await poll(world, shows, world.patience.member_s), **seen)
 
     async def heal(self, world: World) -> Done:
-        """Nothing to heal: there is no way back."""
+        """Nothing to heal: the step cannot be undone."""
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:

@@ -57,7 +57,7 @@ def outward(hosts: Sequence[str], mute: Sequence[str]) -> Grudge:
 
 
 def halves(hosts: Sequence[str], rng: random.Random) -> list[list[str]]:
-    """Two components by chance, the first the smaller by one if the number is odd."""
+    """Two components at random, the first the smaller by one if the number is odd."""
     shuffled = rng.sample(list(hosts), len(hosts))
     middle = len(shuffled) // 2
     return [_in_order(hosts, shuffled[:middle]), _in_order(hosts, shuffled[middle:])]
@@ -74,7 +74,7 @@ def bridge(hosts: Sequence[str], rng: random.Random) -> list[list[str]]:
 def majorities_ring(hosts: Sequence[str], rng: random.Random) -> Grudge:
     """Every host hears a majority (itself counted), and no two hosts the same one; needs three hosts to cut anything.
 
-    Hosts stand in a ring in an order by chance and each hears its nearest neighbours on both sides. With an even
+    Hosts stand in a ring in an order at random and each hears its nearest neighbours on both sides. With an even
     number the majority cannot be symmetric; then each hears one more than needed. Of three, each hears only the next.
     """
     ring = rng.sample(list(hosts), len(hosts))

@@ -6,11 +6,11 @@ from enum import StrEnum
 class Stand(StrEnum):
     """Where the clients, or the name servers, stand in a partition."""
 
-    MEMBER = "member"  # like every other host: by chance in a half, or opposite the targets
+    MEMBER = "member"  # like every other host: at random in a half, or opposite the targets
     FREE = "free"  # not cut off
     WITH = "with"  # on the targets' side
     AGAINST = "against"  # opposite the targets
-    SPLIT = "split"  # half of them, by chance, on the targets' side
+    SPLIT = "split"  # half of them, at random, on the targets' side
 
 
 class Shape(StrEnum):
@@ -22,6 +22,6 @@ class Shape(StrEnum):
     BRIDGE = "bridge"
     ONE_WAY_IN = "one-way-in"  # nothing reaches the targets
     ONE_WAY_OUT = "one-way-out"  # nothing that the targets send arrives
-    NAME_SERVERS = "namesrvs"  # every name server alone, the rest whole
+    NAME_SERVERS = "namesrvs"  # each name server is isolated; other hosts stay connected
     REPLICATION = "replication"  # brokers of one group from each other; clients and name servers reach both
     NAMED = "named"  # components written out

@@ -8,7 +8,7 @@ hosts of the zone of this name. A role that a system declares is a word, too: ``
 ``controller/leader``, ``controller/majority``.
 
 ``leader`` and ``follower`` are other words for master and slave. ``leader-minority`` and ``leader-majority`` are the
-leader of one group with as many of its fellows, by chance, as make the largest minority or the smallest majority. Of
+leader of one group with as many of its fellows, at random, as make the largest minority or the smallest majority. Of
 several nodes of a group that call themselves master only those of the newest epoch count: a deposed one that has not
 noticed yet is not who the plan means.
 """
@@ -48,7 +48,7 @@ NON_LEADER = "non-leader"
 
 TARGETS = (
     TargetWord("leader", "the leader of a group that elects, or the master", "kill:leader", Role.MASTER),
-    TargetWord("follower", "one who follows it, by chance", "pause:follower", Role.SLAVE),
+    TargetWord("follower", "one of its followers, at random", "pause:follower", Role.SLAVE),
     TargetWord(
         NON_LEADER,
         "a broker that leads nothing, or else one that follows in some group; preferably the consumers' coordinator",
@@ -57,22 +57,22 @@ TARGETS = (
     TargetWord("master", "another word for leader", "kill:broker-a/master", Role.MASTER),
     TargetWord("slave", "another word for follower", "destroy:broker-a/slave", Role.SLAVE),
     TargetWord(LONGEST_LOG, "the follower that has copied the most", "promote:longest-log"),
-    TargetWord("broker", "one of the brokers, by chance", "kill:broker"),
-    TargetWord("namesrv", "one of the name servers, by chance", "kill:namesrv", Role.NAME_SERVER),
-    TargetWord("proxy", "one of the proxies for gRPC clients, by chance", "kill:proxy", Role.PROXY),
-    TargetWord("client", "one of the client hosts, by chance", "partition:isolate-client", Role.CLIENT),
-    TargetWord(PRODUCER, "one of the client hosts that run producers, by chance", "pause:producer", Role.CLIENT),
-    TargetWord(CONSUMER, "one of the client hosts that run consumers, by chance", "kill:consumer", Role.CLIENT),
-    TargetWord("one", "one of the brokers, by chance, dead ones counted", "kill:one", share=lambda size: 1),
+    TargetWord("broker", "one of the brokers, at random", "kill:broker"),
+    TargetWord("namesrv", "one of the name servers, at random", "kill:namesrv", Role.NAME_SERVER),
+    TargetWord("proxy", "one of the proxies for gRPC clients, at random", "kill:proxy", Role.PROXY),
+    TargetWord("client", "one of the client hosts, at random", "partition:isolate-client", Role.CLIENT),
+    TargetWord(PRODUCER, "one of the client hosts that run producers, at random", "pause:producer", Role.CLIENT),
+    TargetWord(CONSUMER, "one of the client hosts that run consumers, at random", "kill:consumer", Role.CLIENT),
+    TargetWord("one", "one of the brokers, at random, including dead ones", "kill:one", share=lambda size: 1),
     TargetWord(
         "minority",
-        "as many brokers, by chance, as are fewer than half",
+        "a random minority of the brokers",
         "pause:minority",
         share=lambda size: (size - 1) // 2,
     ),
     TargetWord(
         "majority",
-        "as many brokers, by chance, as are more than half",
+        "a random majority of the brokers",
         "kill:majority",
         share=lambda size: size // 2 + 1,
     ),
@@ -80,14 +80,14 @@ TARGETS = (
     TargetWord(CLUSTER, "every node of every role, and no client", "roll:cluster"),
     TargetWord(
         "leader-minority",
-        "the leader with as many of its group, by chance, as make the largest minority",
+        "the largest minority of a group: its leader and random followers",
         "partition:isolate-leader-minority",
         Role.MASTER,
         lambda size: (size - 1) // 2,
     ),
     TargetWord(
         "leader-majority",
-        "the leader with as many of its group as make the smallest majority",
+        "the smallest majority of a group, including its leader",
         "kill:leader-majority",
         Role.MASTER,
         lambda size: size // 2 + 1,
@@ -99,10 +99,10 @@ TARGETS = (
 """All words that are not names."""
 
 ROLE_WORDS = {target.word: target.role for target in TARGETS if target.role is not None and target.share is None}
-"""Singular: one of them, by chance. With an s: all of them."""
+"""Singular: one of them, at random. With an s: all of them."""
 
 SHARE_WORDS = {target.word: target.share for target in TARGETS if target.share is not None and target.role is None}
-"""Shares of the brokers, dead ones counted."""
+"""Shares of the brokers, including dead ones."""
 
 LED_WORDS = {target.word: target.share for target in TARGETS if target.share is not None and target.role is not None}
 """Shares of one group, its leader among them."""

@@ -111,7 +111,7 @@ def _window_options(fault: str, ending: str) -> tuple[Option, Option]:
     return (
         Option("window", says, example),
         Option(
-            "longest", "the window ends after this time at the latest; without it 500ms", f"{example},longest=200ms"
+            "longest", "the window ends after this time at the latest; by default 500ms", f"{example},longest=200ms"
         ),
     )
 
@@ -127,7 +127,7 @@ KINDS: Final = (
         options=(
             Option(
                 "signal",
-                "TERM: it is asked to end, as by an operator or a machine that shuts down; without it KILL",
+                "TERM: a clean shutdown, as by an operator; by default KILL",
                 "kill:leader,signal=TERM",
             ),
             *_window_options("kill:leader", "they pass again after the kill"),
@@ -139,15 +139,15 @@ KINDS: Final = (
     ),
     Kind(
         "power",
-        "the host's power is cut: it freezes and falls silent, what was not synced is gone, no process is left",
-        "gives it back and starts the node with what its disk kept",
-        "a silent host, no process, and of two files on its disk the one that was never synced is gone",
+        "the host loses power: it stops answering, its processes end, and writes without an fsync are lost",
+        "restores the power, and starts the node with what its disk kept",
+        "a silent host, no process, and of two test files only the one with an fsync is left",
         "power:all",
         target="one",
         options=(
             Option(
                 "tail",
-                f"{', '.join(TAILS)}: what is left of the newest bytes that were not synced; without it they are gone",
+                f"{', '.join(TAILS)}: what is left of the newest bytes that were not synced; by default nothing",
                 "power:all,tail=torn",
             ),
             Option(
@@ -184,18 +184,18 @@ KINDS: Final = (
     ),
     Kind(
         "disk",
-        "a host's disk fails for a time, in the way that is named; what it holds stays",
-        "lets it work again, and starts a node anew that had given up over it",
-        "a file beside those of the node, written and synced: it meets just this, and then nothing",
+        "a host's disk fails temporarily, as the option how says; its data stays",
+        "repairs the disk, and restarts a node that the fault has stopped",
+        "a test file's write and fsync show this failure, and succeed after the healing",
         "disk:leader,how=full",
         target="one",
         options=(
             Option(
                 "how",
-                f"{', '.join(TROUBLES)}; without it {DEFAULT_TROUBLE.value}",
+                f"{', '.join(TROUBLES)}; by default {DEFAULT_TROUBLE.value}",
                 "disk:leader,how=fail-syncs",
             ),
-            Option("delay", "of each sync of a slow disk; without it 200ms", "disk:master,how=slow,delay=1s"),
+            Option("delay", "added to each fsync of a slow disk; by default 200ms", "disk:master,how=slow,delay=1s"),
         ),
         waits=True,
         effects=Effects.of(Effect.FAILS_DISK, *_DISK_NEEDS),
@@ -205,8 +205,8 @@ KINDS: Final = (
     Kind(
         "corrupt",
         "one bit of a message flips in what the node has synced",
-        "puts it right, and starts a node anew that had given up over it",
-        "the byte, read again, is another one, and then as it was",
+        "restores the bit, and restarts a node that the fault has stopped",
+        "the byte reads back changed, and unchanged after the healing",
         "corrupt:leader",
         target="one",
         waits=True,
@@ -217,30 +217,30 @@ KINDS: Final = (
     Kind(
         "clock",
         "the host's wall clock is wrong, while monotonic time goes on as before",
-        "sets it right",
-        "a program of the host is told a time that is wrong by as much, and then the right one",
+        "corrects the clock",
+        "a program on the host reads the shifted time, and the correct one after the healing",
         "clock:leader,step=60s",
         target="one",
         options=(
-            Option("step", "it jumps ahead by so much, or back; without any option 60s", "clock:leader,step=-30s"),
-            Option("drift", "it gains so much of each second, or loses it", "clock:follower,drift=10%"),
-            Option("skew", "it gains a tenth of each second until it is ahead by so much", "clock:all,skew=2s"),
+            Option("step", "it jumps ahead or back by this time; 60s without any option", "clock:leader,step=-30s"),
+            Option("drift", "it runs fast or slow by this share", "clock:follower,drift=10%"),
+            Option("skew", "it runs 10% fast until it is ahead by this time", "clock:all,skew=2s"),
         ),
         waits=True,
         effects=Effects.of(Effect.SHIFTS_CLOCK, Need.OWN_CLOCK, Need.RUNNING_TARGET),
     ),
     Kind(
         "starve",
-        "the node gets only a share of a CPU, or so much memory",
-        "gives it all that there is, and starts it again if it ended for want of memory",
-        "together with a busy loop beside it the node gets no more; the kernel reports no limit afterwards",
+        "the node's CPU time or memory is limited",
+        "lifts the limits, and restarts the node if it ran out of memory",
+        "the node and a busy loop together stay within the limit; the kernel reports no limit afterwards",
         "starve:leader,cpu=10%",
         target="one",
         options=(
-            Option("cpu", "share of one CPU; without any option 10%", "starve:all,cpu=5%"),
+            Option("cpu", "share of one CPU; 10% without any option", "starve:all,cpu=5%"),
             Option(
                 "memory",
-                "most that it may take; one that has more already gets next to nothing more",
+                "the memory limit; a node that already uses more can hardly grow",
                 "starve:follower,memory=256MB",
             ),
         ),
@@ -250,7 +250,7 @@ KINDS: Final = (
     Kind(
         "pause",
         "SIGSTOP suspends the process: its sockets stay open and nothing is answered",
-        "lets it go on",
+        "resumes it",
         "the kernel says that every thread is frozen",
         "pause:leader",
         target="one",
@@ -266,8 +266,8 @@ KINDS: Final = (
         "every ordered pair of hosts, probed",
         "partition:halves",
         options=(
-            Option("clients", "where clients and proxies stand", "partition:isolate-leader,clients=split"),
-            Option("namesrvs", "where name servers stand", "partition:isolate-leader,namesrvs=free"),
+            Option("clients", "the side of clients and proxies", "partition:isolate-leader,clients=split"),
+            Option("namesrvs", "the side of the name servers", "partition:isolate-leader,namesrvs=free"),
         ),
         waits=True,
         effects=Effects.of(Effect.CUTS_NETWORK),
@@ -275,7 +275,7 @@ KINDS: Final = (
     ),
     Kind(
         "blackhole",
-        "all packets from and to a host are lost; its process lives",
+        "all packets from and to a host are lost; its process keeps running",
         "lets packets pass again",
         "every ordered pair of hosts, probed",
         "blackhole:leader",
@@ -285,14 +285,14 @@ KINDS: Final = (
     ),
     Kind(
         "line",
-        "packets from and to a host are delayed; or lost, duplicated, reordered or slowed down, as options say",
-        "ends this",
+        "a host's network link delays packets; options add loss, duplicates, reordering or a bandwidth limit",
+        "restores the link",
         "probes over the degraded links, and over others that must be unimpaired",
         "line:leader,delay=40ms",
         target="leader",
         options=(
             Option("delay", "delay of each packet, each way; 100ms without any option", "line:leader,delay=40ms"),
-            Option("jitter", "the delay varies by so much around `delay`", "line:leader,delay=40ms,jitter=10ms"),
+            Option("jitter", "the delay varies by this time around `delay`", "line:leader,delay=40ms,jitter=10ms"),
             Option("loss", "share of the packets that are lost", "line:leader,loss=30%"),
             Option("duplicate", "share of the packets that arrive twice", "line:leader,duplicate=5%"),
             Option(
@@ -303,7 +303,7 @@ KINDS: Final = (
             Option("rate", "bandwidth from host to host, in Mbit/s", "line:leader,rate=10mbit"),
             Option(
                 "to",
-                "the hosts at the other end of the links; without it all others",
+                "the hosts at the other end of the links; by default all others",
                 "line:leader,to=follower,loss=30%",
             ),
             Option("way", "out: only packets from the target; in: only those to it", "line:leader,way=out,loss=30%"),
@@ -330,7 +330,7 @@ KINDS: Final = (
         "has tested nothing",
         "hold:clients",
         target="clients",
-        options=(Option("to", "the hosts at the other end; without it all others", "hold:leader,to=followers"),),
+        options=(Option("to", "the hosts at the other end; by default all others", "hold:leader,to=followers"),),
         effects=Effects.of(Effect.DEGRADES_NETWORK),
         drawn=Drawn(10, "held connections", joins_every=3),
     ),
@@ -366,15 +366,15 @@ KINDS: Final = (
             Option(
                 "wait",
                 "port: as in a Kubernetes rollout with a TCP probe, the nodes go from the last to the first, without a "
-                "handover, each as soon as the port of the one before is open; without it caught-up",
+                "handover, each as soon as the port of the one before is open; by default caught-up",
                 "roll:brokers,wait=port",
             ),
             Option(
                 "down",
-                "how long each node stays down; without it 1s, or the time of 30 sends if that is longer",
+                "how long each node stays down; by default 1s, or the time of 30 sends if that is longer",
                 "roll:brokers,down=5s",
             ),
-            Option("settle", "with wait=port: replicas get up to so long to catch up", "roll,wait=port,settle=5s"),
+            Option("settle", "with wait=port: replicas get up to this long to catch up", "roll,wait=port,settle=5s"),
             Option("grace", "a node that has not ended after this time gets SIGKILL", "roll:cluster,grace=10s"),
             Option("stop", "all: every target is stopped before the first starts again", "roll:cluster,stop=all"),
             Option("start", "ordered: each when the port of the one before is open", "roll,stop=all,start=ordered"),
@@ -385,7 +385,7 @@ KINDS: Final = (
     ),
     Kind(
         "finalize",
-        "the last step of an upgrade, which ends the way back: Kafka raises its features, and RabbitMQ enables all "
+        "the last step of an upgrade, which rules out a rollback: Kafka raises its features, and RabbitMQ enables all "
         "stable feature flags",
         "",
         "every broker reports the new levels",
@@ -404,7 +404,7 @@ KINDS: Final = (
     ),
     Kind(
         "transfer",
-        "the leader is asked to hand over to the target, in every partition of which that has a replica. On Kafka the "
+        "the leader is asked to hand over to the target, in every partition that the target replicates. On Kafka the "
         "target becomes the preferred replica, and a preferred election follows",
         "",
         "the target leads a newer term",
@@ -421,7 +421,7 @@ KINDS: Final = (
         "",
         "a majority reports it as committed, and no member that answers reports otherwise",
         "add:broker-a",
-        options=(Option("back", "yes: its end removes it again", "add:broker-a,back=yes"),),
+        options=(Option("back", "yes: the healing removes it again", "add:broker-a,back=yes"),),
         elected=True,
         effects=Effects.of(*_ADDITION, permanent=True),
         effects_with={"back=yes": Effects.of(*_ADDITION)},
@@ -434,7 +434,7 @@ KINDS: Final = (
         "remove:follower",
         target="follower",
         options=(
-            Option("back", "yes: its end adds it again, with its disk", "remove:follower,back=yes"),
+            Option("back", "yes: the healing adds it again, with its disk", "remove:follower,back=yes"),
             Option("stop", "no: its process runs on and must not disturb the group", "remove:follower,stop=no"),
             Option(
                 "by",
@@ -482,17 +482,17 @@ DRAWN: Final[Mapping[str, Drawn]] = dict(
 EVERY_KIND: Final = (
     Option("when", "waits for a moment, and chooses the targets then", "partition:halves,when=elected"),
     Option("of", "only the moments of these nodes count", "kill:leader,when=catching-up,of=broker-a-1"),
-    Option("within", "waits so long for the moment of `when`; without it 20s", "kill:that-node,when=behind,within=60s"),
+    Option("within", "waits so long for the moment of `when`; by default 20s", "kill:that-node,when=behind,within=60s"),
     Option("after", "strikes so long after that moment", "kill:elected,after=200ms"),
 )
 """Options of every kind."""
 
 SHAPES: Final = (
-    ShapeWord("halves", Shape.HALVES, "two halves, by chance", "partition:halves"),
+    ShapeWord("halves", Shape.HALVES, "two halves, at random", "partition:halves"),
     ShapeWord(
         "isolate-",
         Shape.ISOLATE,
-        "the targets together, cut from the rest; a node's name stands behind a colon",
+        "the targets together, cut from the rest; a node's name follows a colon",
         "partition:isolate-leader",
         "TARGET",
     ),
@@ -516,7 +516,7 @@ SHAPES: Final = (
         "each hears a majority, and no two the same one; of three nodes each hears only the next, one way",
         "partition:ring",
     ),
-    ShapeWord("bridge", Shape.BRIDGE, "two halves that only one host reaches both of", "partition:bridge"),
+    ShapeWord("bridge", Shape.BRIDGE, "two halves, and one host that reaches both", "partition:bridge"),
     ShapeWord(
         "replication",
         Shape.REPLICATION,
@@ -535,11 +535,11 @@ SHAPES: Final = (
 """The shapes of partitions."""
 
 STANDS: Final = {
-    Stand.MEMBER: "like every other host: by chance in a half, or opposite the target (the default)",
+    Stand.MEMBER: "like every other host: at random in a half, or opposite the target (the default)",
     Stand.FREE: "cut from nobody (the default of ring and bridge)",
     Stand.WITH: "on the target's side",
     Stand.AGAINST: "opposite the target",
-    Stand.SPLIT: "half of them, by chance, on the target's side",
+    Stand.SPLIT: "half of them, at random, on the target's side",
 }
 """Where clients and name servers stand in a partition."""
 

@@ -1,4 +1,4 @@
-"""Answers separately for each roll that changes the version: the way forward, and the way back.
+"""Answers separately for each roll that changes the version: the upgrade, and the rollback.
 
 The answer for the last one is the verdict of the run, unless an earlier one has failed. An earlier one is valid only if
 nothing that went wrong can have begun before the next one did.
@@ -71,13 +71,13 @@ def way_texts(facts: Facts, ways: Sequence[Way]) -> list[str]:
 
 
 def limit_texts(facts: Facts, ways: Sequence[Way]) -> Iterator[str]:
-    """Yield the step that has ended the way back or would end it, and what a valid answer does not show."""
+    """Yield the step that rules out a rollback, and what a valid answer does not show."""
     final_step = next((roll.final_step for roll in rolls(facts.history) if roll.final_step), "")
     finalized = [w for w in facts.windows if w.has(Effect.FINALIZES_UPGRADE) and w.injected.holds]
     for window in finalized:
         yield f"The upgrade was finalized at {at(window.inject_end)}: the lab {window.done}."
     if final_step and not finalized:
-        yield f"{capitalized(final_step)} ends the way back, and was not tried: that is the fault finalize."
+        yield f"{capitalized(final_step)} rules out a rollback, and was not tried. The fault finalize tests it."
     if ways and all(way.verdict == Validity.VALID.word for way in ways):
         yield "That holds for the data of this load, and not for features that it does not use."
 

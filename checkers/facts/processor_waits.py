@@ -39,8 +39,8 @@ def longest_processor_wait(facts: Facts, begin: int, end: int) -> tuple[str, flo
 def processor_wait_text(wait: Mapping[str, Any]) -> str:
     """Return the sentence for the member `processor_wait` of an outage in a verdict."""
     return (
-        f"This machine had no CPU for {wait['node']} for {wait['s']:.0f} s of the outage, "
-        "which is shorter with more CPUs."
+        f"The node {wait['node']} waited for a CPU during {wait['s']:.0f} s of the outage, "
+        "which would be shorter on a machine with more CPUs."
     )
 
 

@@ -69,7 +69,7 @@ class Roll(msgspec.Struct, frozen=True, kw_only=True):
     previous: str = ""  # the versions before and after it, if they differ
     version: str = ""
     unsupported: str = ""  # a sentence, if the vendor does not support that change of the version
-    final_step: str = ""  # what would end the way back in this system, such as "raising metadata.version"
+    final_step: str = ""  # what would rule out a rollback in this system, such as "raising metadata.version"
     settings: Mapping[str, str] = {}
     untold: tuple[str, ...] = ()  # the changed settings that some node cannot report
     index: int = 0

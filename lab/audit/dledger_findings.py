@@ -38,7 +38,7 @@ def groups_that_do_not_elect(cluster: Cluster) -> Iterator[Finding]:
                 Severity.LOSS,
                 f"{name} is not a DLedger group, but {masters}: {reason}",
                 joined_places(broker.place(ELECTS) for broker in members),
-                "no message has a second copy, and nobody takes over"
+                "no message is replicated, and nobody takes over"
                 + ("; name servers know only the master that registered last" if len(members) > 1 else ""),
                 f"RocketMQ spells it {', '.join(dict.fromkeys(keys))}, without a second d"
                 if keys
@@ -135,7 +135,7 @@ def group_sizes(cluster: Cluster) -> Iterator[Finding]:
                 members[0].place("dLegerPeers"),
                 f"it needs {count // 2 + 1} of them, so it survives the loss of {spare or 'none'}: as many as "
                 f"{count - 1} would",
-                f"add one, on a third host or room: {count + 1} survive the loss of {count // 2}",
+                f"add one, on a third host or zone: {count + 1} survive the loss of {count // 2}",
             )
         if count > 1 and len(members) != count:
             yield Finding(

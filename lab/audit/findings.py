@@ -194,7 +194,7 @@ def _shared_replicas(domain: str, place: str, name: str, replicas: Sequence[Brok
         "host": f"when this machine is lost {name} loses {lost}",
         "disk": f"when this storage fails {name} loses {lost}",
         "line": f"when this link fails, {name} cannot be reached",
-        "room": f"when this room loses its power {name} is away, and what was not on disk yet is gone",
+        "room": f"if this room loses power, {name} is unavailable and loses what was not yet on disk",
     }[domain]
     return Finding(
         f"one-{domain}",

@@ -293,7 +293,7 @@ class Cluster:
         if still_open := [fault.spec for fault in self._faults_of(programs) if fault.healed_ns is None]:
             raise UnprovenError(f"{len(missing)} keys are not handled yet: heal {still_open[0]} first")
         names, ended = ", ".join(program.name for program in programs), all(program.ended for program in programs)
-        waited_for = f"{names}, which {'have ended' if ended else f'had {timeout_s:g} s'}"
+        waited_for = f"{names} ({'exited' if ended else f'timeout {timeout_s:g} s'})"
         text = render_unhandled(missing, len(expected), waited_for, self._times(), self._faults, self.began_ns)
         self.note(unhandled_finding(missing, expected, programs, self._faults))
         return self._record_loss(missing, "\n".join([text, *self.handling_advice(programs, missing, expected)]))

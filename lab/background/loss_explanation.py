@@ -65,9 +65,9 @@ def render_unhandled(
     faults: Sequence[FaultTimes],
     began_ns: int,
 ) -> str:
-    """Return the explanation of keys that no program has acknowledged. ``waited_for`` names the programs, and how long
+    """Return the explanation of keys that no program has handled. ``waited_for`` names the programs, and how long
     they had."""
-    first = f"{len(keys)} of {expected} keys were acknowledged by none of {waited_for}: {keys_text(keys)}"
+    first = f"{len(keys)} of {expected} keys were not handled by {waited_for}: {keys_text(keys)}"
     acknowledged_ns = sorted(times[key] for key in keys if key in times)
     return "\n".join([first, *render_timeline(faults, began_ns, acknowledged_ns)])
 

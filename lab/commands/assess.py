@@ -81,7 +81,7 @@ def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
     "settings",
     multiple=True,
     metavar="KEY=VALUE",
-    help="Overrule a setting; repeatable. CANDIDATE:KEY=VALUE does so in one candidate.",
+    help="Override a setting; repeatable. CANDIDATE:KEY=VALUE does so in one candidate.",
 )
 @click.option("--cluster", metavar="NAME,…", help="The cluster or environment, if the files have several.")
 @click.option("--replicas", type=int, metavar="N", help="The number of nodes that hold messages; RocketMQ: per group.")
@@ -93,7 +93,7 @@ def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
 @click.option("--size", metavar="BYTES", help="The size of a message, such as 2048 or 2KiB; by default 300.")
 @click.option("--only", multiple=True, metavar="EVENT,…", help="Only these events; repeatable.")
 @click.option("--accept", multiple=True, metavar="EVENT,…", help="These rows do not count for the exit code.")
-@click.option("--downtime", metavar="TIME", help="The longest allowed stall of producers or consumers: 30s.")
+@click.option("--downtime", metavar="TIME", help="The longest allowed downtime of clients, such as 30s.")
 @click.option(
     "--thorough",
     is_flag=True,

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 @click.option("--system", help="The system, if the files do not tell. With --prove, rocketmq runs Apache's release.")
 @click.option("--version", metavar="VERSION", help="The release that it runs, if the files do not tell.")
 @click.option("--mode", metavar="MODE", help="Another topology than the files show.")
-@click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Overrule a setting; repeatable.")
+@click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="Override a setting; repeatable.")
 @click.option("--cluster", metavar="NAME", help="The cluster or environment, if the files have several.")
 @click.option("--replicas", type=int, metavar="N", help="The number of nodes that hold messages; RocketMQ: per group.")
 @click.option(
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 @click.option("-n", "--namesrvAddr", "name_servers", metavar="ADDR[;ADDR…]", help="Read a running RocketMQ cluster.")
 @click.option("--save", type=click.Path(path_type=Path), metavar="FILE", help="Write RocketMQ's topology.")
 @click.option("--prove", is_flag=True, help="Rebuild RocketMQ in the lab, and let each failure domain fail once.")
-@click.option("--quick", is_flag=True, help="With --prove: of equivalent failure domains only one.")
+@click.option("--quick", is_flag=True, help="With --prove: skip equivalent failure domains.")
 @click.option("--only", multiple=True, metavar="WORD", help="With --prove: only domains whose name has WORD.")
 @click.option("--monitor", metavar="COMMAND", help="With --prove: your monitoring, in place of `lab monitor`.")
 @click.option(

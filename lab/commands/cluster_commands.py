@@ -22,7 +22,7 @@ from lab.plans.system_names import names_text
 @click.option("--namesrvs", type=int, metavar="N", help="Name servers.")
 @click.option("--proxies", type=int, metavar="N", help="Proxies for gRPC clients.")
 @click.option(
-    "--set", "settings", multiple=True, metavar="KEY=VALUE", help="A RocketMQ property, or a system file's setting."
+    "--set", "settings", multiple=True, metavar="KEY=VALUE", help="Override a setting of the system; repeatable."
 )
 @out_option
 def up(plan: Path | None, out: Path, **options: Any) -> None:

@@ -72,9 +72,7 @@ out_option = click.option(
     "--out", type=click.Path(path_type=Path), default=RUNS, show_default=True, help="Folder of the runs."
 )
 
-yes_option = click.option(
-    "-y", "--yes", is_flag=True, help="Do not ask before commands that the stored plan names are run."
-)
+yes_option = click.option("-y", "--yes", is_flag=True, help="Run the commands of a stored plan without asking.")
 
 verbose_option = click.option("-v", "--verbose", is_flag=True, help="Print all tables after the summary.")
 

@@ -33,7 +33,7 @@ Reporter = Callable[["list[Alert]", "ClusterMonitor"], None]
 @click.option("--once", is_flag=True, help="Poll once; exit with 0 without alerts, else with 1. For cron and CI.")
 @click.option("--json", "as_json", is_flag=True, help="Print alerts as lines of JSON.")
 @click.option("--listen", metavar="HOST:PORT", help="Serve metrics for Prometheus at this address.")
-@click.option("--webhook", metavar="URL", help="POST the begin and end of each alert to this URL.")
+@click.option("--webhook", metavar="URL", help="POST the start and end of each alert to this URL.")
 @click.option("--alertmanager", metavar="URL", help="The same for Alertmanager: http://HOST:9093/api/v2/alerts.")
 def monitor(
     name_servers: str,

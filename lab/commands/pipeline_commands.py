@@ -55,11 +55,11 @@ times_option = click.option(
 @click.option("--version", help="The system's release.")
 @click.option("--mode", help="The system's topology, such as master-slave, dledger or zookeeper.")
 @click.option(
-    "--set", "settings", multiple=True, metavar="KEY=VALUE", help="A RocketMQ property, or a system file's setting."
+    "--set", "settings", multiple=True, metavar="KEY=VALUE", help="Override a setting of the system; repeatable."
 )
 @click.option("--nemesis", multiple=True, metavar="FAULT[:TARGET]", help="Draw faults from these; may be repeated.")
 @click.option("--time-limit", metavar="TIME", help="How long faults happen, from the first acknowledged message on.")
-@click.option("--seed", type=int, metavar="N", help="Seed of everything drawn by chance.")
+@click.option("--seed", type=int, metavar="N", help="Seed of all random choices.")
 @out_option
 def try_(
     command: tuple[str, ...],

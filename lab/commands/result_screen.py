@@ -296,8 +296,7 @@ def _latency_text(verdict: Verdict) -> str | None:
     row = next((row for row in rows if row["what"] == "send" and row["phase"] == "all"), None)
     if row is None or not all(isinstance(row[name], float) for name in ("p50", "p99")):
         return None
-    answers = verdict.words.acknowledgement or "answers"
-    return f"half of the {answers} came within {row['p50']:.1f} ms, 99 of 100 within {row['p99']:.1f} ms"
+    return f"median {row['p50']:.1f} ms, 99th percentile {row['p99']:.1f} ms"
 
 
 def _alerts_text(verdict: Verdict) -> str | None:

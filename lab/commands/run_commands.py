@@ -39,7 +39,7 @@ def _fetch(
     help=f"System under test: {names_text()}.",
 )
 @click.option("--version", metavar="VERSION|PATH", help="The system's release, or your own server or unpacked release.")
-@click.option("--upgrade-to", metavar="VERSION", help="Roll to this version, have a failover, and roll back.")
+@click.option("--upgrade-to", metavar="VERSION", help="Upgrade to this version, fail over, and roll back.")
 @click.option("--mode", help="The system's topology, such as master-slave, dledger or zookeeper.")
 @click.option("--replicas", type=int, metavar="N", help="Nodes of each broker group, the master included.")
 @click.option("--groups", type=int, metavar="N", help="Broker groups.")
@@ -63,11 +63,11 @@ def _fetch(
 @click.option("--rate", type=int, metavar="N", help="Sends a second.")
 @click.option("--clients", type=int, metavar="N", help="Sending clients.")
 @click.option("--time-limit", metavar="TIME", help="How long load lasts, for example 30s (10s at least).")
-@click.option("--seed", type=int, metavar="N", help="Seed of everything drawn by chance.")
+@click.option("--seed", type=int, metavar="N", help="Seed of all random choices.")
 @click.option(
     "--monitor",
     metavar="COMMAND",
-    help="Test a monitoring, too: lab, or a command that exits with 0 while all is well.",
+    help="Also test a monitor: lab, or a command that exits with 0 while all is well.",
 )
 @click.option("--monitor-alarm", metavar="TEXT", help="For a command that always exits with 0: the text of its alarms.")
 @click.option("--flaw", "flaws", multiple=True, metavar="NAME", hidden=True, help="Plant a flaw into the nodes.")

@@ -78,7 +78,7 @@ def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "
 @click.option("--real/--no-real", default=True, help="Simulation: try the smallest plan in the real lab, too.")
 @click.option("--replicas", type=int, metavar="N", help="Nodes of each broker group, the master included.")
 @click.option(
-    "--set", "settings", multiple=True, metavar="KEY=VALUE", help="A RocketMQ property, or a system file's setting."
+    "--set", "settings", multiple=True, metavar="KEY=VALUE", help="Override a setting of the system; repeatable."
 )
 @click.option(
     "--nemesis",

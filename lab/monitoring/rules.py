@@ -352,5 +352,5 @@ def _disks(snapshot: Snapshot, settings: Settings) -> Iterator[Condition]:
                 "disk",
                 broker.identity.address,
                 f"the disk of the broker {broker.identity.address} of {broker.identity.group} is {ratio:.0%} full",
-                "make room, or lower fileReservedTime: above 90% it refuses messages",
+                "free disk space, or lower fileReservedTime: above 90% it refuses messages",
             )

@@ -24,9 +24,9 @@ SERVING: Final = Duration.seconds(3)
 class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """One fault: its kind, its target, and when and for how long it is active."""
 
-    kind: Annotated[str, key_doc("what happens: a word of `lab faults`; the target may stand behind a colon", "kill")]
+    kind: Annotated[str, key_doc("what happens: a word of `lab faults`; the target may follow a colon", "kill")]
     at: Annotated[
-        Duration, key_doc("when, counted from the begin of load, or from after or during; before time_limit", "5s")
+        Duration, key_doc("when, counted from the start of the load, or from after or during; before time_limit", "5s")
     ]
     target: Annotated[
         str,
@@ -60,7 +60,7 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         key_doc(
             f"ends it before for has passed: {SERVICE} (every group has acknowledged for {SERVING}, and consumers get "
             f"messages), {FAILOVER} (the same, after other nodes have taken over what its targets led), {DISK_USE} "
-            f"({DISK_IN_USE} after its targets have used their failing disks), {NO_SPACE} (they have needed room on "
+            f"({DISK_IN_USE} after its targets have used their failing disks), {NO_SPACE} (they have needed space on "
             "their full disks, and the cluster has had time to react), or the id of a later fault that begins during "
             "this one",
             FAILOVER,
@@ -69,7 +69,7 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     await_service: Annotated[
         Duration | None,
         key_doc(
-            f"when it is due, it waits at most so long until every group has acknowledged for {SERVING}; with this key "
+            f"when due, it waits at most this long until every group has acknowledged for {SERVING}; with this key "
             "or until, the load goes on until the cluster serves again after the last fault",
             "60s",
             without="it does not wait",

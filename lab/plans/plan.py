@@ -232,7 +232,7 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     slower_polls: Annotated[
         int,
         Meta(ge=1, le=3),
-        key_doc("the lab asks real nodes for their state so many times less often, which saves CPU time", 2),
+        key_doc("the factor by which the lab polls real nodes less often, which saves CPU time", 2),
     ] = 1
     promote_as: Annotated[
         str,
@@ -342,7 +342,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     invisible_for: Annotated[
         Duration,
         key_doc(
-            "consume pop: how long after its delivery a message comes again unless it is acknowledged",
+            "consume pop: how long after its delivery a message is redelivered unless it is acknowledged",
             "2s",
             least=Duration.seconds(2),
             most=Duration.seconds(INVISIBLE_S),
@@ -407,7 +407,9 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     late_clients: Annotated[
         int, Meta(ge=0, le=8), key_doc("clients that start during the load, without a cached route", 1)
     ] = 0
-    late_at: Annotated[Duration, key_doc("when they start, counted from the begin of load", "8s")] = Duration.seconds(5)
+    late_at: Annotated[Duration, key_doc("when they start, counted from the start of the load", "8s")] = (
+        Duration.seconds(5)
+    )
 
     @property
     def consumes(self) -> bool:

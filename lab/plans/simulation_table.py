@@ -11,7 +11,7 @@ from lab.plans.key_doc import key_doc
 class Simulation(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """What makes a simulated run harder or cheaper; `lab search` draws these keys. A real run ignores them."""
 
-    slow_syncs: Annotated[float, Meta(ge=0, le=1), key_doc("the share of syncs that take 5 to 150 ms", 0.1)] = 0.0
+    slow_syncs: Annotated[float, Meta(ge=0, le=1), key_doc("the share of fsyncs that take 5 to 150 ms", 0.1)] = 0.0
     trial_crashes: Annotated[
         bool, key_doc("crash copies of the brokers' disks between single calls, and check their recovery", True)
     ] = False

@@ -117,7 +117,7 @@ def _render_topology(plan: Plan) -> Iterator[str]:
     yield f"clients       {' '.join(topology.clients)}: {load.clients} clients, {load.rate} operations a second"
 
     most_mb, kept_mb = room_mb(plan)
-    yield f"room          about {most_mb:,} MB on disk while it runs, {kept_mb:,} MB afterwards"
+    yield f"disk space    about {most_mb:,} MB while it runs, {kept_mb:,} MB afterwards"
     for zone, hosts in plan.sites.hosts.items():
         yield f"{zone:<13} {' '.join(hosts)}"
 

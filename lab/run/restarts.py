@@ -116,7 +116,7 @@ class NodeRestarts:
     def why_unsupported(self, version: str, next_version: str) -> str:
         """See `Restarts`."""
         if next_version in self._closed_versions:
-            return f"The way back to {next_version} ended with {self.final_step}."
+            return f"A rollback to {next_version} is not supported after {self.final_step}."
         return self._changes().why_unsupported(version, next_version)
 
     @property

@@ -213,7 +213,7 @@ class Changes(Protocol):
 
 
 class Features(Protocol):
-    """The ability to finalize an upgrade, which ends the way back. Both methods raise LeverError."""
+    """The ability to finalize an upgrade, which rules out a rollback. Both methods raise LeverError."""
 
     @property
     def final_step(self) -> str:

@@ -58,7 +58,7 @@ def test_a_program_is_killed_started_again_paused_and_cut_off(tmp_path: Path) ->
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     ("defaults", "code", "words"),
-    [("0", 0, "1 passed"), ("1", 1, r"\d+ of 151 keys were acknowledged by none of (?s:.*)enable.auto.offset.store")],
+    [("0", 0, "1 passed"), ("1", 1, r"\d+ of 151 keys were not handled by (?s:.*)enable.auto.offset.store")],
 )
 def test_the_billing_service_is_red_with_librdkafkas_defaults(
     defaults: str, code: int, words: str, tmp_path: Path

@@ -417,9 +417,7 @@ def _starvation_excuse(facts: Facts, stall: Stall) -> str:
     if len(roles.voters) - len(starved_nodes) >= roles.quorum:
         return ""
     shares_text = ", ".join(f"{node} for {shares[node]:.0%} of it" for node in starved_nodes)
-    return (
-        f"; but this machine had no CPU for {shares_text}, though they were ready to run: the machine may be the reason"
-    )
+    return f"; but nodes waited for a CPU ({shares_text}), so the machine may be the reason"
 
 
 def _pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:

@@ -183,7 +183,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         needs_root=True,
         failures=(Failure.BROKER_DOWN,),
         title="The leader's disk is full",
-        help="the leader's disk is full until it has needed room, under at least 50 sends a second",
+        help="the leader's disk is full until it has needed space, under at least 50 sends a second",
         least_group_rate=50,  # a small index must need a new block before the broker's periodic check of its disk
         notes=notes.of_full_disk,
         faults=faults.full_disk,
@@ -260,7 +260,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     ),
     RESTART_ALL,
     Family("upgrade", "with --upgrade-to: a rolling restart with that version, and a failover", _of_upgrade),
-    Family("rollback", "that upgrade, and then the way back", partial(_of_upgrade, goes_back=True)),
+    Family("rollback", "that upgrade, and then a rollback", partial(_of_upgrade, goes_back=True)),
 )
 EVENTS: Final = tuple(entry for entry in CATALOGUE if isinstance(entry, Event))
 """The events that every cluster is given."""

@@ -109,7 +109,7 @@ def room_was_needed(_: Outcome, observed: Observed) -> NoRisk | None:
         return None
     text = (
         f"In {disk.lasted_s:.0f} s with a full disk no send failed and no other node took over, so the leader may "
-        "have needed no room yet. What it does when it needs some was not seen."
+        "not have needed space yet. The run does not show what happens when it does."
     )
     return NoRisk(Gap.NO_ROOM_NEEDED, text)
 

@@ -83,7 +83,7 @@ class PowerCuts:
             await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_NEW_SYNC)
         except (DiskError, OSError) as error:
             await self.disarm(node)
-            raise LeverError(f"the syncs of {node} cannot be held: {error}") from error
+            raise LeverError(f"the fsyncs of {node} cannot be held: {error}") from error
 
     async def disarm(self, node: str) -> None:
         """End `NO_SYNC`: leaving the context sends the disk the faults that it is meant to have."""
@@ -135,7 +135,7 @@ class PowerCuts:
     def _fuse_mount(self, node: str) -> FuseMount:
         layer = self._layer(node)
         if layer is None:
-            raise LeverError(f"the disk of {node} cannot delay syncs, which this power cut needs")
+            raise LeverError(f"the disk of {node} cannot delay fsyncs, which this power cut needs")
         return layer
 
     def _disk(self, node: str) -> Disk:

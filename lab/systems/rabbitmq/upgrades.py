@@ -19,7 +19,7 @@ def why_unsupported(version: str, next_version: str) -> str:
     """Return a sentence if RabbitMQ does not support a rolling change from one release to the other; else nothing."""
     present, following = version_numbers(version), version_numbers(next_version)
     if following < present:
-        return "RabbitMQ supports no way back to an earlier release."
+        return "RabbitMQ supports no rollback to an earlier release."
     if present[:1] == (3,) and present[1:] and present[:2] < LAST_OF_3 and following[:2] > (3, present[1] + 1):
         return f"RabbitMQ supports an upgrade from 3.{present[1]} only to 3.{present[1] + 1}."
     for series, oldest in OLDEST_SOURCE.items():

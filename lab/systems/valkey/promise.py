@@ -26,10 +26,10 @@ RECONNECT_S: Final = 10.0  # without Sentinels: until replicas follow their mast
 RESYNCHRONIZE_S: Final = 25.0  # without Sentinels: until they also confirm writes again
 SYNCED: Final = {"appendonly": "yes", "appendfsync": "always", "no-appendfsync-on-rewrite": "no"}
 VENDOR_ADVICE: Final = {
-    "appendfsync": "Valkey's sample file recommends everysec, and calls always very slow.",
+    "appendfsync": "Valkey's sample file recommends `everysec`, and warns that `always` is very slow.",
     **dict.fromkeys(
         ("wait", "client.wait"),
-        "No file has this setting: producers call WAIT after each send. Valkey's manual warns that a failover may lose "
+        "Change your producers so that they call WAIT after each send. Valkey's manual warns that a failover may lose "
         "a message even then.",
     ),
 }

@@ -48,7 +48,7 @@ def node_program(node: Node) -> Program:
 def why_unsupported(version: str, next_version: str) -> str:
     """Return a sentence if the vendor does not support going from one version to the other."""
     if is_redis(next_version) and not is_redis(version):
-        return "Valkey supports no way back to Redis."
+        return "Valkey supports no rollback to Redis."
     is_newer = is_redis(version) and version_numbers(version) >= (7, 4)
     return "Valkey reads the data of Redis only up to 7.2." if is_newer and not is_redis(next_version) else ""
 

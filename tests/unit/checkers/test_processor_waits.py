@@ -31,7 +31,7 @@ def verdict_of(waited_s, fault="pause"):
 def test_a_long_wait_stands_beside_the_outage():
     verdict = verdict_of(6)
     assert verdict.faults[0]["rto"]["processor_wait"] == {"node": "broker-a-1", "s": 6.0}
-    assert any("had no CPU for broker-a-1 for 6 s" in sentence for sentence in verdict.told)
+    assert any("broker-a-1 waited for a CPU during 6 s" in sentence for sentence in verdict.told)
 
 
 @pytest.mark.parametrize(("waited_s", "fault"), [(1.7, "pause"), (6, "starve")])

@@ -68,7 +68,7 @@ def test_a_standstill_that_no_failover_ends_exceeds_every_downtime(fault_id, exc
 def test_a_standstill_that_this_machine_prolonged_is_not_blamed_on_the_advice():
     slow = replace(SURVIVED, rto_s=(55.0, 55.3))
     waited = row(outcome=slow, processor_wait={"node": "broker-a-1", "s": 46.0})
-    assert "had no CPU for broker-a-1 for 46 s" in waited.notes[0]
+    assert "broker-a-1 waited for a CPU during 46 s" in waited.notes[0]
     assert not what_got_worse(row(), waited)
     assert what_got_worse(row(), row(outcome=slow)).kind is Worse.LONGER_DOWNTIME
 

@@ -31,14 +31,14 @@ def test_each_key_is_handled_by_one_member_or_another(cluster):
     assert cluster.unhandled(["1", 2, "3"], program("one", "31"), program("two", "2")) == []
 
 
-@pytest.mark.parametrize(("ended", "timeout_s", "words"), [(True, 600, "have ended"), (False, 0, "had 0 s")])
+@pytest.mark.parametrize(("ended", "timeout_s", "words"), [(True, 600, "exited"), (False, 0, "timeout 0 s")])
 def test_what_nobody_handles_is_told_with_the_faults(cluster, ended, timeout_s, words):
     """If all members have ended, the result is returned at once."""
     members = program("one", "1", ended=ended), program("two", "2", ended=ended)
     left = cluster.unhandled([*"1234"], *members, timeout_s=timeout_s)
     assert left == ["3", "4"]
     assert left.explained.splitlines() == [
-        f"2 of 4 keys were acknowledged by none of one, two, which {words}: 3, 4",
+        f"2 of 4 keys were not handled by one, two ({words}): 3, 4",
         "1.0 s to 3.0 s: f1 kill:leader: killed <- while they were acknowledged",
     ]
     assert (cluster.failed, cluster.losses) == (True, [left])

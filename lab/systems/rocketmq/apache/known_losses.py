@@ -39,7 +39,7 @@ KNOWN_LOSSES: Final = (
         mode="master-slave",
     ),
     KnownLoss(
-        "A broker goes on acknowledging after a failed sync.",
+        "A broker goes on acknowledging after a failed fsync.",
         "failed-sync --system rocketmq --version 4.9.7 --rate 100 --time-limit 40s",
         seen_in=("4.x", "5.x"),
         affects=UNBOUNDED,

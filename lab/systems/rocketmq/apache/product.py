@@ -33,10 +33,10 @@ if TYPE_CHECKING:
     from nemesis.restarting import Change
 
 DEPRECATED: Final = "Apache has deprecated DLedger for brokers in 5.5.1, and recommends controllers instead."
-NO_FSYNC: Final = "No setting makes DLedger sync before it acknowledges, so give its members separate power supplies."
+NO_FSYNC: Final = "No setting makes DLedger fsync before it acknowledges, so give its members separate power supplies."
 OWN_CLIENT: Final = (
     "The stalls are those of the lab's own client, which asks for routes as soon as a request fails. RocketMQ's "
-    "Java client asks every 30 s by default, and may stall so much longer after a failover."
+    "Java client asks every 30 s by default, and may stall that much longer after a failover."
 )
 AS_JAVA_CLIENT: Final = (
     "Like RocketMQ's Java client, the producers retry at another broker group, and ask for routes every {poll}. So a "
