@@ -4,21 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import combinations, pairwise
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import at, joined
 from checkers.explanation.loss_evidence import BEHIND_NS, Loss, proven_faults
-from checkers.explanation.loss_sentences import pronoun, sent_text
+from checkers.explanation.loss_sentences import promised_to_programs, pronoun, sent_text
 from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.leaderships import leaderships
 from checkers.facts.loss_causes import GRACE_NS
-from checkers.facts.serving_conditions import last_effect
+from checkers.facts.serving_conditions import last_effect, surely_disconnected
 from checkers.history.columns import NEVER
 from checkers.history.meta import GroupMeta
 from checkers.remedy import Remedy
+
+SPLIT_BRAIN: Final = "split-brain"
+SPLITTING: Final = (Effect.CUTS_NETWORK, Effect.FREEZES_PROCESS)
 
 
 class Overlap(NamedTuple):
@@ -34,7 +37,7 @@ def split_brain(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation |
     meta = facts.history.meta
     if not meta.claims.may_split:
         return None
-    for fault in reversed(proven_faults(facts, [Effect.CUTS_NETWORK, Effect.FREEZES_PROCESS], group.nodes, 0)):
+    for fault in reversed(proven_faults(facts, SPLITTING, group.nodes, 0)):
         until = last_effect(fault) + GRACE_NS
         overlaps = [one for one in _overlaps(facts, loss.group) if fault.inject_begin <= one.begin <= until]
         end = max((one.end for one in overlaps), default=0)
@@ -44,7 +47,27 @@ def split_brain(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation |
                 f"{sent_text(loss)}, after {fault.title} had split the cluster at {at(fault.inject_end)}.",
                 f"{leaders} each acted as the {meta.words.leader}, and the messages of only one side were kept.",
             )
-            return LossExplanation("split-brain", story, meta.claims.to_copy or Remedy(), (fault,))
+            return LossExplanation(SPLIT_BRAIN, story, meta.claims.to_copy or Remedy(), (fault,))
+    return None
+
+
+def allowed_split(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """A user's program lost only messages from the time of a partition or a pause. Its history does not say who led, so
+    this says what the claims allow."""
+    meta = facts.history.meta
+    if not meta.claims.may_split or meta.program_habits:
+        return None
+    for fault in reversed(proven_faults(facts, SPLITTING, group.nodes, 0)):
+        separates = fault.has(Effect.FREEZES_PROCESS) or any(
+            surely_disconnected(facts, *pair) for pair in combinations(group.nodes, 2)
+        )
+        if separates and fault.inject_begin <= loss.first_ack and loss.last_ack <= last_effect(fault) + GRACE_NS:
+            story = (
+                f"{sent_text(loss)}, after {fault.title} at {at(fault.inject_end)}.",
+                f"These settings allow each side its own {meta.words.leader}, and keep the messages of only one.",
+                *promised_to_programs(facts),
+            )
+            return LossExplanation("allowed-by-setting", story, meta.claims.to_copy or Remedy(), (fault,))
     return None
 
 

@@ -14,7 +14,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.explanation.diverged_replicas import split_brain, unsynchronised_successor
+from checkers.explanation.diverged_replicas import SPLIT_BRAIN, allowed_split, split_brain, unsynchronised_successor
 from checkers.explanation.formatting import at, capitalized, joined
 from checkers.explanation.idle_consumers import discarded_while_idle
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
@@ -83,13 +83,14 @@ def explain_loss(facts: Facts, loss: Loss) -> LossExplanation:
     if may_have_been_delivered(facts, loss):
         return popped_unanswered(facts, loss) or unexplained(facts, loss)
     if group is None:  # a user's program need not say where a message went; all groups have the same settings
-        proven = (allowed_by_setting(facts, loss, first) for first in list(meta.groups.values())[:1])
+        allowing = (allowed_by_setting, allowed_split)
+        proven = (cause(facts, loss, first) for first in list(meta.groups.values())[:1] for cause in allowing)
     else:
         proven = (cause(facts, loss, group) for cause in CAUSES)
     explanation = next(filter(None, proven), None)
     if explanation is None:
         return unexplained(facts, loss)
-    if group is not None and explanation.faults:
+    if group is not None and explanation.faults and explanation.cause != SPLIT_BRAIN:
         before = min(loss.gone_by, max(fault.inject_begin for fault in explanation.faults) - 1)
         takeover = taken_over(facts, replace(loss, gone_by=before), group)
         if takeover is not None and _came_after_separation(loss, takeover):

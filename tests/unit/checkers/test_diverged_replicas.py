@@ -1,8 +1,13 @@
 """Two leaders and an unsynchronised successor explain a loss only with the claim, and only within their times."""
 
+import dataclasses
+
 import pytest
 from msgspec.structs import replace
 
+from checkers.explanation.loss_explanations import explain_loss
+from checkers.explanation.loss_parts import loss_parts
+from checkers.facts.facts import gather
 from checkers.judgement import judge
 from tests.unit.checkers.partitioned import BROKERS, PartitionedStory
 
@@ -35,3 +40,22 @@ def test_a_restarted_follower_takes_over_without_the_older_messages(is_empty, lo
     story.load(6).down.clear()
     story.load(9, 11).strike("pause", BROKERS[:1], 12).forget(0, range(lost, lost + 1), BROKERS[1])
     assert causes(story.heal("pause", 14).load(15)).get("unsynchronised-successor") == count
+
+
+@pytest.mark.parametrize(
+    ("may_split", "lost", "cause"), [(True, 1, "allowed-by-setting"), (True, 0, "unknown"), (False, 1, "unknown")]
+)
+def test_a_program_that_names_no_group_is_told_what_the_claims_allow(may_split, lost, cause):
+    story = claiming(may_split=may_split).load(1).at(3).cut("inject", *BROKERS[:2]).load(6)
+    story.at(8).cut("heal", *BROKERS[:2]).load(10).forget(0, range(lost, lost + 1))
+    facts = gather(story.end().history())
+    assert explain_loss(facts, dataclasses.replace(loss_parts(facts)[0], group="")).cause == cause
+
+
+def test_a_leader_that_outlasts_its_rival_has_not_taken_over():
+    story = claiming(may_split=True).at(3).cut("inject", *BROKERS[:2]).load(7)
+    story.at(8).cut("heal", *BROKERS[:2]).load(10, 15).forget(0, range(1))
+    for event in story.events:
+        if event.f == "status" and event.value["node"] == BROKERS[1] and 6e9 < event.time < 9e9:
+            event.value |= {"role": "leader", "serving": True, "leader": BROKERS[1]}
+    assert causes(story) == {"split-brain": 1}
