@@ -231,7 +231,13 @@ class Messages:
             time.sleep(POLL_S)
 
     def _read_once(self, topic: str, *, whole: bool) -> tuple[MessagesByKey, Mapping[str, Any]]:
-        answer = self._ask({"do": "read", "topic": topic, "whole": whole})
+        """No caller repeats a read that can never be complete, so that one waits here for a cluster that recovers."""
+        deadline = time.monotonic() + READ_S
+        command = {"do": "read", "topic": topic, "whole": whole}
+        while (answer := self._ask(command)).get("final") and answer.get("is_recovering"):
+            if time.monotonic() >= deadline:
+                break
+            time.sleep(POLL_S)
         return MessagesByKey(topic, messages_in(topic, answer), self._key), answer
 
     def _has_vanished(self, answer: Mapping[str, Any], began: float, reasons: Sequence[str]) -> bool:

@@ -43,6 +43,7 @@ async def read_topic(
     may exist. ``missing`` is set if the cluster denies the topic, and ``created`` if that proves its loss; an unknown
     topic may appear within ``appears_s``. ``patience_s`` is how long the system may take to recover, if it is healed,
     and ``standstill_s`` how long a complete read may still grow. ``final`` says why no read can become complete.
+    ``is_recovering`` is set if the cluster is healed, and its nodes do not agree on a leader yet.
     """
     answer: dict[str, Any] = {"why": [], "doubts": [], "patience_s": 0, "standstill_s": 0, "appears_s": 0}
     abilities = cluster.system.abilities
@@ -137,9 +138,11 @@ async def _read_with_all_replicas(
     doubts = [f"{fault} is not healed" for fault in open_faults] + [f"{node} does not run" for node in down]
     patience_s = 0 if doubts else system.declaration.recover_s
     answer: dict[str, Any] = {"doubts": doubts, "patience_s": patience_s, "standstill_s": STANDSTILL_S}
+    answer["is_recovering"] = not doubts
     try:
         before = await _views(cluster, topic)
         if not before and not down:
+            answer["is_recovering"] = False
             is_created = topic in (*created, cluster.plan.load.topic)
             return answer | {"why": [f"no node has a {words.topic} {topic}"], "missing": True, "created": is_created}
         leaders = _leaders(before)
@@ -147,6 +150,7 @@ async def _read_with_all_replicas(
             len(named) == 1 and (min(named)[0] in running or not system.has_leaders) for named in leaders.values()
         ):
             raise TopicUnreadError(f"the nodes do not agree on a running {words.leader}")
+        answer["is_recovering"] = False
         stored = await system.abilities.read_topic(topic)
         after = await _views(cluster, topic)
         if _leaders(after) != leaders:

@@ -170,6 +170,14 @@ def test_what_consumers_have_removed_is_not_lost_after_the_nodes_have_forgotten_
     assert (cluster.lost(), cluster.now) == ([], 0)
 
 
+def test_what_consumers_have_left_is_read_when_the_cluster_has_recovered(monkeypatch):
+    cluster = Cluster(monkeypatch, at_2=lambda cluster: cluster.leaders.update(c="a"))
+    cluster.has_queues(consumed=["orders"])
+    cluster.leaders["c"] = ""
+    cluster.handled.add("order-3")
+    assert (cluster.lost(), cluster.now) == ([], 2)
+
+
 def test_handled_keys_are_not_lost_on_a_system_that_cannot_tell_what_was_consumed(monkeypatch):
     cluster = Cluster(monkeypatch)
     cluster.consuming_removes = True
