@@ -200,9 +200,18 @@ def since_first_report(facts: Facts, loss: Loss, next_leader: Successor) -> Succ
 def reported_successor(facts: Facts, loss: Loss) -> Successor | None:
     """Return the node that called itself the leader after the holder, if the lost messages are the last ones from
     before its time."""
-    if loss.next_leader is None or not may_precede(loss.next_leader, loss.gone_by, loss.is_displaced):
+    if (leader := loss.next_leader) is None:
         return None
-    return _successor_from(facts, loss.next_leader.node, loss.next_leader.first)
+    if may_precede(leader, loss.gone_by, loss.is_displaced) or _went_on_without_holder(facts, loss, leader):
+        return _successor_from(facts, leader.node, leader.first)
+    return None
+
+
+def _went_on_without_holder(facts: Facts, loss: Loss, successor: Leadership) -> bool:
+    """Tell whether the queue went on while the holder was down, which it stayed until the successor's report. That
+    shows without positions that the report has lagged behind."""
+    spans = surely_down(facts, loss.holder)
+    return any(begin + IN_FLIGHT_NS <= loss.gone_by <= successor.after <= end for begin, end in spans)
 
 
 def led_again(facts: Facts, loss: Loss, fault: Window) -> bool:
