@@ -39,6 +39,11 @@ def _share_of_losses(candidates: Sequence[Candidate]) -> str:
 
 def cautions(assessment: Assessment) -> list[str]:
     """Return the sentences without which the table could mislead, those about the cluster itself first."""
+    return [*_cautions_of_candidates(assessment).values(), *filter(None, [summary.incompleteness(assessment)])]
+
+
+def _cautions_of_candidates(assessment: Assessment) -> dict[str, str]:
+    """Map each caution to its form on the screen, which names its candidates unless it applies to all."""
     owners: dict[str, list[str]] = {}
     for candidate in assessment.candidates:
         surprises = summary.against_forecasts(candidate)
@@ -52,8 +57,7 @@ def cautions(assessment: Assessment) -> list[str]:
         for text in filter(None, dict.fromkeys((*first, *summary.conditions_of(candidate), *surprises))):
             owners.setdefault(text, []).append(candidate.name)
     everyone = len(assessment.candidates)
-    texts = [text if len(names) >= everyone else f"{listed(names)}: {text}" for text, names in owners.items()]
-    return [*texts, *filter(None, [summary.incompleteness(assessment)])]
+    return {text: text if len(names) >= everyone else f"{listed(names)}: {text}" for text, names in owners.items()}
 
 
 def _beyond_runs(candidate: Candidate) -> list[str]:
@@ -69,8 +73,8 @@ def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:
     """Return the `cautions` for which there is room above the table, and those that go below it."""
     room = WORDS_ABOVE_TABLE - len(one_sentence(assessment).split())
     above, below = [], cautions(assessment)
-    kinds = tuple(line for candidate in assessment.candidates for line in candidate.configuration.topic_lines)
-    of_topics = [text for text in below if text.endswith(kinds)]
+    topic_lines = {line for candidate in assessment.candidates for line in candidate.configuration.topic_lines}
+    of_topics = [shown for text, shown in _cautions_of_candidates(assessment).items() if text in topic_lines]
     below = [text for text in below if text not in of_topics]
     room -= len(" ".join(of_topics).split())
     while below and (room := room - len(below[0].split())) >= 0:
