@@ -139,13 +139,11 @@ def read_candidates(
         candidates *= len(mode.split(","))
     if len(candidates) > MOST_CANDIDATES:
         raise PlanError(f"{len(candidates)} candidates: at most {MOST_CANDIDATES} fit side by side")
-    modes = _version_of_each(mode, len(candidates), "--mode")
+    modes = _value_of_each(mode, len(candidates), "--mode")
     configurations, mistakes = [], []
     read = partial(configuration_of, system=system, topic=topic, replicas=replicas, zones=zones, for_run=for_run)
-    versions, clusters = (
-        _version_of_each(version, len(candidates)),
-        _version_of_each(cluster, len(candidates), "--cluster"),
-    )
+    versions = _value_of_each(version, len(candidates), "--version")
+    clusters = _value_of_each(cluster, len(candidates), "--cluster")
     for source, own, chosen, own_mode in zip(candidates, versions, clusters, modes, strict=True):
         changed = _settings_of(source, sources, settings)
         try:
@@ -178,16 +176,16 @@ def _settings_of(source: Path | None, sources: Sequence[Path], settings: Sequenc
     return own
 
 
-def _version_of_each(text: str | None, count: int, option: str = "--version") -> list[str | None]:
-    """Return the version of each candidate from "4.9.7,5.3.3" or from one for all; None leaves a candidate its own."""
-    versions = [version.strip() or None for version in (text or "").split(",")]
-    if len(versions) not in (1, count):
+def _value_of_each(text: str | None, count: int, option: str) -> list[str | None]:
+    """Return an option's value for each candidate, from "a,b" or from one for all; None leaves a candidate its own."""
+    values = [value.strip() or None for value in (text or "").split(",")]
+    if len(values) not in (1, count):
         raise PlanError(f"{option} {text}: name one for all, or one for each candidate; you have {count}")
-    return versions * (count // len(versions))
+    return values * (count // len(values))
 
 
 def _upgrade_of_each(configurations: Sequence[Configuration], upgrade_to: str | None) -> list[str | None]:
-    texts = _version_of_each(upgrade_to, len(configurations), "--upgrade-to")
+    texts = _value_of_each(upgrade_to, len(configurations), "--upgrade-to")
     systems = (each.tables["cluster"]["system"] for each in configurations)
     return [text and version_named(system, text) for system, text in zip(systems, texts, strict=True)]
 

@@ -142,7 +142,7 @@ def with_service(users: Claiming, changes: Mapping[str, str]) -> dict[str, str]:
     if (cluster := _changed(users, served)) is None:
         return dict(changes)
     if stops_sends(cluster.claims) and cluster.claims.fails_over:
-        larger = served | Remedy(topology={REPLICAS: str(cluster.claims.replicas + 1)}).changes
+        larger = served | _one_more_replica(cluster.claims)
         if _serves(users, larger) and users.changed(larger).claims.successor_has_all:
             return larger
     return served
@@ -158,9 +158,13 @@ def _with_serving_group(users: Claiming, event: Event, changes: dict[str, str]) 
     """Add a replica if a group then goes on. Two synchronous pairs both stop with a zone that has a broker of each."""
     if (cluster := _changed(users, changes)) is None or not stops_all_groups(event, cluster.claims):
         return changes
-    larger = changes | Remedy(topology={REPLICAS: str(cluster.claims.replicas + 1)}).changes
+    larger = changes | _one_more_replica(cluster.claims)
     is_enough = _promises(users, event, larger) and not stops_all_groups(event, users.changed(larger).claims)
     return larger if is_enough else changes
+
+
+def _one_more_replica(claims: Claims) -> dict[str, str]:
+    return Remedy(topology={REPLICAS: str(claims.replicas + 1)}).changes
 
 
 def _fragile_quorums(claims: Claims) -> list[Quorum]:
@@ -183,7 +187,10 @@ def _reducing_risk(claims: Claims, event: Event) -> Iterable[Remedy | None]:
 
 
 def _to_write(claims: Claims) -> Remedy | None:
-    """An fsync for each message belongs to the second step, unless a run shows that the first one needs it."""
+    """Return the remedy that gets messages out of memory; None if that takes an fsync.
+
+    An fsync for each message belongs to the second step, unless a run shows that the first one needs it.
+    """
     return None if claims.to_write == claims.to_sync else claims.to_write
 
 

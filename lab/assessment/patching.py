@@ -76,7 +76,10 @@ def patch_of_audit(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Pa
 
 
 def _fixes(audit: Audit) -> Iterator[Wanted]:
-    """Where two findings want different values, the worse finding decides."""
+    """Yield each setting that the findings want changed, once for each topic.
+
+    Where two findings want different values, the worse finding decides.
+    """
     topics = {str(topic): topic for group in audit.groups for topic in group.topics}
     subject, seen = audit.groups[0].judged.subject, set()
     for finding in filter(_is_to_fix, audit.findings):

@@ -99,14 +99,16 @@ def remainders_of(candidate: Candidate, step: AdviceStep) -> Iterator[tuple[Row,
     unavoidable = {row.event for row in candidate.rows if row.advice and row.advice.is_unavoidable}
     for row in step.rows:
         if row.verdict == INVALID:
-            yield (
-                row,
-                Remainder.UNAVOIDABLE_LOSS if row.needs_advice and row.event in unavoidable else Remainder.FAILURE,
-            )
-        elif (row.stalls and Failure.QUICK_RESTART not in _failures(row)) or (
-            row.waited_for_healing and _is_one_node_down(row)
-        ):
+            is_unavoidable = row.needs_advice and row.event in unavoidable
+            yield row, Remainder.UNAVOIDABLE_LOSS if is_unavoidable else Remainder.FAILURE
+        elif _stalled_with_running_brokers(row):
             yield row, _cause_of_stall(row, step)
+
+
+def _stalled_with_running_brokers(row: Row) -> bool:
+    if row.stalls and Failure.QUICK_RESTART not in _failures(row):
+        return True
+    return bool(row.waited_for_healing) and _is_one_node_down(row)
 
 
 def _cause_of_stall(row: Row, step: AdviceStep) -> Remainder:

@@ -50,7 +50,10 @@ def _of_roles(family: Family, target: Target, _: Upgrade | None) -> Iterator[Eve
 
 
 def _of_hosted_role(family: Family, role: str) -> Event:
-    """The node is also a broker, and may lead partitions."""
+    """Return the event that kills the active node of a role which the brokers fill themselves.
+
+    The node is also a broker, and may lead partitions.
+    """
     return Event(
         name=f"kill-{role}",
         failures=(Failure.BROKER_DOWN, Failure.PROCESS_ENDS),

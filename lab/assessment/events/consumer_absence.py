@@ -63,7 +63,10 @@ class _Absence:
         return steps
 
     def settings(self, target: Target) -> Mapping[str, str]:
-        """Advice that removes the limit is tried as it is."""
+        """Return the settings that scale the limit down.
+
+        Advice that removes the limit is tried as it is.
+        """
         return {} if self.hazard.setting in target.changed else self.limit.settings
 
     def notes(self, target: Target) -> Iterator[str]:
@@ -108,7 +111,10 @@ def _fitted(event: Event, subject: Subject) -> Event:
 
 
 def _deleting_limit(claims: Claims) -> Hazard | None:
-    """A group whose offsets have expired misses nothing if it begins with the oldest message."""
+    """Return the worst limit by which absent consumers miss messages, if any.
+
+    A group whose offsets have expired misses nothing if it begins with the oldest message.
+    """
     limits = limits_of_absence(claims)
     return next((one for one in limits if one.kind is not HazardKind.PROGRESS_EXPIRES or claims.to_keep_progress), None)
 

@@ -53,7 +53,7 @@ class Event:
     may_share_cluster: bool = False  # it needs no load of its own, and cluster and clients are soon as before
     needs_root: bool = False  # its faults need disks on loop devices
     repeats: int = 1  # how often a run without a result is repeated
-    gates_only_loss: bool = False  # CI jobs are older than it: unless --only names it, only a loss fails them
+    gates_only_loss: bool = False  # unless --only names it, only a loss in it changes the exit code
     fit: Callable[["Event", Subject], "Event"] | None = None  # to the user's placement, manifests or limits
     forecast: Callable[["Event", Claims], Forecast] | None = None  # if `failures` do not tell it
     setup_notes: Callable[[Target], Iterable[str]] = lambda _: ()  # how it follows the user's files, for its row

@@ -56,7 +56,10 @@ def _grace(sets: Sequence[NodeSet]) -> _Followed:
 
 
 def _readiness(sets: Sequence[NodeSet]) -> _Followed:
-    """The lab waits for the replicas unless it knows that the rollout does not."""
+    """Return what a rolling restart waits for between two nodes.
+
+    The lab waits for the replicas unless it knows that the rollout does not.
+    """
     if not (pods := [one for one in sets if one.is_pod]):
         return _Followed()
     if reason := next(filter(None, map(_why_not_followed, pods)), ""):

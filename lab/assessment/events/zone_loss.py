@@ -93,7 +93,10 @@ LOSE_ZONE: Final = Event(
 
 
 def _may_hold_all_copies(together: int, claims: Claims) -> bool:
-    """The rule for one node says whether a single replica of several may."""
+    """Return whether `together` replicas that fail at once may hold every copy of an acknowledged message.
+
+    It is false for a single replica of several, which `promises.on_one_node` judges.
+    """
     return together == claims.replicas or together >= max(2, claims.copies)
 
 
@@ -108,7 +111,10 @@ def _promised(placement: Placement, claims: Claims) -> Promised:
 
 
 def _forecast(placement: Placement, event: Event, claims: Claims) -> Forecast:
-    """With all replicas it is like a power cut of all brokers, and else like one of the leader."""
+    """Return the forecast for the worst zone.
+
+    With all replicas it is like a power cut of all brokers, and else like one of the leader.
+    """
     together = placement.most_replicas(claims.replicas)
     if together == claims.replicas:
         return forecast_of(replace(event, forecast=None, failures=_OF_ALL), claims)
@@ -120,7 +126,10 @@ def _forecast(placement: Placement, event: Event, claims: Claims) -> Forecast:
 
 
 def _service_of_groups(placement: Placement, claims: Claims) -> Service:
-    """Producers can turn to another group only if the zone has left one that takes sends."""
+    """Return the service of the least affected group, without the worst zone.
+
+    Producers can turn to another group only if the zone has left one that takes sends.
+    """
     count = max(claims.outlook.independent_groups, len(placement.groups))
     groups = [placement.of_replicas(number, claims.replicas) for number in range(count)]
 
@@ -144,7 +153,10 @@ def _service_without(quorum: Quorum, claims: Claims) -> Service:
 
 
 def _worst_zone(placement: Placement, target: Target) -> _Zone:
-    """Several replicas of a group weigh most, then a quorum of another role, and then a master."""
+    """Return the zone whose loss does the most harm.
+
+    Several replicas of a group weigh most, then a quorum of another role, and then a master.
+    """
 
     def harm(zone: _Zone) -> tuple[int, ...]:
         size = sum(map(len, (*zone.replicas.values(), *zone.others.values())))
@@ -167,7 +179,10 @@ def _lost_quorums(zone: _Zone, target: Target) -> int:
 
 
 def _can_serve_without(zone: _Zone, target: Target) -> bool:
-    """Where no other role votes, the brokers do."""
+    """Return whether enough replicas and voters are left without a zone.
+
+    Where no other role votes, the brokers do.
+    """
     claims, topology = target.claims, target.topology
     lacks_votes = claims.fails_over and len(topology.roles) == 1 and 2 * zone.most_replicas >= len(topology.brokers)
     lacks_replicas = claims.replicas - zone.most_replicas < claims.needed_replicas
@@ -175,7 +190,10 @@ def _can_serve_without(zone: _Zone, target: Target) -> bool:
 
 
 def _zones(placement: Placement, target: Target) -> Iterator[_Zone]:
-    """Partitions share their nodes, so the first one stands for all."""
+    """Yield each zone with the lab's nodes in it.
+
+    Partitions share their nodes, so the first one stands for all.
+    """
     topology = target.topology
     groups = [group for group in topology.groups if group == topology.group_of(group.master)]
     of_groups = {
@@ -197,14 +215,18 @@ def _nodes_in(name: str, nodes: Sequence[str], zones: Zones) -> list[str]:
 
 
 def _target_words(zone: _Zone, placement: Placement, target: Target) -> Iterator[str]:
-    """Any replica may be elected, so the leader of the moment stands for one of those in the zone."""
+    """Yield the targets of the fault that cuts the power of a zone.
+
+    Any replica may be elected, so the leader of the moment stands for one of those in the zone.
+    """
     if placement.holds_all_brokers:
         yield "all"
-    for group, nodes in () if placement.holds_all_brokers else zone.replicas.items():
-        if target.needs_operator or target.claims.successor == "leaderless":
-            yield from nodes
-        else:
-            yield from (f"{group.name}/{word}" for word in ("leader", *["follower"] * (len(nodes) - 1)))
+    elif target.needs_operator or target.claims.successor == "leaderless":
+        yield from (node for nodes in zone.replicas.values() for node in nodes)
+    else:
+        for group, nodes in zone.replicas.items():
+            yield f"{group.name}/leader"
+            yield from [f"{group.name}/follower"] * (len(nodes) - 1)
     for role, nodes in zone.others.items():
         yield from [f"{role}/leader"] if len(nodes) == 1 and role in target.led_roles else nodes
 

@@ -111,11 +111,8 @@ class AdviceRuns:
             return self.steps[goal] is self.advised or goal_of(event) is goal
         if self.steps[goal].changes == SPREAD:  # no other event depends on the placement
             return event.spread is not None
-        is_first = goal is next(own for own, variant in self.steps.items() if variant.changes != SPREAD)
-        spread = (each.name for each in self._tried if each.after(self.steps[goal].changes) is not each)
-        costs = (*COST_OF_DISK, *COST_OF_COPIES, *self._stalled[:1], *spread) if is_first else COST_OF_DISK
         was_at_risk = goal_of(event) is goal and event.name in self._rows and self._rows[event.name].is_at_risk
-        return was_at_risk or event.name in costs or event.name in self.meant_for(goal)
+        return was_at_risk or event.name in self._showing_downtime(goal) or event.name in self.meant_for(goal)
 
     def meant_for(self, goal: Goal) -> list[str]:
         """Return the events whose losses a step is to avoid. The first one may also be enough for a power cut."""
@@ -135,6 +132,14 @@ class AdviceRuns:
         """Return those of these changes without which producers do not wait for a second copy."""
         to_copy = self._users.lacking((self._users.claims.to_copy or Remedy()).settings)
         return [key for key in changes if key in to_copy and self._users.kind_of(key) is ChangeKind.APPLICATION]
+
+    def _showing_downtime(self, goal: Goal) -> tuple[str, ...]:
+        """Return the events that show how a step changes the downtime, whether or not they have lost messages."""
+        first_beyond_placement = next(own for own, variant in self.steps.items() if variant.changes != SPREAD)
+        if goal is not first_beyond_placement:
+            return COST_OF_DISK
+        changed_by_placement = (each.name for each in self._tried if each.after(self.steps[goal].changes) is not each)
+        return (*COST_OF_DISK, *COST_OF_COPIES, *self._stalled[:1], *changed_by_placement)
 
     def _losing(self, goal: Goal) -> list[str]:
         return [event.name for event in self._tried if event.name in self.searches and goal_of(event) is goal]
