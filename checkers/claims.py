@@ -225,10 +225,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     def to_json(self) -> dict[str, Any]:
         """Return the claims as a history stores them."""
         stored = msgspec.to_builtins(self)
-        if not self.ephemeral:
-            del stored["ephemeral"]
         del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"]
-        for name in ("may_split", "followers_restart_empty", "idle_limit"):
+        for name in ("ephemeral", "may_split", "followers_restart_empty", "idle_limit"):
             if not stored[name]:
                 del stored[name]
         if not self.min_in_sync:

@@ -27,11 +27,9 @@ def acknowledged_early(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
         return None
     for fault in faults_in_reach(facts, loss, SILENCES, group.nodes):
         window = fault.risk_window
-        if (
-            window is None
-            or not _has_met(facts, window, loss)
-            or not (claim := _claim(facts, window, group, fault.targets))
-        ):
+        if window is None or not _has_met(facts, window, loss):
+            continue
+        if not (claim := _claim(facts, window, group, fault.targets)):
             continue
         period = f"from {at(window.begin)} until {joined(fault.targets)} failed"
         story = (

@@ -140,7 +140,10 @@ def _shared_addresses(subject: Subject, quorum: Quorum) -> Iterator[Finding]:
 
 
 def _shared_zones(subject: Subject, quorum: Quorum) -> Iterator[Finding]:
-    """That a system may choose several brokers of one zone, although it need not, is no error."""
+    """Yield a finding if one zone has more members of a quorum than it can spare.
+
+    That a system may choose several brokers of one zone, although it need not, is no error.
+    """
     chosen = placement_by_option(subject)
     if (placement := chosen or placement_by_settings(subject)) is None:
         return

@@ -65,7 +65,10 @@ class Placement:
         return max(most_together(self.of_replicas(group, count)) for group in range(len(self.groups)))
 
     def _extended(self, known: Zones, count: int, owner: str) -> Zones:
-        """A further node gets its own host, or the emptiest of three zones. A cluster in one place stays there."""
+        """Return `count` places, beginning with the known ones.
+
+        A further node gets its own host, or the emptiest of three zones. A cluster in one place stays there.
+        """
         places, choices = [*known[:count]], [*self._of_brokers]
         if not self.holds_all_brokers:
             choices = [*dict.fromkeys([*choices, *(zone for zones in self.others.values() for zone in zones)])]
@@ -174,7 +177,7 @@ def _of_sites(subject: Subject) -> Placement | None:
 
 
 def _of_pins(subject: Subject) -> Placement | None:
-    """Each workload is tied to one zone or host."""
+    """Return the placement by node selectors; None unless each workload of brokers is tied to one zone or host."""
     deployment, by_role = subject.configuration.deployment, dict[str, Zones]()
     if len(_sizes(subject)) > 1 or not all(one.pinned_to and one.count for one in deployment.with_role()):
         return None
@@ -188,7 +191,10 @@ def _of_pins(subject: Subject) -> Placement | None:
 
 
 def _of_scheduler(subject: Subject) -> Placement | None:
-    """A rule that spreads pods does not say how many zones there are."""
+    """Return the placement that follows from the scheduling rules of containers, if any.
+
+    A rule that spreads pods does not say how many zones there are.
+    """
     sets, sizes = subject.configuration.deployment.with_role(), _sizes(subject)
     hosts, zones = [one.hosts for one in sets if one.hosts], [one.zones for one in sets if one.zones]
     for domain, facts in ((HOST, hosts), (ZONE, zones)):
@@ -203,7 +209,10 @@ def _of_scheduler(subject: Subject) -> Placement | None:
 
 
 def _of_single_nodes(subject: Subject) -> Placement | None:
-    """The lab builds only the first groups, so those come first whose brokers share most."""
+    """Return the placement by the hosts of RocketMQ's nodes; None if they share none.
+
+    The lab builds only the first groups, so those come first whose brokers share most.
+    """
     cluster = subject.configuration.inventory.nodes
     if not isinstance(cluster, Cluster) or not cluster.broker or _has_containers(subject):
         return None

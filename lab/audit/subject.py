@@ -90,7 +90,10 @@ class Subject:
         return lacking_changes(self.shape, self.values, settings)
 
     def _with_topology(self, remedy: Remedy) -> "Subject":
-        """Another mode may remove settings, and add some."""
+        """Return the subject with a remedy's mode and numbers of nodes.
+
+        Another mode may remove settings, and add some.
+        """
         nodes = {name: getattr(self.shape.cluster, name) for name in ("replicas", "roles", "mode")}
         before = {**self.configuration.tables, **{name: getattr(self.plan, name) for name in SETTING_TABLES}}
         before = with_changes(before | {"cluster": {**before.get("cluster", {}), **nodes}}, {})

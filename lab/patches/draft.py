@@ -74,9 +74,8 @@ class Draft:
         waiting, outcomes = [*dict.fromkeys(wanted)], dict[Wanted, Outcome]()
         while True:
             for setting in dict.fromkeys(one.setting for one in waiting):
-                outcomes |= {
-                    each.wanted: each for each in self._set([one for one in waiting if one.setting == setting])
-                }
+                alike = [one for one in waiting if one.setting == setting]
+                outcomes |= {outcome.wanted: outcome for outcome in self._set(alike)}
             failed = [one for one in waiting if not outcomes[one].is_patched]
             if len(failed) == len(waiting):
                 return [*outcomes.values()]
@@ -207,6 +206,9 @@ def _is_confirmed(wanted: Wanted, before: _State, after: _State) -> bool:
 
 
 def _other_values(subject: Subject, name: str) -> set[tuple[str, str, str]]:
-    """Those that the lab leaves out do not count, since readers note some of them only beside a hazard."""
+    """Return the key, role and value of each given setting except `name`.
+
+    Those that the lab leaves out do not count, since readers note some of them only beside a hazard.
+    """
     given = (one for one in subject.values.assignments if one.is_given and subject.name_of(one.key) != name)
     return {(one.key, one.role, one.text) for one in given if one not in subject.unbuilt.left_out}

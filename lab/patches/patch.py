@@ -26,7 +26,8 @@ class Patch:
         """Return all that the user does, in its order. Beyond ``limit`` steps of a kind, the others are counted."""
         text = f"Set {', '.join(f'`{one}`' for one in self.settings)} in your files"
         text += " (lines that may hold a secret are patched in binary form):" if self.binary_files else ":"
-        steps = [ManualStep(StepKind.EDIT, text, self.command)] * bool(self.path) + [*self.steps]
+        applying = [ManualStep(StepKind.EDIT, text, self.command)] if self.path else []
+        steps = [*applying, *self.steps]
         counts, shown = Counter(step.kind for step in steps), []
         for kind in StepKind:
             shown += [step for step in steps if step.kind is kind][:limit]

@@ -74,7 +74,10 @@ def _repository(folder: Path) -> Path | None:
 
 
 def _command(root: Path, files: Collection[Path], path: Path) -> str:
-    """In a subfolder of a repository, git silently skips the files outside of it."""
+    """Return the command that applies the patch at `path`, for the current directory.
+
+    In a subfolder of a repository, git silently skips the files outside of it.
+    """
     here, path = Path.cwd(), path.resolve()
 
     def seen_from(folder: Path, target: Path) -> str:

@@ -39,7 +39,7 @@ class DiskWatch:
         await self._begin_checkpoints()
 
     async def after_healing(self) -> None:
-        """Repeat that write. A node retries one that is due, but not one that it was asked for."""
+        """Repeat the checkpoint of `begin`, since a node retries only those that it has scheduled itself."""
         if self._checkpoint:
             await self._begin_checkpoints()
 

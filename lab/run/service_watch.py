@@ -180,7 +180,10 @@ class ServiceWatch:
     async def _reaction_to_disk(
         self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
     ) -> Mapping[str, object]:
-        """A node that lacks room notices that at once, so only an election can follow."""
+        """Wait until a fault's targets have needed their disks and the cluster has reacted; return what was seen.
+
+        A node that lacks room notices that at once, so only an election can follow.
+        """
         disks = self._disk_watches[record.id] = DiskWatch(self._cluster, record.targets, self._acknowledged)
         await disks.begin()
         seen: Mapping[str, object] = {}

@@ -34,12 +34,12 @@ def environments_of(names: Collection[str]) -> dict[str, str]:
     variants: dict[str, set[str]] = {}
     for rest, own in split.values():
         variants.setdefault(rest, set()).add(own)
-    return {
-        name: "/".join(
-            filter(None, (environment_of_folder(posixpath.dirname(name)), own if len(variants[rest]) > 1 else ""))
-        )
-        for name, (rest, own) in split.items()
-    }
+    environments = {}
+    for name, (rest, own) in split.items():
+        of_folder = environment_of_folder(posixpath.dirname(name))
+        of_file = own if len(variants[rest]) > 1 else ""
+        environments[name] = "/".join(filter(None, (of_folder, of_file)))
+    return environments
 
 
 def is_development(environment: str) -> bool:

@@ -78,7 +78,8 @@ def _quorum_size(reading: Reading, servers: Sequence[Part]) -> int:
 def _broker_count(reading: Reading, servers: Sequence[Part], brokers_of_topic: int) -> tuple[int, str]:
     if (files := sum(BROKER in roles_of(server) for server in servers)) > 1:
         return reading.node_count(files, "one for each file")
-    factors = (server.value(one.name) for server in servers for one in DECLARED if one.name.endswith("ion.factor"))
+    keys = [one.name for one in DECLARED if one.name.endswith("replication.factor")]
+    factors = (server.value(key) for server in servers for key in keys)
     needed = [int(factor) for factor in factors if re.fullmatch(r"\d{1,4}", factor)]
     return reading.node_count(max(brokers_of_topic, USUAL_BROKERS, *needed), NOT_TOLD, is_guess=True)
 

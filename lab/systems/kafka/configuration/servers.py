@@ -207,11 +207,14 @@ def _note_features(reading: Reading) -> None:
         )
 
 
+def _has_remote_voters(server: Part) -> bool:
+    addresses = "".join(map(server.value, (CONNECT, *QUORUM_KEYS)))
+    return bool(addresses) and not re.search(r"localhost|127\.0\.0\.1", addresses)
+
+
 def _without_example_of_zookeeper(reading: Reading, servers: Sequence[Part]) -> Sequence[Part]:
     """Leave out the config/server.properties of Kafka 3.x if other files show a cluster on other hosts."""
-    if all(
-        re.search(r"^$|localhost|127\.0\.0\.1", "".join(map(one.value, (CONNECT, *QUORUM_KEYS)))) for one in servers
-    ):
+    if not any(map(_has_remote_voters, servers)):
         return servers
     own = []
     for server in servers:
