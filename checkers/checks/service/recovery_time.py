@@ -392,7 +392,8 @@ def _without_idle_time(row: Recovery, load_end: int) -> Recovery:
     begin, end = row.possible
     if not _queues_of([row], DELIVERY) or row.began_before or end > load_end:
         return row
-    return replace(row, possible=row.certain if row.has_outage else (begin, min(end, begin + WAIT_NS)))
+    first, last = row.certain if row.has_outage else (begin, begin)
+    return replace(row, possible=(max(begin, first - WAIT_NS), min(end, last + WAIT_NS)))  # shorter waits go unseen
 
 
 def _groups_down(facts: Facts, among: Sequence[Scope], last_send: int) -> dict[str, list[GroupOutage]]:

@@ -158,7 +158,7 @@ class _Judge:
         self._lags(group, known, mine)
 
     def _without_contested(self, group: str, routes: list[Route]) -> list[Route]:
-        """Leave out the answers that follow the return of a running leader which an operator has replaced.
+        """Leave out the answers that name a replaced leader, or no leader, just after that node has returned.
 
         Until the operator stops it, two nodes register as the leader. A name server that knows no terms lists the last
         of them, and is right again only with the new leader's next registration.
@@ -177,7 +177,9 @@ class _Judge:
         ]
 
         def is_contested(route: Route) -> bool:
-            return any(one.heal_begin <= route.time <= one.heal_end + self._bound(route) for one in returns)
+            leader = listing.leader if (listing := route.groups.get(group)) else None
+            recent = (one for one in returns if one.heal_begin <= route.time <= one.heal_end + self._bound(route))
+            return any(leader is None or one.touches({leader}) for one in recent)
 
         self.exempted += sum(map(is_contested, routes))
         return [route for route in routes if not is_contested(route)]

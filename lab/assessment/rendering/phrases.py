@@ -116,7 +116,8 @@ def shown_row(row: Row) -> ShownRow:
 def _extent(row: Row) -> str:
     """Return what follows the producers' downtime if the cluster as a whole was not down."""
     groups = listed(f"{outage.group} for {outage.seconds:.0f} s" for outage in row.groups_down)
-    return groups and f" (one group down: {groups})"
+    subject = "one group" if len(row.groups_down) == 1 else "some groups"
+    return groups and f" ({subject} down: {groups})"
 
 
 def _group_text(outage: GroupOutage) -> str:
