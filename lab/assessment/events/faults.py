@@ -50,6 +50,7 @@ SHORTEST_WINDOW_S: Final = 0.05
 KILL: Final = "kill:{}"
 PAUSE: Final = "pause:{}"
 ISOLATION: Final = "partition:isolate:{},clients=free"
+SPLIT: Final = "partition:isolate:{},clients=split"
 POWER: Final = "power:{}"
 DESTRUCTION: Final = "destroy:{},rejoin=yes"
 FULL_DISK: Final = "disk:{},how=full"
@@ -129,10 +130,13 @@ def _why_untried(claims: Claims, kind: str) -> str:
 
 
 def isolation(target: Target) -> list[Step]:
-    """The leader is cut off from the other nodes, and not from the clients."""
+    """The leader is cut off from the other nodes, and not from the clients.
+
+    Where both sides may lead, each keeps half of the clients. Otherwise all producers could move to the side that wins.
+    """
     if len(target.topology.brokers) < 2 or target.claims.successor == "never":
         raise NotApplicableError("The leader depends on no other node that holds messages.")
-    return on_leader(ISOLATION, is_silent=True)(target)
+    return on_leader(SPLIT if target.claims.may_split else ISOLATION, is_silent=True)(target)
 
 
 def quick_restart(target: Target) -> list[Step]:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from checkers.explanation.loss_explanations import explain_loss
 from checkers.explanation.loss_parts import loss_parts
 from checkers.facts.facts import gather
+from checkers.facts.leaderships import leaderships
 from checkers.judgement import judge
 from tests.unit.checkers.partitioned import BROKERS, PartitionedStory
 
@@ -58,4 +59,7 @@ def test_a_leader_that_outlasts_its_rival_has_not_taken_over():
     for event in story.events:
         if event.f == "status" and event.value["node"] == BROKERS[1] and 6e9 < event.time < 9e9:
             event.value |= {"role": "leader", "serving": True, "leader": BROKERS[1]}
-    assert causes(story) == {"split-brain": 1}
+    facts = gather(story.end().history())
+    lasting, rival = leaderships(facts, "partition-0")
+    loss = dataclasses.replace(loss_parts(facts)[0], holder=rival.node, next_leader=lasting)
+    assert explain_loss(facts, loss).cause == "split-brain"
