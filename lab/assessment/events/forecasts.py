@@ -20,7 +20,10 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
         return event.forecast(event, claims)
     promised, failures = event.promised(claims), frozenset(event.failures)
     loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(event, claims)
-    forecast = Forecast(event.name, loss, _service(event, claims), extent, bound_s, promised.why)
+    service = _service(event, claims)
+    if Failure.FROZEN in failures and claims.may_split:  # two leaders may remain if only one node notices the split
+        service = max(service, Service.NEEDS_OPERATOR)
+    forecast = Forecast(event.name, loss, service, extent, bound_s, promised.why)
     forecast = replace(forecast, loses_only_deliveries=event.loses_only_deliveries(claims))
     return replace(forecast, failures=failures, gates_only_loss=event.gates_only_loss)
 

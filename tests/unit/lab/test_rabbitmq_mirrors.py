@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from lab.assessment.auditing import audit_of
+from lab.audit.forecast import Service
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.settings.read_back import differences
@@ -184,3 +186,9 @@ def test_a_partition_is_ended_before_an_empty_node_is_forgotten(joins_sides, mon
 def test_the_audit_gives_mirrors_only_to_the_queues_that_the_policy_matches(tmp_path, queues):
     _, audit = audited(written(tmp_path, CONF | definitions(ALL, queues)))
     assert sorted("single-copy" in group["findings"] for group in audit["groups"]) == [False, True]
+
+
+def test_a_frozen_mirror_may_need_an_operator(tmp_path):
+    audit = audit_of(configuration_of(written(tmp_path, CONF | definitions(ALL)), with_server=False))
+    services = {one.event: one.service for one in audit.judge_topic(None).forecasts}
+    assert (services["pause-follower"], services["kill-leader"]) == (Service.NEEDS_OPERATOR, Service.CONTINUES)
