@@ -38,7 +38,7 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
     if values.version >= (4, 2) or values.has(PARTITION_HANDLING, "pause_minority"):  # 4.2 has Khepri
         needs["broker"] = node_count // 2 + 1
     # A silent node is given up after up to 1.25 times net_ticktime; until then, changes of metadata wait for it.
-    stall_s = _silence_s(values) + ELECTION_S
+    stall_s = _node_silence_s(values) + ELECTION_S
     to_sync = _to_sync(values)
     promise = Promise(
         replicas=replicas,
@@ -51,7 +51,7 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
         needs=needs,
         stall_s=stall_s,
         successor="majority",
-        redelivery_s=max(_silence_s(values), stall_s if node_count > 1 else 0),
+        redelivery_s=max(_consumer_silence_s(values), stall_s if node_count > 1 else 0),
         consuming_removes=True,
         why_no_replica=_why_unreadable(values, has_consumers=has_consumers),
         untried_faults={"destroy": RESET_NODE} if node_count > 1 else {},
@@ -62,7 +62,7 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
     return _with_mirrors(promise, values, node_count) if replica_count(values, node_count) > 1 else promise
 
 
-def _silence_s(values: Resolved) -> float:
+def _node_silence_s(values: Resolved) -> float:
     """Return after how long at most the other nodes give up one that does not answer."""
     return 1.25 * int(values["net_ticktime"])
 
@@ -70,7 +70,7 @@ def _silence_s(values: Resolved) -> float:
 def _with_mirrors(promise: Promise, values: Resolved, node_count: int) -> Promise:
     """A confirm waits for all mirrors that the leader has not given up, and these may be none. Even pause_minority
     does not keep a node that was frozen from leading beside its successor."""
-    silence_s = _silence_s(values)
+    silence_s = _node_silence_s(values)
     replicas = replica_count(values, node_count)
     # An unsynchronised mirror may be barred from taking over, so that only the leader's return ends an outage.
     may_wait = values.has(SYNC_MODE, "manual") and "when-synced" in (values[ON_SHUTDOWN], values[ON_FAILURE])
@@ -129,7 +129,7 @@ def _to_copy(values: Resolved, node_count: int) -> dict[str, str]:
     return Remedy(_lacking(values, wanted), topology=topology).to_table()
 
 
-def _silence_s(values: Resolved) -> float:
+def _consumer_silence_s(values: Resolved) -> float:
     """A node gives up a silent consumer after up to three heartbeats, and without them at its consumer_timeout."""
     return 3 * int(values["client.heartbeat"]) or int(values["consumer_timeout"]) / 1000 + 60
 

@@ -192,3 +192,11 @@ def test_a_frozen_mirror_may_need_an_operator(tmp_path):
     audit = audit_of(configuration_of(written(tmp_path, CONF | definitions(ALL)), with_server=False))
     services = {one.event: one.service for one in audit.judge_topic(None).forecasts}
     assert (services["pause-follower"], services["kill-leader"]) == (Service.NEEDS_OPERATOR, Service.CONTINUES)
+
+
+def test_the_time_of_a_failover_follows_the_timer_of_the_nodes():
+    def stall_s(ticktime):
+        plan = plan_of_tables({"cluster": {"system": "rabbitmq"}, "broker": {"net_ticktime": ticktime}}, NOWHERE)
+        return system_file_of(plan).promise(plan).stall_s
+
+    assert stall_s(48) - stall_s(8) >= 50
