@@ -17,6 +17,8 @@ from lab.systems.rabbitmq.settings import (
     PARTITION_HANDLING,
     QUEUE_VERSION,
 )
+from nemesis.effects import Effect
+from nemesis.vocabulary import kinds_with
 
 ELECTION_S = 20.0
 FEWEST_NODES = 3
@@ -93,7 +95,9 @@ def stays_split_after(values: Resolved) -> tuple[str, ...]:
     """Return the kinds of faults after which a mirrored queue may keep two leaders until an operator acts."""
     if not is_mirrored(values) or values.has(PARTITION_HANDLING, "autoheal"):
         return ()
-    return ("pause",) if values.has(PARTITION_HANDLING, "pause_minority") else ("pause", "partition")
+    if values.has(PARTITION_HANDLING, "pause_minority"):
+        return kinds_with(Effect.FREEZES_PROCESS)
+    return kinds_with(Effect.FREEZES_PROCESS, Effect.CUTS_NETWORK)
 
 
 def ignores_overflow(values: Resolved) -> bool:
