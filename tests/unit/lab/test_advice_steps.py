@@ -22,6 +22,8 @@ from tests.assessments import candidate as candidate_of
 from tests.unit.lab.test_assess import FAULT, SURVIVED, TO_COPY, assess, losing
 from tests.unit.lab.test_assess import runs as runs
 
+pytestmark = pytest.mark.slow
+
 THREE = {"--replicas": "3"}
 STALL = FAULT | {"producers": "after heal", "reaction": {"failover": True, "producers": False}}
 STALLED = replace(SURVIVED, examined={"faults": {"leader": STALL}})
@@ -79,7 +81,6 @@ def test_a_pair_that_only_stalls_gets_a_third_node(runs):
         assert "Run 3 broker nodes instead of 2" in shown
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("zones", ["a,a,b", "1"])
 def test_replicas_that_share_a_zone_are_spread_rather_than_synced(runs, zones):
     def outcome_of(plan):

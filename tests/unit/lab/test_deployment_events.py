@@ -16,6 +16,8 @@ from lab.sources.reading import configuration_of
 from tests.stateful_sets import stateful_set
 from tests.unit.lab.audit.clusters import EXAMPLES, edited
 
+pytestmark = pytest.mark.slow
+
 PORT = {"tcpSocket": {"port": 4222}}
 SCRIPT = {"exec": {"command": ["/ready.sh"]}}
 

@@ -22,6 +22,8 @@ from lab.systems.editing import StepKind
 from tests.stateful_sets import stateful_set
 from tests.unit.lab.audit.clusters import audited, edited
 
+pytestmark = pytest.mark.slow
+
 SECRET = "hunter2"
 STRIMZI = """apiVersion: kafka.strimzi.io/v1beta2
 kind: KafkaNodePool
@@ -175,7 +177,6 @@ def in_own_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("name", "settings", "marked"), EDITS, ids=range(len(EDITS)))
 def test_an_edit_keeps_the_style_of_its_file(tmp_path, name, settings, marked):
     old, new = both_forms(marked)
@@ -185,7 +186,6 @@ def test_an_edit_keeps_the_style_of_its_file(tmp_path, name, settings, marked):
     assert [one.new.decode() for one in draft.take_revisions().values()] == [new]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "edit", "finding"),
     [
@@ -264,7 +264,6 @@ def test_the_command_patches_an_included_file_from_any_folder_of_a_repository(tm
     assert (tmp_path / "a/b/store.conf").read_text() == "jetstream {\n  sync_interval: always\n}\n"
 
 
-@pytest.mark.slow
 def test_the_second_patch_applies_on_top_of_the_first_and_goes_with_its_advice():
     folder = edited(Path("conf"), "kafka", ("*.properties", "min.insync.replicas=2", ""))
     first, second = advised(folder, step("min.insync.replicas=2"), step(FLUSH, goal=Goal.POWER_CUT), version="4.1.0")
