@@ -115,21 +115,16 @@ class ServiceWatch:
         seen = {"failover": await _await(clock, has_failed_over, deadline_ns)} if until == FAILOVER else {}
         if not all(seen.values()):
             return seen
-        sends, deliveries = self._sends(clock), self._deliveries(clock)
-        detours = self._detours(clock)
-
-        def serves() -> bool:
-            deliveries()  # takes in the counts
-            return any([sends(), detours()])
-
-        if await _await(clock, serves, deadline_ns):
+        sends, detours = self._sends(clock), self._detours(clock)
+        if await _await(clock, lambda: any([sends(), detours()]), deadline_ns):
             if not sends():  # a group without new messages shows nothing about its consumers
                 return seen | {"producers": True}
             if until == FAILOVER:
                 deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
             # A healing may fail sends, too. If it came sooner, the checks would count them to the same outage.
             back_ns = min(deadline_ns, clock.now() + HOLD_NS - SERVING.ns)
-            has_deliveries = await _await(clock, deliveries, deadline_ns)
+            # Earlier deliveries prove nothing: a deposed leader delivers messages until the producers have left it.
+            has_deliveries = await _await(clock, self._deliveries(clock), deadline_ns)
             await clock.until(back_ns)
             return seen | {"producers": True, "consumers": has_deliveries}
         return seen | {"producers": False}

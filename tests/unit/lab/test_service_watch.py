@@ -1,7 +1,9 @@
 """Faults that wait for the cluster: they last until it has reacted, and to their limit if it does not."""
 
+import asyncio
 import json
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import zstandard
@@ -10,7 +12,8 @@ from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.run.runner import run_plan
-from lab.run.service_watch import SteadyCounts
+from lab.run.service_watch import ServiceWatch, SteadyCounts
+from nemesis.fault import Verified
 from tests.simulated import SMALL
 
 
@@ -33,6 +36,36 @@ def first_steady_second(counts_at):
 )
 def test_a_cluster_serves_when_every_group_has_kept_acknowledging(counts_at, second):
     assert first_steady_second(counts_at) == second
+
+
+class VirtualClock:
+    ns = 0
+
+    def now(self):
+        return self.ns
+
+    async def rest(self, seconds):
+        return await self.until(self.ns + int(seconds * 1e9))
+
+    async def until(self, ns):
+        self.ns = max(self.ns, ns)
+        return True
+
+
+@pytest.mark.parametrize(("last_delivery_s", "are_served"), [(2, False), (60, True)])
+def test_consumers_that_stay_with_a_deposed_leader_are_not_served(last_delivery_s, are_served):
+    clock, groups = VirtualClock(), [SimpleNamespace(name="broker-a")]
+
+    def progress():
+        sent = clock.ns // 100_000_000
+        received = min(sent, 10 * last_delivery_s)
+        return [SimpleNamespace(acknowledged={"lab/broker-a/0": sent}, received={"lab/broker-a/0": received})]
+
+    roles, topology = SimpleNamespace(used_groups=lambda: groups), SimpleNamespace(groups=groups)
+    watch = ServiceWatch(SimpleNamespace(plan=build_plan({}, "test"), roles=roles, topology=topology), progress, print)
+    fault = SimpleNamespace(verified=Verified.TRUE, targets=("broker-a-0",))
+    reaction = asyncio.run(watch.reaction(clock, "service", fault, frozenset(), 30 * 10**9))
+    assert reaction == {"producers": True, "consumers": are_served}
 
 
 def faults_of(folder: Path, *steps, **cluster):
