@@ -70,13 +70,11 @@ def effect_text(candidate: Candidate, step: AdviceStep) -> str:
         return f"The lab advises {what}, but no run with all of the advice has confirmed it."
     if effect.unconfirmed:
         clauses.append(f"the advice is not confirmed {named_events(effect.unconfirmed)}")
-    if effect.worse:
-        clauses.append(_how_worse(step, effect.worse))
+    sentences = [f"{'; '.join(clauses)}.", *_how_worse(step, effect.worse)]
     if step.latency_cost is not None:
-        clauses.append(step.latency_cost.summary)
-    sentences = [f"{'; '.join(clauses)}."]
+        sentences.append(sentence(step.latency_cost.summary))
     if effect.resumed_within_s is not None:
-        sentences.append(f"Sends went on while a node was down, after at most {cell(effect.resumed_within_s, ' s')}.")
+        sentences.append(f"While a node was down, sends resumed within {cell(effect.resumed_within_s, ' s')}.")
     if step.unpromised:
         events = named_events([row for row in candidate.rows if row.event in step.unpromised])
         where = f" {events}" if len(step.unpromised) <= NAMED else ""
@@ -98,7 +96,8 @@ def remarks(candidate: Candidate, step: AdviceStep) -> list[str]:
     run = [row.event for row in step.rows if row.verdict != NOT_TRIED]
     if skipped:
         is_shorter = 0 < len(run) < len(skipped)
-        texts.append(f"Run only on {listed(run)}." if is_shorter else f"Not run on {listed(skipped)}.")
+        extent = f"tested only on {listed(run)}" if is_shorter else f"not tested on {listed(skipped)}"
+        texts.append(f"This step was {extent}.")
     return texts
 
 
@@ -136,15 +135,22 @@ def _instead_of(candidate: Candidate, row: Row) -> str:
     return f" ({row.lost:,} instead of {before:,})" if before and before != row.lost else ""
 
 
-def _how_worse(step: AdviceStep, rows: Sequence[Row]) -> str:
-    ways = dict.fromkeys(step.worsenings[row.event].clause for row in rows)
-    how = f" (one run{' each' if len(rows) > 1 else ''}: {'; '.join(ways)})" if len(ways) <= NAMED else ""
-    return f"but the result got worse {named_events(rows)}{how}"
+def _how_worse(step: AdviceStep, rows: Sequence[Row]) -> list[str]:
+    """Return a sentence for each way in which rows got worse, or one for all if there are many ways."""
+    rows_by_way: dict[str, list[Row]] = {}
+    for row in rows:
+        rows_by_way.setdefault(step.worsenings[row.event].clause, []).append(row)
+    if len(rows_by_way) > NAMED:
+        return [f"The result got worse {named_events(rows)}."]
+    return [
+        f"The result got worse {named_events(same)}: {way} (one run{' each' if len(same) > 1 else ''})."
+        for way, same in rows_by_way.items()
+    ]
 
 
 def _decision(candidate: Candidate, helped: Row) -> str:
     """Return what the reader has to weigh, if advice with a drawback serves a single event."""
     text = f"These runs needed the change only {when(helped)}"
     if known := quoted(loss.what.rstrip(".") for loss in avoided_by_advice(candidate)):
-        return f"{text}. In other tests it avoids these losses: {known}. Make it unless you can accept all of them."
-    return f"{text}: make it if your messages must survive that."
+        return f"{text}. In other tests it avoids these losses: {known}. Apply it unless you accept all of them."
+    return f"{text}: apply it if your messages must survive that."

@@ -35,12 +35,12 @@ class LatencyCost:
         median = self.differences[0]
         if median.finding == "too few runs" and median.is_rough and median.first.values and median.second.values:
             medians = f"{milliseconds(median.second.median)} ms instead of {milliseconds(median.first.median)} ms"
-            return f"the runs were too few to tell its cost in latency from the noise (median {medians})"
+            return f"the runs were too few to tell the cost in latency from the noise (median {medians})"
         if median.finding == "too few runs":
-            return "its cost in latency could not be measured"
+            return "the cost in latency could not be measured"
         found = [each for each in self.differences if each.finding in ("slower", "faster")]
         if not found:
-            return f"its cost in latency is within the noise of {self.machine}"
+            return f"the cost in latency is within the noise of {self.machine}"
         shown = min(found, key=lambda each: each.finding != "slower")
         before, after = milliseconds(shown.first.median), milliseconds(shown.second.median)
         return f"on {self.machine} a send takes {after} ms instead of {before} ms ({shown.label})"

@@ -247,7 +247,7 @@ def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
     one = three_answers(older)[2]
     assert "needed the change only when all nodes lose power" in one
     older = replace(older, exposures=(exposure("kafka", "kafka-power", is_remedied_by_advice=True),))
-    assert "when the last in-sync replica loses power”. Make it unless" in three_answers(older)[2]
+    assert "when the last in-sync replica loses power”. Apply it unless" in three_answers(older)[2]
 
 
 def test_the_first_lines_say_how_several_events_got_worse():
@@ -255,7 +255,7 @@ def test_the_first_lines_say_how_several_events_got_worse():
     result = candidate(
         LOSING, UNSYNCED, changes=(ACKS,), advised_rows=(cured(LOSING), cured(UNSYNCED)), worsenings=worse
     )
-    assert three_answers(result)[2].endswith("(one run each: sends stop).")
+    assert three_answers(result)[2].endswith(": sends stop (one run each).")
 
 
 def test_the_first_table_has_the_standstill_that_the_advice_costs():

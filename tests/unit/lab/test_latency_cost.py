@@ -47,8 +47,8 @@ def test_a_run_whose_sends_failed_or_took_virtual_time_has_no_latency():
             [*map(measured, (1.0, 4.0, 4.2, 1.2, 1.2, 4.2, 4.4, 1.4))],
             "on this machine a send takes 4.2 ms instead of 1.2 ms (median)",
         ),
-        ([*map(measured, range(1, 9))], "its cost in latency is within the noise of this machine"),
-        ([measured(1.0), measured(0.5, acknowledged=10)], "its cost in latency could not be measured"),
+        ([*map(measured, range(1, 9))], "the cost in latency is within the noise of this machine"),
+        ([measured(1.0), measured(0.5, acknowledged=10)], "the cost in latency could not be measured"),
     ],
     ids=["slower", "the machine gets slower", "sends fail"],
 )
