@@ -84,7 +84,7 @@ class ServiceWatch:
 
         def serves() -> bool:
             is_steady = all([sends(), deliveries() or not is_first])  # a list, so that both take in the counts
-            return is_steady and self._is_warm()
+            return is_steady and self._each_group_has(Gates().warm_send_ok, self._acknowledged())
 
         await _await(clock, serves, deadline_ns)
         acknowledged = sum(self._by_group(worker.acknowledged for worker in self._progress()).values())
@@ -149,15 +149,20 @@ class ServiceWatch:
         if await _await(clock, lambda: [sends(), deliveries()][0], clock.now() + int(longest_s * 1e9)):
             routes_ns = cluster.plan.load.route_poll.ns if cluster.topology.namesrvs else 0
             deadline_ns = clock.now() + STRAGGLERS_NS + routes_ns + int(self._redelivery_s() * 1e9)
-            tests = (sends, deliveries, self._no_failures(clock), self._state.is_level)
+            earlier = self._acknowledged()
+
+            def meets_gate() -> bool:
+                return self._each_group_has(Gates().recovered_send_ok, self._acknowledged() - earlier)
+
+            tests = (sends, deliveries, self._no_failures(clock), self._state.is_level, meets_gate)
             return await _await(clock, lambda: all([test() for test in tests]), deadline_ns)  # noqa: C419 - each takes in counts
         return False
 
-    def _is_warm(self) -> bool:
-        """Return whether each group has acknowledged what the gate demands before a fault. Producers that choose their
-        queues may avoid a group that was slow at its start."""
-        counts = self._by_group([self._acknowledged()]).values()
-        return self._cluster.plan.load.routing == PINNED or all(count >= Gates().warm_send_ok for count in counts)
+    def _each_group_has(self, least: float, acknowledged: Mapping[str, int]) -> bool:
+        """Return whether each group has the number of these acknowledgements that a gate demands. Producers that
+        choose their queues may avoid a group that was slow or down."""
+        counts = self._by_group([acknowledged]).values()
+        return self._cluster.plan.load.routing == PINNED or all(count >= least for count in counts)
 
     def _detours(self, clock: LoadClock) -> Callable[[], bool]:
         """Return a test of whether all sends have succeeded for long enough, at whichever group. It never holds for

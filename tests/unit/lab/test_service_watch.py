@@ -8,8 +8,10 @@ from types import SimpleNamespace
 import pytest
 import zstandard
 
+from checkers.history.meta import Gates
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
+from lab.plans.plan import AS_JAVA
 from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.run.runner import run_plan
 from lab.run.service_watch import ServiceWatch, SteadyCounts
@@ -66,6 +68,24 @@ def test_consumers_that_stay_with_a_deposed_leader_are_not_served(last_delivery_
     fault = SimpleNamespace(verified=Verified.TRUE, targets=("broker-a-0",))
     reaction = asyncio.run(watch.reaction(clock, "service", fault, frozenset(), 30 * 10**9))
     assert reaction == {"producers": True, "consumers": are_served}
+
+
+def test_the_load_goes_on_until_a_group_that_producers_avoid_has_enough_acknowledgements(monkeypatch):
+    clock, groups = VirtualClock(), [SimpleNamespace(name="broker-a"), SimpleNamespace(name="broker-b")]
+
+    def progress():
+        counts = {"lab/broker-a/0": clock.ns // 10**9, "lab/broker-b/0": clock.ns // 10**7}
+        return [SimpleNamespace(acknowledged=counts, received=counts, fail=0, info=0, weak=0)]
+
+    monkeypatch.setattr("lab.run.present_state.PresentState.is_level", lambda _: True)
+    cluster = SimpleNamespace(
+        plan=build_plan({"load": {"routing": AS_JAVA}}, "test"),
+        roles=SimpleNamespace(used_groups=lambda: groups),
+        topology=SimpleNamespace(groups=groups, namesrvs=()),
+        system=SimpleNamespace(declaration=SimpleNamespace(recover_s=60)),
+    )
+    assert asyncio.run(ServiceWatch(cluster, progress, print).recovery(clock))
+    assert progress()[0].acknowledged["lab/broker-a/0"] >= Gates().recovered_send_ok
 
 
 def faults_of(folder: Path, *steps, **cluster):
