@@ -30,6 +30,7 @@ class Cell:
     fit: Fit | None = None
     against_forecast: str = ""
     step: Goal | None = None  # of a cell with the advice
+    cpu_wait_s: float = 0.0  # for so much of the producers' stall, a node waited for a CPU
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +105,7 @@ def _cell(row: Row) -> Cell:
         fit_of(row),
         row.against_forecast,
         row.step,
+        row.processor_wait_s,
     )
 
 

@@ -42,7 +42,8 @@ RESULTS: Final = (
 )
 DOWNTIMES: Final = (
     "A table of stalls has the longest one of the producers, and below it that of the consumers. Both depend on the "
-    "machine and on the clients' timeouts. A stall *until healed* ended only because the lab ended the fault."
+    "machine and on the clients' timeouts. A stall *until healed* ended only because the lab ended the fault. "
+    "*CPU wait* is the part of a stall in which a node waited for a CPU of this machine."
 )
 OLDER_MARK: Final = "(brokerlab 0.3.0)"
 NOT_ANNOUNCED: Final = "We know of no passage in the vendor's manual that announces this loss."
@@ -202,7 +203,8 @@ def _result(cell: Cell) -> str:
 
 
 def _downtimes(cell: Cell) -> str:
-    return f"{cell.producers_down}<br>{cell.consumers_down}"
+    wait = f" (CPU wait {cell.cpu_wait_s:.0f} s)" if cell.cpu_wait_s else ""
+    return f"{cell.producers_down}{wait}<br>{cell.consumers_down}"
 
 
 def _table(columns: Mapping[str, Cells], text_of: Callable[[Cell], str]) -> str:

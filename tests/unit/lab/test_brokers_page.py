@@ -124,6 +124,11 @@ def test_steps_and_wall_time_are_stored_and_shown(tmp_path):
     assert "0.3.0" not in text
 
 
+def test_a_stall_that_the_machine_has_lengthened_is_marked():
+    rows = (replace(SAFE, processor_wait_s=6.2), LOSING)
+    assert page({"kafka": column_of(assessment(candidate(*rows)), "")}).count("(CPU wait 6 s)") == 1
+
+
 def test_a_continued_assessment_has_no_wall_time():
     assert column_of(assessment(candidate(replace(SAFE, is_resumed=True))), "", 5.0).wall_s is None
 
