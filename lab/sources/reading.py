@@ -218,7 +218,7 @@ def _completed(configuration: Configuration, options: RunOptions, source: Source
     if product_named(cluster.system).survey is not None:
         assumed.append("The services run as the file says. A first start tells the system, its version and its nodes.")
     elif not {"replicas", "sizes"} & set(given):
-        assumed.append(f"{sum(cluster.nodes)} nodes hold the messages, as is the lab's default.")
+        assumed.append(f"The number of brokers is the lab's default, {sum(cluster.nodes)}.")
     tables["cluster"]["system"] = cluster.system  # a path is absolute now
     value_origins = origins_in(_source_of(configuration), tables) | option_origins(tables, options)
     settings = _resolved(plan, value_origins)

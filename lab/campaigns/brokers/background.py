@@ -24,7 +24,10 @@ only protection against `power-all` is that zones rarely lose power together."""
 
 RABBITMQ_CLASSIC: Final = """\
 A queue that is declared without a type is a classic queue. It has one replica, even in a cluster. From 3.13 on it
-confirms before its fsync (`lab run rabbitmq-classic-power`)."""
+confirms before its fsync (`lab run rabbitmq-classic-power`).
+
+The lab may find no cause for the oldest few messages of a loss. They were probably in one consumer's prefetch buffer
+while another consumer handled later ones."""
 
 RABBITMQ_QUORUM: Final = """\
 The manual of 4.2 recommends an odd number of nodes, `pause_minority`, and a `disk_free_limit` of gigabytes

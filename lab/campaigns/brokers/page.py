@@ -170,7 +170,9 @@ def _section(name: str, column: Column | None) -> Iterator[str]:
 def _event_remarks(cluster: Cluster, column: Column) -> list[str]:
     remarks = []
     for event, cell in column.as_shipped.items():
-        if text := " ".join(filter(None, (cell.reason, cell.against_forecast, column.unhelped.get(event)))):
+        is_explained_by_step = bool(column.steps) and event in column.with_advice
+        unhelped = None if is_explained_by_step else column.unhelped.get(event)
+        if text := " ".join(filter(None, (cell.reason, cell.against_forecast, unhelped))):
             remarks.append(f"**{cell.title}.** {text}")
     losing = [event for event, cell in column.as_shipped.items() if cell.lost]
     announced = {event: cluster.announcements.get(event, NOT_ANNOUNCED) for event in losing}
