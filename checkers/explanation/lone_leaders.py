@@ -1,10 +1,10 @@
-"""Explains the loss of messages that a leader acknowledged alone before it lost its disk, if no follower took over."""
+"""Explains the loss of messages that a leader acknowledged alone before it lost its disk or its role."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from checkers.explanation.formatting import at
+from checkers.explanation.formatting import at, capitalized
 from checkers.explanation.loss_evidence import (
     Loss,
     copies_in_logs,
@@ -13,13 +13,15 @@ from checkers.explanation.loss_evidence import (
     first_leader_after,
     have_shrunk,
     proven_faults,
+    successor,
 )
-from checkers.explanation.loss_sentences import sent_text
+from checkers.explanation.loss_sentences import pronoun, sent_text, takeover_text
 from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.responsible_settings import responsible_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.facts.fault_windows import Window
+from checkers.facts.serving_conditions import surely_disconnected
 from checkers.history.meta import GroupMeta
 
 
@@ -36,6 +38,32 @@ def only_copy_destroyed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpla
     leaderless = f"No node became {facts.history.meta.words.leader} afterwards."
     explanation = LossExplanation("only-copy-destroyed", (story,), faults=(fault,), afterword=(leaderless,))
     return with_lone_leader(facts, loss, group, explanation, copied_until=loss.first_ack)
+
+
+def acknowledged_alone(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """A leader that waits for all in-sync replicas reached none of them from before the sends until it lost its disk
+    or was deposed. No setting is advised, since a minimum of in-sync replicas does not stop the sends that wait."""
+    meta, followers = facts.history.meta, [node for node in group.nodes if node != loss.holder]
+    if loss.is_anonymous or not followers or not meta.claims.all_in_sync or meta.claims.copies > 1:
+        return None
+    if copies_in_logs(facts, loss).keys() & followers:
+        return None
+    fault = fatal_fault(facts, loss)
+    if fault is not None and destroys_disk(fault):
+        until, ending = fault.inject_end, f"The only copy went with its disk at {at(fault.inject_end)}."
+    elif (next_leader := successor(facts, loss)) is not None:
+        until, fault = min(next_leader.since, next_leader.reported), None
+        ending = f"{capitalized(takeover_text(next_leader))}, which never had {pronoun(loss)}."
+    else:
+        return None
+    until = max(until, loss.last_ack)
+    for node in followers:
+        if not any(begin <= loss.sent and until <= end for begin, end in surely_disconnected(facts, loss.holder, node)):
+            return None
+    cuts = tuple(window for window in facts.windows if window.loses_packets and window.covers(loss.sent))
+    story = (f"{sent_text(loss)}, while {loss.holder} could reach no {meta.words.follower}.", ending)
+    reason = f"{meta.words.acknowledged} with one copy, since it stops waiting for replicas that have dropped out"
+    return LossExplanation("acknowledged-alone", story, faults=cuts if fault is None else (fault,), reason=reason)
 
 
 def with_lone_leader(

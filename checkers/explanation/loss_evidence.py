@@ -64,12 +64,14 @@ class Loss:
 class Successor:
     """The next leader, from `since` on, whose log ended where the lost messages begin.
 
-    `by_hand` is set if an operator promoted it.
+    `by_hand` is set if an operator promoted it. Otherwise it may have `reported` its new role long before the clients
+    found it.
     """
 
     node: str
     since: int
     by_hand: bool
+    reported: int = int(NEVER)
 
 
 def joined_loss(parts: Sequence[Loss]) -> Loss:
@@ -186,7 +188,19 @@ def successor(facts: Facts, loss: Loss, after: int | None = None) -> Successor |
         facts, loss, kept_by_holder, answered_later, answered_later & _answered_by(facts, node), later
     ):
         return None
-    return _successor_from(facts, node, first_answer)
+    found = _successor_from(facts, node, first_answer)
+    return found if found.by_hand else replace(found, reported=_first_report(facts, loss, found))
+
+
+def _first_report(facts: Facts, loss: Loss, next_leader: Successor) -> int:
+    """Return when the next leader first reported the leadership in which it began to answer; NEVER if it did not, or
+    if that leadership is older than the holder's."""
+    leaders = [one for one in leaderships(facts, loss.group) if one.first < next_leader.since]
+    of_holder = max(
+        (one.first for one in leaders if one.node == loss.holder and one.first < loss.sent), default=loss.sent
+    )
+    own = [one for one in leaders if one.node == next_leader.node and next_leader.since <= one.before]
+    return max((one.first for one in own if one.first > of_holder), default=int(NEVER))
 
 
 def since_first_report(facts: Facts, loss: Loss, next_leader: Successor) -> Successor:

@@ -18,7 +18,7 @@ from checkers.explanation.diverged_replicas import SPLIT_BRAIN, allowed_split, s
 from checkers.explanation.formatting import at, capitalized, joined
 from checkers.explanation.idle_consumers import discarded_while_idle
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
-from checkers.explanation.lone_leaders import only_copy_destroyed, with_lone_leader
+from checkers.explanation.lone_leaders import acknowledged_alone, only_copy_destroyed, with_lone_leader
 from checkers.explanation.loss_evidence import (
     BEHIND_NS,
     AbsenceReason,
@@ -180,11 +180,12 @@ def _next_leader(facts: Facts, loss: Loss, group: GroupMeta, fault: Window | Non
     next_leader = successor(facts, loss)
     if next_leader is None and fault is not None and destroys_disk(fault):
         return only_other_replica(facts, loss, group.nodes, fault)
-    if (
-        next_leader is not None
-        and fault is None
-        and not absence_reason(facts, loss, next_leader.node, next_leader.since)
-    ):
+    if next_leader is None:
+        return None
+    # A reader may get the successor's first message before its producer gets the answer.
+    is_late = next_leader.since > loss.gone_by and not destroys_disk(fault)
+    is_late = is_late and not may_have_lost_disk(facts, next_leader.node, next_leader.since, loss.sent)
+    if is_late or (fault is None and not absence_reason(facts, loss, next_leader.node, next_leader.since)):
         return since_first_report(facts, loss, next_leader)
     return next_leader
 
@@ -563,6 +564,7 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     killed_unsynced,
     came_back_empty,
     only_copy_destroyed,
+    acknowledged_alone,
     elected_unclean,
     corrupted,
     gap_after_power_cut,

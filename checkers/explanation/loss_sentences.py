@@ -29,7 +29,8 @@ def sent_text(loss: Loss) -> str:
 
 def takeover_text(next_leader: Successor) -> str:
     """Return a clause that says when a node became the leader."""
-    return f"at {at(next_leader.since)} {next_leader.node} {'was promoted' if next_leader.by_hand else 'took over'}"
+    since = min(next_leader.since, next_leader.reported)
+    return f"at {at(since)} {next_leader.node} {'was promoted' if next_leader.by_hand else 'took over'}"
 
 
 def pronoun(loss: Loss) -> str:
