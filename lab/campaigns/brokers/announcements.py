@@ -52,7 +52,7 @@ DLEDGER: Final = ROCKETMQ | {
     "power-all": f"{ROCKETMQ['power-all']} Its guides to DLedger do not say that `SYNC_FLUSH` has no effect there.",
 }
 CONTROLLERS: Final = ROCKETMQ | dict.fromkeys(
-    _FAILOVERS,
+    (*_FAILOVERS, "bounce-leader"),
     "RocketMQ's manual implies this loss: it promises to keep messages with `allAckInSyncStateSet=true`, which its "
     "sample files set, but which is not the default (`docs/en/controller/deploy.md`).",
 )

@@ -91,20 +91,20 @@ only with `retryAnotherBrokerWhenNotStoreOK=true`, and consumers read from a sla
 Neither is a default, and this cluster has both."""
 
 DLEDGER: Final = """\
-No setting makes DLedger fsync before it acknowledges, so give its members separate power supplies.
+A member that was killed often returns with wrong consume queues, which fails a check. Consumers miss messages only
+once that member leads again. `kill-leader` can show this loss because it shares its cluster with `power-leader`.
 
 The mode is deprecated, and so has no recommended configuration. A move to controllers cannot keep the stored
 messages (`docs/en/controller/deploy.md`)."""
 
 CONTROLLERS: Final = f"""\
 A master whose slaves have dropped out confirms the waiting sends alone, even with `minInSyncReplicas=2`. This
-defect can lose messages in `lag-then-lose-leader` (`lab run rocketmq/controller-lone-master`). Two groups of two
-brokers with `inSyncReplicas=2` and `allAckInSyncStateSet=false` are the alternative.
+defect can lose messages in `isolate-leader` and `lag-then-lose-leader` (`lab run rocketmq/controller-lone-master`).
+Two groups of two brokers with `inSyncReplicas=2` and `allAckInSyncStateSet=false` are the alternative.
 
 {_FULL_DISK}
 
-In `restart` the lab forces an election under load. With asynchronous replication, that is the likely cause of any
-loss there.
+In `restart` the lab forces an election under load, which can lose messages with asynchronous replication.
 
 With `minInSyncReplicas=2`, a new master refuses sends until a slave has found it. Slaves register every 30 s, which
 probably explains long stalls after a failover; `registerNameServerPeriod=10000` shortens that period."""
@@ -112,19 +112,7 @@ probably explains long stalls after a failover; `registerNameServerPeriod=10000`
 CONTROLLERS_RECOMMENDED: Final = """\
 `docs/en/controller/deploy.md` asks for at least three controllers, and promises to keep messages with
 `allAckInSyncStateSet=true`, which the sample files set. Unclean elections stay off. The group should fail over when
-its master fails. Without controllers it should go on serving, but cannot fail over."""
+its master fails. Without controllers it should go on serving, but cannot fail over.
 
-# Corrections to columns that release 0.3.0 has stored.
-OLDER_KAFKA: Final = """\
-The consumers' stalls “before any fault” are most likely the start of the lab's new consumer group. The node that
-“stayed leader” was probably elected again, after the partition had been without a leader."""
-
-OLDER_RABBITMQ: Final = """\
-Its cluster did not have `pause_minority`."""
-
-OLDER_VALKEY: Final = """\
-`disk-full` is undecided because no snapshot was due; the lab now forces one. It now advises `wait=1`. The worst
-case of the defaults, a master that restarts before the failover, is missing (`lab run valkey-quick-restart`)."""
-
-OLDER_MASTER_AND_SLAVE: Final = """\
-`disk-full` was too short to show its loss. Unlike the Java client, the producers never retried at another group."""
+The defects of the previous section apply. In addition, consumers read unacknowledged messages from an isolated
+master, and then skip those offsets at its successor (`lab run rocketmq/controller-unconfirmed-read`)."""

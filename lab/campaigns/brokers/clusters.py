@@ -18,7 +18,6 @@ class Cluster:
     plan_lines: str = ""  # continue the table [cluster] of its plan
     announcements: Mapping[str, str] = field(default_factory=dict)  # by event: what the manual says about its loss
     background: str = ""
-    correction: str = ""  # of a column that release 0.3.0 has stored
     is_shipped: bool = True  # it has the vendor's defaults, and so gets the lab's advice
     recommended: str = ""  # of a shipped cluster: the name of the one that its vendor recommends, which may be itself
     zones: int | None = None
@@ -84,7 +83,6 @@ _SHIPPED: Final = {
         _KAFKA,
         announcements.KAFKA,
         background.KAFKA,
-        background.OLDER_KAFKA,
         recommended="kafka-recommended",
     ),
     "rabbitmq-classic": Cluster(
@@ -107,7 +105,6 @@ _SHIPPED: Final = {
         _VALKEY,
         announcements.VALKEY,
         background.VALKEY,
-        background.OLDER_VALKEY,
         recommended="valkey-recommended",
     ),
     "master-slave": Cluster(
@@ -117,7 +114,6 @@ _SHIPPED: Final = {
         _MASTER_AND_SLAVE,
         announcements.MASTER_AND_SLAVE,
         background.MASTER_AND_SLAVE,
-        background.OLDER_MASTER_AND_SLAVE,
         recommended="master-slave-recommended",
     ),
     "dledger": Cluster(
@@ -151,7 +147,7 @@ CLUSTERS: Final[Mapping[str, Cluster]] = _SHIPPED | {
     "kafka-recommended": _recommended(
         "kafka", _KAFKA_RECOMMENDED, announcements.KAFKA_RECOMMENDED, background.KAFKA_RECOMMENDED, zones=3
     ),
-    "rabbitmq": replace(_QUORUM_QUEUE, title="RabbitMQ, quorum queue", correction=background.OLDER_RABBITMQ),
+    "rabbitmq": replace(_QUORUM_QUEUE, title="RabbitMQ, quorum queue"),
     "valkey-recommended": _recommended(
         "valkey", _VALKEY_RECOMMENDED, announcements.VALKEY_RECOMMENDED, background.VALKEY_RECOMMENDED, zones=3
     ),

@@ -34,7 +34,8 @@ FORECASTS: Final = (
     "[`lab audit`](../audit.md) forecasts the worst case of each event without a run. A run *contradicts* it by a loss "
     "that was ruled out or exceeds its bound, or by sends that stop although they should continue. A forecast is "
     "*exactly right* if the run agrees on whether messages are lost and on how sends fare. Undecided runs and runs "
-    "with the advice are not counted. The forecasts were developed with these brokers, so this is no blind test."
+    "with the advice are not counted. The forecasts were developed with these brokers, so this is no blind test. "
+    "A cell counts with the forecast that was made before its run, even if `lab audit` was corrected afterwards."
 )
 RESULTS: Final = (
     "*As promised* means that the settings rule out a loss in this event, and *may be luck* that they do not. The "
@@ -159,7 +160,7 @@ def _section(name: str, column: Column | None) -> Iterator[str]:
         yield f'This cluster has not been assessed. `make brokers ARGS="--only {name}"` does that.'
         return
     if column.is_older:
-        yield f"**These results are from brokerlab 0.3.0.** {cluster.correction}".strip()
+        yield "**These results are from brokerlab 0.3.0.**"
     duration = [] if column.wall_s is None else [f"The assessment took {column.wall_s:,.0f} s."]
     chapter = f"[The broker's chapter](../{cluster.chapter}) lists further losses."
     yield " ".join((column.conditions, *duration, *column.notes, chapter))
