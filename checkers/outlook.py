@@ -106,6 +106,8 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     hazards: tuple[Hazard, ...] = ()
     independent_groups: int = 1
     """How many groups of replicas take the sends of one topic in each other's place."""
+    leads_with_full_disk: bool = False
+    """A leader whose disk is full may stop serving without giving up its role."""
     port_needs_peers: bool = False
     """After a stop of all brokers, one may open its port only when it reaches others."""
     store_has_host_name: bool = False

@@ -15,8 +15,9 @@ from checkers.report.passwords import masked_command
 from lab.assessment.claimed_advice import promising_advice
 from lab.assessment.events import Event, NotApplicableError, Target, events_of
 from lab.assessment.events.consumer_absence import CONSUMER_AWAY
-from lab.assessment.events.forecasts import forecast_of, with_findings
+from lab.assessment.events.forecasts import forecast_of, with_defects, with_findings
 from lab.assessment.exposures import exposures_of
+from lab.assessment.result import Exposure
 from lab.audit.claim_findings import claim_findings
 from lab.audit.deployment_findings import at_places, deployment_findings
 from lab.audit.finding import Finding, Severity
@@ -157,7 +158,8 @@ class _Auditor:
         harming = [one for one in findings if one.harmed_by]
         of_limits = [forecast_of(CONSUMER_AWAY, subject.claims)] if limits_of_absence(subject.claims) else []
         conditional = _with_conditions([*known.forecasts, *of_limits], subject)
-        forecasts = tuple(with_findings(one, harming) for one in conditional)
+        defects = {kind: exposure.loss for kind, exposure in _open_defects(subject).items()}
+        forecasts = tuple(with_defects(with_findings(one, harming), defects) for one in conditional)
         return Judged(subject, forecasts, tuple(findings), measures_of(subject, known.forecasts))
 
     def _forecasts_of(self, subject: Subject) -> _Forecasts:
@@ -233,15 +235,21 @@ def _not_audited(problem: str, topics: tuple[str, ...]) -> Finding:
     return Finding(NOT_AUDITED, Severity.DOUBT, problem, "".join(topics[:1]), rule.cost, rule.change, topics=topics)
 
 
+def _open_defects(subject: Subject) -> dict[str, Exposure]:
+    """Return the defects that this version may have and that no setting remedies, by the ids of their findings."""
+    defects: dict[str, Exposure] = {}
+    for exposure in exposures_of(subject, {}):
+        plan_name = exposure.loss.run.split()[0].rpartition("/")[2]
+        if not exposure.loss.affects.is_by_design and not exposure.is_remedied:
+            defects.setdefault(f"{KNOWN_DEFECT}-{plan_name}", exposure)
+    return defects
+
+
 def _known_defects(groups: Sequence[Group]) -> Iterator[Finding]:
     """Yield the defects that this version may have. One that no version is known to be free of is only a fact."""
-    subject, seen = groups[0].judged.subject, set()
-    for exposure in exposures_of(subject, {}):
+    subject = groups[0].judged.subject
+    for kind, exposure in _open_defects(subject).items():
         loss = exposure.loss
-        kind = f"{KNOWN_DEFECT}-{loss.run.split()[0].rpartition('/')[2]}"
-        if loss.affects.is_by_design or exposure.is_remedied or kind in seen:
-            continue
-        seen.add(kind)
         severity = Severity.RISK if loss.affects.first or loss.affects.last else Severity.FACT
         problem = f"this version may have a loss that was seen in {listed(loss.seen_in)}"
         what = loss.what.rstrip(".")

@@ -22,6 +22,7 @@ class Failure(Enum):
     FOLLOWER_DOWN = auto()
     FROZEN = auto()  # a node goes on later with all that it had in its memory
     DISK_SLOW = auto()
+    DISK_FULL = auto()
 
 
 class Scope(Enum):

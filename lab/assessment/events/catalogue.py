@@ -184,7 +184,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
     Event(
         name="disk-full",
         needs_root=True,
-        failures=(Failure.BROKER_DOWN,),
+        failures=(Failure.BROKER_DOWN, Failure.DISK_FULL),
         title="The leader's disk is full",
         help="the leader's disk is full until it has needed space, under at least 50 sends a second",
         least_group_rate=50,  # a small index must need a new block before the broker's periodic check of its disk

@@ -1,6 +1,6 @@
 """Forecasts an event from the claims. Its promise says whether it may lose; this adds how much, and the service."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -9,6 +9,7 @@ from checkers.outlook import Bound, Purpose
 from lab.assessment.events.event import Event, Operator
 from lab.audit.finding import Finding, Severity
 from lab.audit.forecast import Failure, Forecast, Loss, Service, duration_text
+from lab.systems.known_losses import KnownLoss
 
 FREQUENT_FSYNC_S: Final = 2.0
 """With such an interval a slow fsync is nearly always under way, and writes to its file wait for it."""
@@ -38,6 +39,16 @@ def with_findings(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:
             forecast = replace(forecast, service=max(forecast.service, Service.DEGRADED))
         forecast = replace(forecast, findings=tuple(dict.fromkeys((*forecast.findings, finding.kind))))
     return forecast
+
+
+def with_defects(forecast: Forecast, defects: Mapping[str, KnownLoss]) -> Forecast:
+    """Return the forecast for servers with these defects, by the ids of their findings. A defect loses messages in its
+    events although the settings promise otherwise."""
+    kinds = [kind for kind, defect in defects.items() if forecast.event in defect.events]
+    if forecast.loss or not kinds:
+        return forecast
+    why, findings = " ".join(defects[kind].what for kind in kinds), (*forecast.findings, *kinds)
+    return replace(forecast, loss=Loss.BOUNDED, extent="by a known defect", why=why, findings=findings)
 
 
 def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | None]:
@@ -90,6 +101,8 @@ def _service(event: Event, claims: Claims) -> Service:
         of_group = Service.STOPS
     elif any(one.role == "broker" and one.purpose in (Purpose.SENDS, Purpose.FAILOVER) for one in fragile):
         of_group = Service.STOPS
+    elif Failure.DISK_FULL in event.failures and claims.outlook.leads_with_full_disk:
+        of_group = Service.STOPS  # no other replica takes over
     elif Failure.SECOND_FAILURE in event.failures and claims.successor == "in-sync" and claims.copies == 1:
         of_group = Service.STOPS  # the lost leader was the only replica that may lead
     elif claims.fails_over or claims.successor == "leaderless":

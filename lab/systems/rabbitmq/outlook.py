@@ -48,6 +48,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         unsynced=None if promise.synced else Bound(WRITEBACK_S, QUEUE_TYPE),
         quorums=(Quorum(Purpose.SENDS, "replica", replicas, majority(replicas), size, more),),
         hazards=(*_limits(values, promise), *_of_queue_and_clients(values), *_of_nodes(values, nodes)),
+        leads_with_full_disk=True,
         port_needs_peers=nodes > 1,
         store_has_host_name=True,
         rests_on=(QUEUE_TYPE, "client.confirms", *(() if replicas > 1 else ("client.delivery_mode",))),

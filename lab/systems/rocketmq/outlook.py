@@ -6,7 +6,7 @@ from typing import Final
 from checkers.claims import Claims
 from checkers.outlook import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
 from checkers.remedy import Remedy
-from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, Plan
+from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, ROCKETMQ, Plan
 from lab.plans.topology import NAMESRV, majority
 from lab.settings.resolved import Resolved
 from lab.systems.rocketmq import availability
@@ -43,6 +43,7 @@ def outlook_of(plan: Plan, values: Resolved, claims: Claims) -> Outlook:
         limit=availability.limit(plan, values, claims),
         hazards=tuple(_hazards(values)),
         independent_groups=len(plan.cluster.nodes),
+        leads_with_full_disk=plan.cluster.system == ROCKETMQ,
         rests_on=tuple(filter(values.applies, ("brokerRole", "flushDiskType", "enableElectUncleanMaster"))),
         sources=SOURCES,
     )

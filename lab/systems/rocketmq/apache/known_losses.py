@@ -53,14 +53,15 @@ KNOWN_LOSSES: Final = (
         mode="master-slave",
     ),
     KnownLoss(
-        "With controllers, a master whose slaves have dropped out acknowledges alone, and may then lose its disk; "
-        "`minInSyncReplicas=2` refuses only new sends.",
+        "With controllers, a master whose slaves have dropped out acknowledges alone, and may then be deposed or "
+        "lose its disk; `minInSyncReplicas=2` refuses only new sends.",
         "rocketmq/controller-lone-master",
         seen_in=("5.5.1",),
         affects=Versions(first="5.0"),
         remedies=(Remedy({"inSyncReplicas": "2", "allAckInSyncStateSet": "false"}),),
         remedies_replicas=2,
         mode="controller",
+        events=("isolate-leader", "lag-then-lose-leader"),
     ),
     KnownLoss(
         "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH` (1 of 5 runs).",
@@ -76,12 +77,14 @@ KNOWN_LOSSES: Final = (
         seen_in=("5.5.1",),
         affects=Versions(first="5.0"),
         mode="controller",
+        events=("isolate-leader",),
     ),
     KnownLoss(
         "A master whose disk is suddenly full leaves messages out of its consume queues.",
         "rocketmq/full-disk",
         seen_in=("5.5.1",),
         affects=UNBOUNDED,
+        events=("disk-full",),
     ),
     KnownLoss(
         "After a power cut that leaves zeros at the end of a file, an entry of a consume queue does not point at its "
@@ -89,6 +92,15 @@ KNOWN_LOSSES: Final = (
         "rocketmq/damaged-tail",
         seen_in=("4.9.7",),
         affects=UNBOUNDED,
+    ),
+    KnownLoss(
+        "In some runs a killed DLedger member returns with wrong consume queues. Consumers miss messages once it leads "
+        "again.",
+        "rocketmq/dledger-kill",
+        seen_in=("5.3.3", "5.5.1"),
+        affects=UNBOUNDED,
+        mode="dledger",
+        events=("kill-leader", "power-leader"),
     ),
     KnownLoss(
         "DLedger reuses queue offsets after two of three members were killed.",

@@ -5,10 +5,12 @@ import subprocess
 import pytest
 
 from lab.assessment.audit_sources import Choices, audit_of_source
+from lab.assessment.auditing import audit_of
 from lab.audit.baseline import regressions
 from lab.audit.finding import Finding, Severity
 from lab.audit.result import Audit
 from lab.sources.choice import NoSingleCluster
+from lab.sources.reading import configuration_of
 from tests.unit.lab.audit.clusters import audited, edited
 
 
@@ -112,3 +114,25 @@ def test_topics_that_kustomize_patches_must_be_rendered(tmp_path):
     assert "single-copy" not in kinds_in(written(folder, {"app/kustomization.yaml": patch + "{kind: Deployment}"}))
     with pytest.raises(NoSingleCluster):
         kinds_in(written(folder, {"app/kustomization.yaml": patch + "{kind: Stream}"}))
+
+
+@pytest.mark.parametrize(
+    ("system", "mode", "event", "loss", "service"),
+    [
+        ("rocketmq", "controller", "isolate-leader", "bounded", "continues"),
+        ("rocketmq", "controller", "disk-full", "bounded", "stops"),
+        ("rocketmq", "controller", "kill-leader", "none", "continues"),
+        ("rocketmq", "dledger", "kill-leader", "bounded", "continues"),
+        ("rocketmq", "dledger", "isolate-leader", "none", "continues"),
+        ("python", "dledger", "kill-leader", "none", "continues"),
+        ("python", "dledger", "disk-full", "none", "continues"),
+    ],
+)
+def test_the_forecast_allows_for_a_known_defect_in_its_events_only(tmp_path, system, mode, event, loss, service):
+    version = 'version = "5.5.1"\n' if system == "rocketmq" else ""
+    settings = "[broker]\nallAckInSyncStateSet = true\n" if mode == "controller" else ""
+    plan = tmp_path / "plan.toml"
+    plan.write_text(f'[cluster]\nsystem = "{system}"\nmode = "{mode}"\nreplicas = 3\n{version}{settings}')
+    (group,) = audit_of(configuration_of(plan, with_server=False)).groups
+    forecast = next(one.to_json() for one in group.judged.forecasts if one.event == event)
+    assert (forecast["loss"], forecast["service"]) == (loss, service)
