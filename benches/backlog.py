@@ -169,7 +169,7 @@ def _growth(name: str, job: Job, session: Session) -> Iterator[Figure]:
             session.say(f"{count:,} {name}")
             results.append(asyncio.run(_times(session, job, count)))
     for phase in runs[small][0]:
-        for index, clock in enumerate(Times._fields):
+        for index, clock in enumerate(("CPU", "wall")):
             before_s, after_s = (min(times[phase][index] for times in results) for results in runs.values())
             both = f"{before_s:.2f} s for {small:,}, {after_s:.2f} s for {small * FACTOR:,}"
             ratio = after_s / max(before_s, PROCESSOR_TICK_S)
