@@ -3,11 +3,15 @@
 import pytest
 
 from lab.errors import SetupError
+from lab.systems.registry import product_named
 from lab.systems.servers import download
 
 
 def server_or_skip(system, version=""):
     try:
-        download(system, version)
+        if system == "rocketmq":  # it has no system file
+            product_named(system).download().fetch(version, ())
+        else:
+            download(system, version)
     except SetupError as error:
         pytest.skip(f"this machine lacks the server {system} {version}: {error}")

@@ -59,7 +59,7 @@ def test_rabbitmq_cannot_start_in_order(tmp_path, policy, verdict):
     )
     row = row_of(tmp_path, "restart-all", "rabbitmq", "4.2.5", files)
     assert (row["verdict"], row["lost"]) == (verdict, 0)
-    assert ("deadlocked" in row["reason"]) == (verdict == "invalid")
+    assert ("deadlocked" in (row["reason"] or "")) == (verdict == "invalid")
 
 
 def test_a_rollout_of_nats_has_the_grace_period_and_the_probe_of_its_pods(tmp_path):

@@ -51,7 +51,7 @@ CLUSTERS = {
             "broker": {"min.insync.replicas": 2},
             "controller": {"broker.session.timeout.ms": 14000, "unclean.leader.election.enable": "true"},
         },
-        "topic": {"flush.messages": 1, "retention.ms": 7200000},
+        "topic": {"replicas": 2, "flush.messages": 1, "retention.ms": 7200000},
     },
     "rocketmq": {
         "cluster": {"system": "rocketmq", "version": "5.3.3", "mode": "controller", "replicas": 2, "namesrvs": 1},
