@@ -30,5 +30,7 @@ def test_a_mirror_has_the_messages_of_an_ordinary_publisher(tmp_path):
     options = {"system": "rabbitmq", "mode": "mirrored", "replicas": 2, "topics": ["orders"]}
     with brokerlab.cluster(**options, out=tmp_path) as cluster:
         assert cluster.spawn(sys.executable, "-c", PUBLISHER, "classic").wait() == 0
-        cluster.fault("kill:leader")
-        assert cluster.messages("orders").lost([f"order-{number}" for number in range(21)]) == ["order-20"]
+        published = [f"order-{number}" for number in range(20)]
+        with cluster.fault("kill:leader"):
+            assert cluster.messages("orders").lost(published) == []
+        assert cluster.messages("orders").lost([*published, "order-20"]) == ["order-20"]
