@@ -8,7 +8,7 @@ import pytest
 import brokerlab
 from lab.plans.planfile import tables_text
 from lab.sources.reading import configuration_of
-from tests.live.judged import UNKNOWN, lab
+from tests.live.judged import lab
 from tests.servers import server_or_skip
 
 pytestmark = [pytest.mark.live("private-mounts", "loop-ext4"), pytest.mark.thorough]
@@ -59,11 +59,11 @@ def test_the_queue_confirms_forty_messages_and_keeps_ten(name, version, tmp_path
             cluster.messages("orders").lost(["dropped"])
 
 
-def test_a_wrong_default_and_a_wrong_precedence_are_named_and_end_unknown(tmp_path):
+def test_a_wrong_default_and_a_wrong_precedence_are_named_beside_the_loss(tmp_path):
     (tmp_path / "wrong.py").write_text(WRONG_DECLARATIONS)
     plan = plan_of("policy-overrides-argument", "3.10.8", tmp_path, str(tmp_path / "wrong.py"))
     options = ("--time-limit", "10s", "--rate", "60")
-    judged = lab(tmp_path, "run", str(plan), *options, shall_be_unknown=True)
-    assert judged.code == UNKNOWN, str(judged)
+    judged = lab(tmp_path, "run", str(plan), *options)
+    assert judged.code == 1, str(judged)
     assert "net_ticktime=60, not 50" in judged.out + judged.err
     assert "topic.x-overflow=drop-head, not reject-publish" in judged.out + judged.err
