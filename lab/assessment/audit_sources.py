@@ -10,11 +10,11 @@ from typing import Final
 import msgspec
 
 from lab.assessment.auditing import audit_of
-from lab.audit.finding import Finding, Severity
 from lab.audit.node_findings import node_findings, overview
 from lab.audit.result import Audit
 from lab.audit.rules import NOT_AUDITED
 from lab.errors import PlanError
+from lab.findings.finding import Finding, Severity
 from lab.plans.toml_reader import BYTES_MAX
 from lab.sources.choice import NoSingleCluster
 from lab.sources.reading import configuration_of

@@ -6,15 +6,15 @@ from dataclasses import replace
 from typing import Final
 
 from lab.assessment.auditing import as_files, audit_of
-from lab.assessment.events import Event
-from lab.assessment.events.forecasts import forecast_of, with_findings
 from lab.assessment.result import Candidate, Row
-from lab.audit.finding import Finding
-from lab.audit.forecast import Failure, Forecast, Loss, Service
 from lab.audit.report import topic_choice
 from lab.audit.result import Audit, Judged, merged
-from lab.audit.subject import Subject
 from lab.errors import PlanError
+from lab.events import Event
+from lab.events.forecasts import forecast_of, with_findings
+from lab.events.subject import Subject
+from lab.findings.finding import Finding
+from lab.findings.forecast import Failure, Forecast, Loss, Service
 from lab.plans.plan import Plan
 from lab.systems.configuration import Configuration
 

@@ -12,24 +12,24 @@ import msgspec
 
 from checkers.explanation.formatting import listed
 from checkers.report.passwords import masked_command
-from lab.assessment.claimed_advice import promising_advice
-from lab.assessment.events import Event, NotApplicableError, Target, events_of
-from lab.assessment.events.consumer_absence import CONSUMER_AWAY
-from lab.assessment.events.forecasts import forecast_of, with_defects, with_findings
-from lab.assessment.exposures import exposures_of
 from lab.assessment.result import Exposure
 from lab.audit.claim_findings import claim_findings
 from lab.audit.deployment_findings import at_places, deployment_findings
-from lab.audit.finding import Finding, Severity
-from lab.audit.forecast import Failure, Forecast
 from lab.audit.hazard_findings import hazard_findings, limits_of_absence
 from lab.audit.measures import measures_of
 from lab.audit.node_findings import OF_CLAIMS, joined, node_findings
 from lab.audit.report import opening_lines
 from lab.audit.result import Audit, Group, Judged, merged
 from lab.audit.rules import KNOWN_DEFECT, NOT_AUDITED, RULES, finding
-from lab.audit.subject import Subject, subject_of
 from lab.errors import PlanError, SetupError
+from lab.events import Event, NotApplicableError, Target, events_of
+from lab.events.claimed_advice import promising_advice
+from lab.events.consumer_absence import CONSUMER_AWAY
+from lab.events.exposures import exposures_of
+from lab.events.forecasts import forecast_of, with_defects, with_findings
+from lab.events.subject import Subject, subject_of
+from lab.findings.finding import Finding, Severity
+from lab.findings.forecast import Failure, Forecast
 from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables

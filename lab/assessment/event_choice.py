@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Iterator, Sequence
 
-from lab.assessment.events import EVENTS
 from lab.errors import PlanError
+from lab.events import EVENTS
 from lab.plan_checks.checked_plan import NOWHERE, plan_to_show
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of

@@ -11,11 +11,11 @@ from checkers.remedy import ChangeKind
 from lab.assessment.auditing import READ_SINGLY, audit_of
 from lab.assessment.result import AdviceStep, Candidate, Goal
 from lab.audit.accepting import with_accepted
-from lab.audit.finding import Finding, Severity
-from lab.audit.forecast import Failure
 from lab.audit.result import Audit
 from lab.audit.rules import KNOWN_DEFECT
 from lab.errors import PlanError
+from lab.findings.finding import Finding, Severity
+from lab.findings.forecast import Failure
 from lab.patches.draft import Draft, Outcome, Wanted
 from lab.patches.patch import Patch
 from lab.patches.writing import patch_of, remove_earlier, written

@@ -14,13 +14,14 @@ import msgspec
 from checkers.facts.group_outages import GroupOutage
 from checkers.remedy import ChangeKind, Remedy, topology_phrase
 from checkers.summary import VERDICT_EXIT, ExitCode, Interval
-from lab.assessment.row_evidence import Evidence
-from lab.audit.finding import Finding
-from lab.audit.forecast import Forecast
+from lab.events.claimed_advice import Goal as Goal
+from lab.events.exposures import Exposure as Exposure
+from lab.events.row_evidence import Evidence
+from lab.findings.finding import Finding
+from lab.findings.forecast import Forecast
 from lab.patches.patch import Patch
 from lab.stored.spread import Spread
 from lab.systems.configuration import Configuration, Location
-from lab.systems.known_losses import KnownLoss
 from nemesis.restarting import Handover
 
 VALID: Final = "valid"
@@ -62,14 +63,6 @@ class Result(StrEnum):
         if self in (Result.LOSS, Result.NO_RECOVERY, Result.FAILED_CHECK, Result.LONG_DOWNTIME):
             return INVALID
         return UNKNOWN if self in (Result.NOT_TRIED, Result.UNDECIDED) else VALID
-
-
-class Goal(StrEnum):
-    """What a step of the advice is for."""
-
-    ONE_NODE = auto()  # the first step: no loss and no lasting downtime when one node or zone fails
-    POWER_CUT = auto()  # the second step, on top of the first: no loss when all nodes lose power
-    SERVERS_ALONE = auto()  # in place of the first step, if that changes the application
 
 
 @dataclass(frozen=True, slots=True)
@@ -365,28 +358,6 @@ class AdviceStep:
             "stops_sends": self.stops_sends,
             "latency_cost": None if self.latency_cost is None else self.latency_cost.to_json(),
         }
-
-
-@dataclass(frozen=True, slots=True)
-class Exposure:
-    """A known loss that the version and the mode of a cluster may have."""
-
-    loss: KnownLoss
-    remedies: tuple[Remedy, ...] = ()  # those of the loss that work for a cluster of this size
-    is_remedied: bool = False  # the cluster has one of them
-    protective_settings: Mapping[str, str] = field(default_factory=dict)  # the part of it that the user has set
-    is_remedied_by_advice: bool = False  # it has one only with the advice
-    is_added_by_upgrade: bool = False  # it has none, and its present version is known to be free of the loss
-
-    @property
-    def is_unavoidable(self) -> bool:
-        """Whether nothing is known to avoid the loss in this cluster."""
-        return not self.remedies and not self.loss.procedure
-
-    @property
-    def sound_version(self) -> str:
-        """A version that does not have the loss; empty if none is known."""
-        return next((remedy.version for remedy in self.remedies if remedy.version), "")
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,8 +10,8 @@ import msgspec
 from checkers.claims import Claims
 from checkers.remedy import ChangeKind, is_of_topology
 from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_for
-from lab.assessment.events import Event, Step, Target, Victim
 from lab.errors import PlanError
+from lab.events import Event, Step, Target, Victim
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plan_checks.remedied import lacking_changes, present_topology, with_changes
 from lab.plan_checks.slow_consumers import BACKLOG_S, CONSUMED_SHARE, slow_handling

@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from fnmatch import fnmatchcase
 
-from lab.audit.finding import Finding
 from lab.audit.rules import KNOWN_DEFECT, PROMISES_LESS
+from lab.findings.finding import Finding
 from lab.plans.synonyms import nearest
 
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from lab.audit.finding import Finding, Severity
+from lab.findings.finding import Finding, Severity
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback
 
 ADDRESS: Final = re.compile(r"[^\s,;/\uff0c\uff1b\u3001\uff1a]+:[0-9]+")

@@ -6,13 +6,13 @@ from dataclasses import replace
 from typing import Final
 
 from lab.audit.accepting import with_accepted
-from lab.audit.finding import Finding, Severity
 from lab.audit.measures import SENDS_SURVIVE
 from lab.audit.node_findings import OF_CLAIMS, SAME_AS
 from lab.audit.result import Audit, Judged, merged
 from lab.audit.rules import KNOWN_DEFECT, NOT_AUDITED, PROMISES_LESS, RULES
-from lab.audit.subject import Subject
 from lab.errors import PlanError
+from lab.events.subject import Subject
+from lab.findings.finding import Finding, Severity
 from lab.systems.inventory import Location, TopicId
 
 TOPICS_WITH_LINES: Final = 10

@@ -7,10 +7,10 @@ from typing import Final
 from checkers.explanation.formatting import listed, many
 from checkers.outlook import Purpose, Quorum
 from checkers.remedy import REPLICAS, Remedy
-from lab.audit.finding import Finding, Severity
-from lab.audit.forecast import Failure, Forecast, Loss, Service
 from lab.audit.rules import as_assumed, finding
-from lab.audit.subject import Subject
+from lab.events.subject import Subject
+from lab.findings.finding import Finding, Severity
+from lab.findings.forecast import Failure, Forecast, Loss, Service
 
 Advise = Callable[[str], Mapping[str, str]]
 """Returns the fewest changes with which the claims promise the event with this name; none if none do."""

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from lab.audit.finding import Finding, Severity, joined_places
+from lab.findings.finding import Finding, Severity, joined_places
 from lab.systems.rocketmq.deployment.brokers import STORE_KEYS
 from lab.systems.rocketmq.deployment.cluster import Cluster
 

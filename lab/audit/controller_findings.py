@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from lab.audit.finding import Finding, Severity
+from lab.findings.finding import Finding, Severity
 from lab.plans.topology import majority
 from lab.systems.rocketmq.deployment.brokers import is_on
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, SettingPlace, host_of

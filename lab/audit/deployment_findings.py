@@ -8,17 +8,17 @@ from dataclasses import replace
 from typing import Final
 
 from checkers.outlook import Purpose, Quorum
-from lab.audit.finding import Finding, Severity
-from lab.audit.forecast import Failure
-from lab.audit.placement import (
+from lab.audit.rules import finding
+from lab.events.placement import (
     addresses_by_host,
     known_zones,
     most_together,
     placement_by_option,
     placement_by_settings,
 )
-from lab.audit.rules import finding
-from lab.audit.subject import Subject
+from lab.events.subject import Subject
+from lab.findings.finding import Finding, Severity
+from lab.findings.forecast import Failure
 from lab.settings.deployment import BROKER, NodeSet, Ready, Spread, Storage
 from lab.settings.formats.text_files import Place, places_text
 from lab.systems.inventory import Location

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from lab.audit.finding import Finding, Severity, joined_places
+from lab.findings.finding import Finding, Severity, joined_places
 from lab.systems.rocketmq.deployment.brokers import ELECTS, dledger_members
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
 from nodes.config.rocketmq_keys import OTHER_SPELLINGS

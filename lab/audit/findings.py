@@ -20,10 +20,10 @@ from lab.audit.dledger_findings import (
     members_that_do_not_start,
     reason_without_group,
 )
-from lab.audit.finding import Finding, Fix, Severity, is_unset, joined_places
 from lab.audit.host_findings import shared_folders, shared_ports
 from lab.audit.promise_findings import copies_before_send_ok, on_5, weak_promises
 from lab.audit.replication_findings import replicas_that_copy_nothing
+from lab.findings.finding import Finding, Fix, Severity, is_unset, joined_places
 from lab.plans.topology import majority
 from lab.settings.formats.text_files import places_text
 from lab.systems.rocketmq.deployment.cluster import SHARED, SLAVE, Broker, Cluster, NameServer, SettingPlace, by_domain

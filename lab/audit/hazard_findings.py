@@ -7,10 +7,10 @@ from typing import Final
 from checkers.claims import Claims
 from checkers.explanation.formatting import many
 from checkers.outlook import Hazard, HazardKind
-from lab.audit.finding import Finding, Severity
-from lab.audit.forecast import Failure, duration_text
 from lab.audit.rules import as_assumed, finding
-from lab.audit.subject import Subject
+from lab.events.subject import Subject
+from lab.findings.finding import Finding, Severity
+from lab.findings.forecast import Failure, duration_text
 from lab.settings.declared import Scope
 from lab.systems.inventory import Location
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import combinations
 from typing import Final
 
-from lab.audit.finding import Finding, Severity, joined_places
+from lab.findings.finding import Finding, Severity, joined_places
 from lab.systems.rocketmq.deployment.brokers import STORE_KEYS, dledger_members
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, by_domain
 

@@ -6,10 +6,10 @@ from typing import Final, NamedTuple
 
 from checkers.outlook import HazardKind, Purpose
 from lab.audit.claim_findings import QUORUM_RULES
-from lab.audit.forecast import Forecast, Loss, duration_text
 from lab.audit.hazard_findings import amount_text
-from lab.audit.placement import known_zones
-from lab.audit.subject import Subject
+from lab.events.placement import known_zones
+from lab.events.subject import Subject
+from lab.findings.forecast import Forecast, Loss, duration_text
 from lab.settings.deployment import Spread
 
 

@@ -8,8 +8,8 @@ from typing import Final
 
 from lab.audit import findings as of_nodes
 from lab.audit.deployment_findings import WITH_CONTAINER
-from lab.audit.finding import Finding, Severity
-from lab.audit.forecast import Failure
+from lab.findings.finding import Finding, Severity
+from lab.findings.forecast import Failure
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.inventory import Location
 from lab.systems.rocketmq.deployment.cluster import SHARED, Cluster

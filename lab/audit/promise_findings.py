@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from lab.audit.finding import Finding, Fix, Severity
+from lab.findings.finding import Finding, Fix, Severity
 from lab.systems.rocketmq.deployment.brokers import is_on
 from lab.systems.rocketmq.deployment.cluster import SLAVE, Broker, Cluster
 from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies

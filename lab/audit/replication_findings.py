@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from lab.audit.finding import Finding, Severity
+from lab.findings.finding import Finding, Severity
 from lab.systems.rocketmq.deployment.cluster import Cluster
 
 COST = "what is sent now has one copy less than it seems: if the master's disk is lost, so are these messages"

@@ -7,10 +7,10 @@ from typing import Final
 
 from checkers.explanation.formatting import many
 from checkers.report.text_tables import render_markdown
-from lab.audit.finding import SEVERITY_TEXT, Finding, Severity
-from lab.audit.forecast import SERVICE_TEXT, Forecast
 from lab.audit.result import Audit, Group
 from lab.errors import ExitCode
+from lab.findings.finding import SEVERITY_TEXT, Finding, Severity
+from lab.findings.forecast import SERVICE_TEXT, Forecast
 from lab.settings.formats.text_files import places_text
 from lab.systems.file_reading import printable
 from lab.systems.inventory import TopicId

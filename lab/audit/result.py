@@ -4,12 +4,12 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.audit.finding import Finding, Severity
-from lab.audit.forecast import Forecast
 from lab.audit.measures import Measures
 from lab.audit.rules import NOT_AUDITED
-from lab.audit.subject import Subject
 from lab.errors import ExitCode
+from lab.events.subject import Subject
+from lab.findings.finding import Finding, Severity
+from lab.findings.forecast import Forecast
 from lab.settings.formats.text_files import places_text
 from lab.systems.inventory import TopicId
 

@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import listed
 from checkers.remedy import Remedy
-from lab.audit.finding import Finding, Severity
-from lab.audit.subject import Subject
+from lab.events.subject import Subject
+from lab.findings.finding import Finding, Severity
 
 KNOWN_DEFECT: Final = "known-defect"
 """The id of such a finding goes on with the name of the plan that shows the defect."""

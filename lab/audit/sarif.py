@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
 
-from lab.audit.finding import Finding
+from lab.findings.finding import Finding
 from lab.settings.formats.text_files import places_text
 from lab.version import VERSION
 

@@ -16,9 +16,9 @@ from lab.errors import ExitCode, PlanError, SetupError
 
 if TYPE_CHECKING:
     from lab.assessment.audit_sources import Choices
-    from lab.audit.finding import Finding
     from lab.audit.proof import Row
     from lab.audit.result import Audit
+    from lab.findings.finding import Finding
     from lab.systems.rocketmq.deployment.cluster import Cluster
 
 
@@ -125,7 +125,7 @@ def _audited(
 
 
 def _running_cluster(name_servers: str) -> "Cluster":
-    from lab.audit.running_cluster import running_cluster
+    from lab.systems.rocketmq.running_cluster import running_cluster
     from nodes.client.config import ClientConfigError, parse_name_servers
 
     try:

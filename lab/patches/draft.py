@@ -7,8 +7,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from lab.audit.subject import Subject, subject_of
 from lab.errors import PlanError
+from lab.events.subject import Subject, subject_of
 from lab.patches.documents import NotEditableError, Revision, Splice
 from lab.patches.edits import Editor, written_place
 from lab.plans.plan_from_tables import plan_from_tables

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Final
 
 from checkers.report.text_tables import render_markdown
-from lab.assessment.events import CATALOGUE
 from lab.assessment.rendering.known_losses import remedies_text, versions_text
+from lab.events import CATALOGUE
 from lab.plans.system_names import ENTRIES
 from lab.reference.pages import FOLDER
 from lab.systems.known_losses import KnownLoss

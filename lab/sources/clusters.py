@@ -360,6 +360,8 @@ def _joined(first: Unwrapped, second: Unwrapped) -> Unwrapped:
         conditions=[*first.conditions, *second.conditions],
         left_out=[*first.left_out, *second.left_out],
         mistakes=[*first.mistakes, *second.mistakes],
+        omissions=[*first.omissions, *second.omissions],
+        containers={**second.containers, **first.containers},
     )
 
 

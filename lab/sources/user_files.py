@@ -111,6 +111,8 @@ class UsersCluster:
             wanted_mode=options.mode or "",
         )
         reading.tables["cluster"]["system"] = system
+        reading.inventory.omissions += unwrapped.omissions
+        reading.containers = unwrapped.containers
         reading.assumed += unwrapped.assumed
         reading.conditions += unwrapped.conditions
         reading.conditions += [

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from checkers.report.passwords import is_secret
+from lab.findings.omission import Omission
 from lab.settings.assignments import (
     Assignment,
     Layer,
@@ -27,6 +28,7 @@ from lab.settings.assignments import (
 )
 from lab.settings.declared import Declarations
 from lab.settings.deployment import Deployment, Fact
+from lab.settings.formats.containers import Container
 from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
 from lab.settings.formats.text_files import TextFile, places_text, text_file
@@ -113,6 +115,7 @@ class Reading:
         places = (place for file in files for place in (file.place(), *file.places))
         self.inventory = Inventory(paths={place.name: place.path for place in places})
         self.deployment = deployment or Deployment()
+        self.containers: Mapping[str, Container] = {}  # as in `Unwrapped`
         self.declared = declared
         self.source, self.files = source, files
         self.version, self.has_version = version or default_version, bool(version)
@@ -150,6 +153,11 @@ class Reading:
         self.inventory.unbuilt.is_buildable = False
         if self.builds:
             self.refuse(where, words)
+
+    def cannot_judge(self, omission: Omission) -> None:
+        """Note something that stops an assessment, and that an audit names while it judges the rest."""
+        self.inventory.omissions.append(omission)
+        self.cannot_build(str(omission.place), "; ".join(filter(None, (omission.what, omission.next_step))))
 
     def keep_for_audit(self, key: str, entry: Entry) -> None:
         """Note a value that the user's cluster has and the lab's has not. Of a name or an address, only that it is

@@ -5,18 +5,11 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from lab.findings.finding import Location as Location
+from lab.findings.omission import Omission
 from lab.settings.assignments import Assignment
 from lab.settings.formats.entries import Part
 from lab.settings.formats.text_files import Place, TextFile
-
-
-@dataclass(frozen=True, slots=True)
-class Location:
-    """Where a setting of a plan stands in the user's files, or where it belongs if they do not have it."""
-
-    file: Path
-    line: int | None  # None if the file does not have the setting
-    key: str  # as that file spells it
 
 
 class Holder(NamedTuple):
@@ -86,6 +79,7 @@ class Inventory:
     paths: dict[str, Path] = field(default_factory=dict)  # of the user's files, by their names in results
     unwrapped: dict[str, TextFile] = field(default_factory=dict)  # the files that were made of manifests and dumps
     holders: dict[str, tuple[Holder, ...]] = field(default_factory=dict)  # by the name of a setting, for patches
+    omissions: list[Omission] = field(default_factory=list)  # of the whole cluster
     nodes: object = None  # each single node, in the product's own form, if its files tell them
 
     def name_of(self, path: Path) -> str:

@@ -4,14 +4,16 @@ A system has an `Unwrapper` for each such form (`Product.unwrappers`). It gets t
 an `Unwrapped` for each cluster that it can tell apart. It executes nothing and opens no connection.
 """
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final, TypeVar
 
+from lab.findings.omission import Omission
 from lab.settings.deployment import Deployment
+from lab.settings.formats.containers import Container
 from lab.settings.formats.text_files import TextFile
 from lab.systems.dump_commands import DumpCommand
 
@@ -75,6 +77,8 @@ class Unwrapped:
     mistakes: Sequence[str] = ()
     """Texts "FILE:LINE: what is wrong; the next command". They stop the reading if this cluster is the chosen one."""
     gaps: Sequence[Gap] = ()
+    omissions: Sequence[Omission] = ()
+    containers: Mapping[str, Container] = field(default_factory=dict)  # by the name of the server's file
 
     @property
     def has_servers(self) -> bool:

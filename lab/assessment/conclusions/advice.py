@@ -8,7 +8,7 @@ from typing import Final
 from checkers.remedy import Remedy, combined
 from lab.assessment.conclusions.table import Table
 from lab.assessment.result import CONSUMERS, INVALID, NOT_TRIED, AdviceStep, Candidate, Goal, Row
-from lab.audit.forecast import Failure, Scope, scope_of
+from lab.findings.forecast import Failure, Scope, scope_of
 
 _OF_DISK: Final = ("disk-full", "slow-disk")
 

@@ -3,8 +3,8 @@
 from collections.abc import Collection, Iterator, Sequence
 
 from lab.assessment.auditing import opening_text
-from lab.assessment.events import EVENTS
 from lab.assessment.rendering.terminal_text import screen_width, wrapped
+from lab.events import EVENTS
 from lab.systems.configuration import Configuration
 
 

@@ -11,7 +11,7 @@ from checkers.summary import Interval
 from lab.assessment.conclusions.downtime import downtime_of
 from lab.assessment.conclusions.table import Result, Table, excludes_loss, result_of
 from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Assessment, Candidate, Change, Row
-from lab.audit.forecast import SERVICE_TEXT, Forecast
+from lab.findings.forecast import SERVICE_TEXT, Forecast
 from lab.stored.formatting import NOTHING, cell, count
 
 Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]

@@ -8,7 +8,6 @@ from lab.assessment.conclusions.advice import AdviceState, advice_state, remedy_
 from lab.assessment.conclusions.downtime import downtime_of
 from lab.assessment.conclusions.table import Harm, Table, harm_of
 from lab.assessment.conclusions.verdict import Ground, Headline, Standing, headline_of, standing_of
-from lab.assessment.events import untried
 from lab.assessment.rendering.known_losses import unavoidable_losses, upgrade_texts
 from lab.assessment.rendering.phrases import named_events, quoted, when
 from lab.assessment.rendering.steps import effect_text
@@ -20,6 +19,7 @@ from lab.assessment.result import (
     Goal,
     Row,
 )
+from lab.events import untried
 from lab.stored.formatting import cell
 
 _WITHOUT_ADVICE: Final = {

@@ -11,9 +11,6 @@ from typing import Any, Final
 
 from checkers.remedy import MODE, ChangeKind, combined, is_of_topology, topology_step
 from lab.assessment.audited_rows import AuditedRows
-from lab.assessment.claimed_advice import goal_of, stops_sends
-from lab.assessment.events import Event, NotApplicableError, Victim, events_of
-from lab.assessment.exposures import exposures_of
 from lab.assessment.result import NOT_TRIED, VALID, AdviceStep, Candidate, Change, Goal, Row
 from lab.assessment.trials.advice_runs import AdviceRuns
 from lab.assessment.trials.costs import Work, demand_of, expected_s, needs_all_cpus, runs_at_once
@@ -27,6 +24,9 @@ from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell
 from lab.errors import PlanError, SetupError
+from lab.events import Event, NotApplicableError, Victim, events_of
+from lab.events.claimed_advice import goal_of, stops_sends
+from lab.events.exposures import exposures_of
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.upgrade import first_version
 from lab.plans.plan import Plan

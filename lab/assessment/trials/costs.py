@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from lab.assessment.events import Event, Victim
-from lab.assessment.events.faults import CONSUMER, ROLL
 from lab.assessment.variant import Variant
 from lab.batch.admission import USABLE_SHARE, Demand
+from lab.events import Event, Victim
+from lab.events.faults import CONSUMER, ROLL
 from lab.plans.fault_tables import DISK_IN_USE, DISK_USE, FAILOVER, NO_SPACE, SERVICE, FaultStep
 from lab.plans.plan import Plan
 from nemesis.catalogue import kind_of

@@ -5,9 +5,9 @@ from dataclasses import replace
 import msgspec
 
 from checkers.reasons import SentenceKind, texts_of
-from lab.assessment.events.observed import ObservedFault, observed_in
 from lab.assessment.result import INVALID, VALID
 from lab.batch.suite_cells import CellRun
+from lab.events.observed import ObservedFault, observed_in
 from lab.stored.outcome import RECOVERY, Outcome
 
 

@@ -7,12 +7,12 @@ from pathlib import Path
 import msgspec
 
 from checkers.safe_files import replace_file
-from lab.assessment.events import Event
 from lab.assessment.trials.costs import expected_s
 from lab.assessment.variant import SEED, Variant
 from lab.batch.suite_cells import Cell
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.errors import SetupError
+from lab.events import Event
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_short_plan
 

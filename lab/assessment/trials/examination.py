@@ -7,10 +7,10 @@ from pathlib import Path
 import msgspec
 
 from checkers.safe_files import read_regular
-from lab.assessment.events.evidence import Proof
 from lab.assessment.trials.latency_cost import CALM_SENDS, calm_sends_in
 from lab.assessment.trials.rows import with_evidence
 from lab.assessment.trials.shared_clusters import with_parts
+from lab.events.evidence import Proof
 from lab.plans.planfile import read_plan
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import Outcome

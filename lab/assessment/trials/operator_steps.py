@@ -5,8 +5,8 @@ from typing import Final
 
 from checkers.claims import Claims
 from checkers.explanation.formatting import many
-from lab.assessment.events.faults import OPERATOR
-from lab.assessment.events.observed import ObservedFault
+from lab.events.faults import OPERATOR
+from lab.events.observed import ObservedFault
 from lab.stored.outcome import Outcome
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect

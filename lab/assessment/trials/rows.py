@@ -14,11 +14,6 @@ from checkers.explanation.formatting import first_clause, many
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.summary import RecoveryState, outage_text
-from lab.assessment.events import Event, Victim
-from lab.assessment.events.evidence import Proof, evidence_of, missing_proof
-from lab.assessment.events.faults import OPERATOR
-from lab.assessment.events.observed import Observed, ObservedFault, observed_from, observed_in
-from lab.assessment.events.promises import Promised
 from lab.assessment.result import (
     CONSUMERS,
     INVALID,
@@ -34,7 +29,12 @@ from lab.assessment.result import (
 from lab.assessment.trials.operator_steps import lost_by_promotion, operator_text, promoted_in
 from lab.assessment.trials.standstills import consumers_standstill, groups_down, producers_standstill, standstill_notes
 from lab.assessment.trials.timeline import timeline_of
-from lab.audit.forecast import Failure
+from lab.events import Event, Victim
+from lab.events.evidence import Proof, evidence_of, missing_proof
+from lab.events.faults import OPERATOR
+from lab.events.observed import Observed, ObservedFault, observed_from, observed_in
+from lab.events.promises import Promised
+from lab.findings.forecast import Failure
 from lab.stored.outcome import Outcome
 from nemesis.restarting import Handover
 

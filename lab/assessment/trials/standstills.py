@@ -6,9 +6,9 @@ from typing import Final
 from checkers.facts.group_outages import GroupOutage
 from checkers.reasons import SentenceKind, texts_of
 from checkers.summary import Interval
-from lab.assessment.events import Event, Victim
-from lab.assessment.events.faults import OPERATOR
-from lab.assessment.events.observed import Observed, ObservedFault
+from lab.events import Event, Victim
+from lab.events.faults import OPERATOR
+from lab.events.observed import Observed, ObservedFault
 from lab.stored.outcome import RECOVERY, Outcome
 
 SAME_OUTAGE_S: Final = 1.0

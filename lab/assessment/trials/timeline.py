@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from checkers.summary import Cause
-from lab.assessment.events.observed import observed_in
 from lab.assessment.result import Span, Timeline
+from lab.events.observed import observed_in
 from lab.stored.outcome import Outcome
 
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.assessment.events import EVENTS, Operator
+from lab.events import EVENTS, Operator
 
 _FAILOVERS: Final = tuple(event.name for event in EVENTS if event.operator is Operator.PROMOTES)
 

@@ -3,7 +3,7 @@
 from enum import StrEnum, auto
 
 from lab.assessment.result import PRODUCERS, Result, Row
-from lab.audit.forecast import Loss, Service
+from lab.findings.forecast import Loss, Service
 
 
 class Fit(StrEnum):

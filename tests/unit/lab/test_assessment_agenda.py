@@ -12,8 +12,6 @@ import brokerlab
 from checkers.claims import Claims
 from checkers.summary import RecoveryState
 from lab.assessment.assess import Request, carry_out_assessment, read_candidates
-from lab.assessment.claimed_advice import claimed_advice
-from lab.assessment.events.catalogue import EVENTS
 from lab.assessment.progress import Stage
 from lab.assessment.result import Goal, Result
 from lab.assessment.trials.latency_cost import CALM_SENDS
@@ -22,6 +20,8 @@ from lab.assessment.variant import common_load
 from lab.batch.machine_load import CpuBudget, MachineLoad
 from lab.batch.suite import Execution
 from lab.errors import SetupError
+from lab.events.catalogue import EVENTS
+from lab.events.claimed_advice import claimed_advice
 from lab.show import Silent
 from lab.sources.reading import configuration_of
 from lab.stored.outcome import RECOVERY, Check

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from lab.assessment.events import EVENTS
 from lab.assessment.variant import COMMON_LOAD, CONSUMERS, Variant
+from lab.events import EVENTS
 
 EVENT = {event.name: event for event in EVENTS}
 

@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from lab.assessment.events import CATALOGUE, EVENTS, events_of
-from lab.assessment.events.evidence import Gap, consumer_held_messages, missing_proof
 from lab.assessment.trials.examination import Examination
 from lab.assessment.trials.rows import row_of
 from lab.assessment.variant import Variant
+from lab.events import CATALOGUE, EVENTS, events_of
+from lab.events.evidence import Gap, consumer_held_messages, missing_proof
 from lab.run.restarts import NodeRestarts
 from lab.stored.outcome import read_outcome
 from nemesis.restarting import Handover

@@ -11,12 +11,12 @@ import pytest
 from checkers.claims import Claims
 from checkers.history.meta import Gates
 from lab.assessment.conclusions.verdict import Ground, headline_of
-from lab.assessment.events.evidence import Gap, missing_proof
-from lab.assessment.events.forecasts import forecast_of
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.assessment.trials.rows import row_of
 from lab.assessment.variant import LIGHT_LOAD, Variant
-from lab.audit.forecast import Loss, Service
+from lab.events.evidence import Gap, missing_proof
+from lab.events.forecasts import forecast_of
+from lab.findings.forecast import Loss, Service
 from lab.run.disk_watch import DiskWatch
 from lab.stored.outcome import Outcome
 from lab.systems.configuration import Configuration

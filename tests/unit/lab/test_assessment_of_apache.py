@@ -4,12 +4,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.assessment.claimed_advice import stops_sends
-from lab.assessment.events.catalogue import EVENTS
 from lab.assessment.result import Goal
 from lab.assessment.trials.advice import AdviceSearch
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.assessment.variant import COMMON_LOAD
+from lab.events.catalogue import EVENTS
+from lab.events.claimed_advice import stops_sends
 from lab.stored.outcome import Outcome
 from lab.systems.configuration import Configuration
 from lab.systems.product import Review

@@ -7,14 +7,14 @@ import pytest
 from checkers.claims import Claims
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.summary import Cause
-from lab.assessment.events import EVENTS, Target
-from lab.assessment.events.faults import OPERATOR
 from lab.assessment.rendering.phrases import shown_row
 from lab.assessment.result import Worse
 from lab.assessment.trials.advice import Trial
 from lab.assessment.trials.rows import row_of
 from lab.assessment.trials.worsening import new_copies_text, what_got_worse
 from lab.errors import PlanError
+from lab.events import EVENTS, Target
+from lab.events.faults import OPERATOR
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.stored.formatting import cell

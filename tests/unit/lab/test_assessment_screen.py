@@ -13,9 +13,9 @@ from lab.assessment.rendering.differences import Hunk, differing_settings, hunks
 from lab.assessment.rendering.live import LiveTable, progress_lines
 from lab.assessment.rendering.opening import opening_lines
 from lab.assessment.result import Timeline
-from lab.assessment.row_evidence import Evidence, EvidenceKind
 from lab.assessment.trials.timeline import timeline_of
 from lab.errors import PlanError
+from lab.events.row_evidence import Evidence, EvidenceKind
 from lab.sources.reading import configuration_of
 from lab.stored.outcome import Fault, Outcome
 from lab.systems.files.system_file import SystemFile, shipped_file

@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.assessment.events import EVENTS
 from lab.assessment.result import AdviceStep, Goal
-from lab.audit.forecast import Forecast, Loss, Service
 from lab.campaigns.brokers import __main__ as program
 from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.campaigns.brokers.column import column_of, read_columns, write_columns
 from lab.campaigns.brokers.forecast_fit import Fit, fit_of
 from lab.campaigns.brokers.page import NOT_ANNOUNCED, page
 from lab.errors import ExitCode, SetupError
+from lab.events import EVENTS
+from lab.findings.forecast import Forecast, Loss, Service
 from lab.sources.reading import configuration_of
 from tests.assessments import LOSING, SAFE, UNDECIDED, UNTRIED, advised, assessment, candidate
 

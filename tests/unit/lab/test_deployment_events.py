@@ -3,14 +3,14 @@
 import pytest
 
 from lab.assessment.auditing import audit_of
-from lab.assessment.claimed_advice import claimed_steps
-from lab.assessment.events import NotApplicableError, Target, events_of
-from lab.assessment.events.forecasts import forecast_of
 from lab.assessment.result import Goal
 from lab.assessment.trials.candidate_runs import Gate
-from lab.audit.forecast import Loss, Service
-from lab.audit.placement import HOST, ZONE, Placement
 from lab.errors import PlanError
+from lab.events import NotApplicableError, Target, events_of
+from lab.events.claimed_advice import claimed_steps
+from lab.events.forecasts import forecast_of
+from lab.events.placement import HOST, ZONE, Placement
+from lab.findings.forecast import Loss, Service
 from lab.plans.topology import topology_of
 from lab.sources.reading import configuration_of
 from tests.stateful_sets import stateful_set

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from lab.assessment.auditing import audit_of
-from lab.audit.forecast import Loss
 from lab.errors import PlanError
+from lab.findings.forecast import Loss
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.sources.reading import configuration_of

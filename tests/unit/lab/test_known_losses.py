@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.assessment.exposures import exposures_of
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.assessment.variant import COMMON_LOAD, Variant
+from lab.events.exposures import exposures_of
 from lab.plans.system_names import ENTRIES
 from lab.reference.chapter_tables import updated_chapters
 from lab.systems.configuration import Configuration

@@ -8,9 +8,9 @@ import pytest
 import yaml
 
 from lab.assessment.auditing import audit_of
-from lab.assessment.events.catalogue import EVENTS
 from lab.audit.baseline import regressions
 from lab.errors import PlanError
+from lab.events.catalogue import EVENTS
 from lab.plans.planfile import build_plan
 from lab.settings.deployment import Spread, Storage
 from lab.sources.choice import NoSingleCluster

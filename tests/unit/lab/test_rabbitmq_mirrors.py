@@ -5,8 +5,8 @@ import json
 import pytest
 
 from lab.assessment.auditing import audit_of
-from lab.audit.forecast import Service
 from lab.errors import PlanError
+from lab.findings.forecast import Service
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.settings.read_back import differences
 from lab.sources.reading import configuration_of

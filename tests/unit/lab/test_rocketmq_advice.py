@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from lab.assessment.events import EVENTS
+from lab.events import EVENTS
 from lab.plan_checks.remedied import with_changes
 from lab.plans.planfile import build_plan
 from lab.sources.reading import configuration_of

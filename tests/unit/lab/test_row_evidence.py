@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from checkers.claims import Claims
 from lab.assessment.conclusions.table import Result, result_of
-from lab.assessment.events import Target
+from lab.events import Target
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from tests.unit.lab.test_assessment_rows import EVENT, row

@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from lab.errors import PlanError
+from lab.findings.finding import SettingPlace as SettingPlace
 from lab.plans.mistakes import Mistake, refusal
 from lab.plans.planfile import tables_text
 from lab.plans.synonyms import nearest
@@ -60,16 +61,6 @@ class NameServer(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     line: str = ""
     room: str = ""
     where: str = ""
-
-
-class SettingPlace(Struct, frozen=True):
-    """Where a setting stands, for a reader. If it `is_unset`, the text names the file or broker that lacks it."""
-
-    text: str
-    is_unset: bool = False
-
-    def __str__(self) -> str:
-        return self.text
 
 
 class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

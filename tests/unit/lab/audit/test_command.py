@@ -10,10 +10,10 @@ from click.testing import CliRunner
 
 from lab.assessment.audited_rows import AuditedRows
 from lab.assessment.auditing import opening_text
-from lab.assessment.events import EVENTS
 from lab.assessment.rendering.first_screen import cautions, split_cautions
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.commands.cli import main
+from lab.events import EVENTS
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.sources.reading import configuration_of
 from lab.systems.configuration import Configuration

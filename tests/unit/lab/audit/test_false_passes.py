@@ -7,8 +7,8 @@ import pytest
 from lab.assessment.audit_sources import Choices, audit_of_source
 from lab.assessment.auditing import audit_of
 from lab.audit.baseline import regressions
-from lab.audit.finding import Finding, Severity
 from lab.audit.result import Audit
+from lab.findings.finding import Finding, Severity
 from lab.sources.choice import NoSingleCluster
 from lab.sources.reading import configuration_of
 from tests.unit.lab.audit.clusters import audited, edited

@@ -6,9 +6,9 @@ from typing import Final
 
 from checkers.claims import Claims
 from checkers.outlook import Bound, Purpose
-from lab.assessment.events.event import Event, Operator
-from lab.audit.finding import Finding, Severity
-from lab.audit.forecast import Failure, Forecast, Loss, Service, duration_text
+from lab.events.event import Event, Operator
+from lab.findings.finding import Finding, Severity
+from lab.findings.forecast import Failure, Forecast, Loss, Service, duration_text
 from lab.systems.known_losses import KnownLoss
 
 FREQUENT_FSYNC_S: Final = 2.0

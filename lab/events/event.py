@@ -7,13 +7,13 @@ from typing import Any
 
 from checkers.claims import Claims
 from checkers.remedy import SPREAD, Remedy
-from lab.assessment.events.evidence import Proof
-from lab.assessment.events.faults import Step, promotion
-from lab.assessment.events.notes import Notes
-from lab.assessment.events.promises import Promised, PromiseRule, with_promotion
-from lab.assessment.events.target import Target
-from lab.audit.forecast import Failure, Forecast, Scope, scope_of
-from lab.audit.subject import Subject
+from lab.events.evidence import Proof
+from lab.events.faults import Step, promotion
+from lab.events.notes import Notes
+from lab.events.promises import Promised, PromiseRule, with_promotion
+from lab.events.subject import Subject
+from lab.events.target import Target
+from lab.findings.forecast import Failure, Forecast, Scope, scope_of
 
 
 class Operator(Enum):

@@ -1,14 +1,50 @@
 """Which known losses a cluster may have, and whether it has their remedies. The events need not provoke them."""
 
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Protocol
+
 from checkers.remedy import Remedy
-from lab.assessment.result import Exposure
-from lab.assessment.variant import Changes, Variant
-from lab.audit.subject import Subject
+from lab.events.claimed_advice import Claiming
+from lab.plans.plan import Plan
 from lab.systems.known_losses import KnownLoss
 from lab.systems.registry import product_named, product_of
 
 
-def exposures_of(users: Variant | Subject, advice: Changes, upgrade_to: str = "") -> tuple[Exposure, ...]:
+class Configured(Claiming, Protocol):
+    """A cluster whose plan and settings are known."""
+
+    @property
+    def plan(self) -> Plan:
+        """The cluster without faults."""
+
+    def given_value(self, setting: str) -> str | None:
+        """Return the value that the user's files or options give a setting."""
+
+
+@dataclass(frozen=True, slots=True)
+class Exposure:
+    """A known loss that the version and the mode of a cluster may have."""
+
+    loss: KnownLoss
+    remedies: tuple[Remedy, ...] = ()  # those of the loss that work for a cluster of this size
+    is_remedied: bool = False  # the cluster has one of them
+    protective_settings: Mapping[str, str] = field(default_factory=dict)  # the part of it that the user has set
+    is_remedied_by_advice: bool = False  # it has one only with the advice
+    is_added_by_upgrade: bool = False  # it has none, and its present version is known to be free of the loss
+
+    @property
+    def is_unavoidable(self) -> bool:
+        """Whether nothing is known to avoid the loss in this cluster."""
+        return not self.remedies and not self.loss.procedure
+
+    @property
+    def sound_version(self) -> str:
+        """A version that does not have the loss; empty if none is known."""
+        return next((remedy.version for remedy in self.remedies if remedy.version), "")
+
+
+def exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: str = "") -> tuple[Exposure, ...]:
     """Return the known losses of the mode and version of the user's cluster, and of the version after its upgrade.
 
     `users` must not have the settings that the lab adds for its own runs, since these protect no real cluster.
@@ -22,12 +58,12 @@ def exposures_of(users: Variant | Subject, advice: Changes, upgrade_to: str = ""
     )
 
 
-def _mode_of(users: Variant | Subject) -> str:
+def _mode_of(users: Configured) -> str:
     mode = product_of(users.plan).mode(users.plan)
     return "" if mode is None else mode.name
 
 
-def _exposure(loss: KnownLoss, users: Variant | Subject, advice: Changes, versions: list[str]) -> Exposure:
+def _exposure(loss: KnownLoss, users: Configured, advice: Mapping[str, str], versions: list[str]) -> Exposure:
     remedies = loss.remedies if loss.remedies_replicas in (None, users.claims.replicas) else ()
     is_mode_certain = loss.mode in ("", _mode_of(users))
     are_obeyed = all(loss.remedies_work_in(version) for version in versions if version in loss.affects)
@@ -44,7 +80,7 @@ def _exposure(loss: KnownLoss, users: Variant | Subject, advice: Changes, versio
     )
 
 
-def _has(cluster: Variant | Subject, remedy: Remedy, changes: Changes) -> bool:
+def _has(cluster: Configured, remedy: Remedy, changes: Mapping[str, str]) -> bool:
     """Return whether the cluster has a remedy after these changes. One that has a loss lacks the version without it."""
     has_client = remedy.client in ("", cluster.plan.load.client)
     has_settings = cluster.lacking(remedy.changes).items() <= cluster.lacking(changes).items()

@@ -10,9 +10,9 @@ from enum import Enum, auto
 from checkers.claims import Claims
 from checkers.facts.fault_sends import WindowSends
 from checkers.reasons import SentenceKind
-from lab.assessment.events.faults import ABSENCE, BOUNCE_WITH_ELECTION, CONSUMER, DISK, FOLLOWER, LAG, LEADER, OPERATOR
-from lab.assessment.events.observed import Observed, observed_in
-from lab.assessment.row_evidence import WINDOWS, Evidence, EvidenceKind
+from lab.events.faults import ABSENCE, BOUNCE_WITH_ELECTION, CONSUMER, DISK, FOLLOWER, LAG, LEADER, OPERATOR
+from lab.events.observed import Observed, observed_in
+from lab.events.row_evidence import WINDOWS, Evidence, EvidenceKind
 from lab.stored.outcome import Outcome
 
 

@@ -3,9 +3,9 @@
 An event reads a cluster's claims and its topology, and never asks which system it is.
 """
 
-from lab.assessment.events.catalogue import CATALOGUE, EVENTS, events_of
-from lab.assessment.events.event import Event, Operator, Victim
-from lab.assessment.events.faults import Step
-from lab.assessment.events.target import NotApplicableError, Target
+from lab.events.catalogue import CATALOGUE, EVENTS, events_of
+from lab.events.event import Event, Operator, Victim
+from lab.events.faults import Step
+from lab.events.target import NotApplicableError, Target
 
 __all__ = ["CATALOGUE", "EVENTS", "Event", "NotApplicableError", "Operator", "Step", "Target", "Victim", "events_of"]

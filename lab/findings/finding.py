@@ -3,11 +3,31 @@
 from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass
 from enum import IntEnum
+from pathlib import Path
 from typing import Any, Final
 
-from lab.audit.forecast import Failure
-from lab.systems.configuration import Location
-from lab.systems.rocketmq.deployment.cluster import SettingPlace
+from msgspec import Struct
+
+from lab.findings.forecast import Failure
+
+
+@dataclass(frozen=True, slots=True)
+class Location:
+    """Where a setting of a plan stands in the user's files, or where it belongs if they do not have it."""
+
+    file: Path
+    line: int | None  # None if the file does not have the setting
+    key: str  # as that file spells it
+
+
+class SettingPlace(Struct, frozen=True):
+    """Where a setting stands, for a reader. If it `is_unset`, the text names the file or broker that lacks it."""
+
+    text: str
+    is_unset: bool = False
+
+    def __str__(self) -> str:
+        return self.text
 
 
 class Severity(IntEnum):

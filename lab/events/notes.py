@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 
 from checkers.claims import Claims
 from checkers.explanation.formatting import many
-from lab.assessment.events.observed import DiskRequests, ObservedFault
+from lab.events.observed import DiskRequests, ObservedFault
 
 Notes = Callable[[ObservedFault, Claims], Iterator[str]]
 

@@ -5,14 +5,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from lab.assessment.events import evidence, faults, notes, promises
-from lab.assessment.events.consumer_absence import CONSUMER_AWAY
-from lab.assessment.events.event import Event, Operator, Victim
-from lab.assessment.events.planned_restarts import RESTART_ALL, as_rolled_out
-from lab.assessment.events.target import Target
-from lab.assessment.events.zone_loss import LOSE_ZONE
-from lab.audit.forecast import Failure
-from lab.audit.subject import Subject
+from lab.events import evidence, faults, notes, promises
+from lab.events.consumer_absence import CONSUMER_AWAY
+from lab.events.event import Event, Operator, Victim
+from lab.events.planned_restarts import RESTART_ALL, as_rolled_out
+from lab.events.subject import Subject
+from lab.events.target import Target
+from lab.events.zone_loss import LOSE_ZONE
+from lab.findings.forecast import Failure
 from lab.plans.topology import NAMESRV
 
 Upgrade = tuple[str, str]

@@ -9,8 +9,8 @@ import msgspec
 
 from checkers.claims import Claims
 from checkers.remedy import ZONES, Remedy
-from lab.audit.finding import Fix
 from lab.errors import PlanError
+from lab.findings.finding import Fix
 from lab.plan_checks.remedied import lacking_changes, with_changes
 from lab.plans.mistakes import value_at
 from lab.plans.plan import Plan

@@ -9,15 +9,15 @@ from typing import Final
 from checkers.claims import Claims
 from checkers.explanation.formatting import listed, many
 from checkers.outlook import Purpose, Quorum
-from lab.assessment.events import evidence, faults, promises
-from lab.assessment.events.event import Event, Operator, Victim
-from lab.assessment.events.faults import Step
-from lab.assessment.events.forecasts import forecast_of
-from lab.assessment.events.promises import Promised
-from lab.assessment.events.target import RESUMING_S, NotApplicableError, Target
-from lab.audit.forecast import Failure, Forecast, Service
-from lab.audit.placement import EVEN, ZONE, Placement, Zones, most_together, placement_of
-from lab.audit.subject import Subject
+from lab.events import evidence, faults, promises
+from lab.events.event import Event, Operator, Victim
+from lab.events.faults import Step
+from lab.events.forecasts import forecast_of
+from lab.events.placement import EVEN, ZONE, Placement, Zones, most_together, placement_of
+from lab.events.promises import Promised
+from lab.events.subject import Subject
+from lab.events.target import RESUMING_S, NotApplicableError, Target
+from lab.findings.forecast import Failure, Forecast, Service
 from lab.plans.fault_tables import SERVICE
 from lab.plans.topology import NAMESRV, PROXY, Group, majority
 from lab.settings.deployment import BROKER

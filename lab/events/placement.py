@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from itertools import cycle, islice
 from typing import Final
 
-from lab.audit.subject import Subject
+from lab.events.subject import Subject
 from lab.plans.topology import NAMESRV, topology_of
 from lab.settings.deployment import BROKER, Spread
 from lab.settings.formats.text_files import Place, places_text

@@ -5,8 +5,8 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from checkers.claims import Claims
-from lab.assessment.events.target import OPERATOR_S, RESUMING_S, NotApplicableError, Target
 from lab.errors import PlanError
+from lab.events.target import OPERATOR_S, RESUMING_S, NotApplicableError, Target
 from lab.plan_checks.upgrade import upgrade_steps
 from lab.plans.fault_tables import DISK_USE, FAILOVER, NO_SPACE, SERVICE
 from nemesis.catalogue import effects_of, kind_of

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from checkers.claims import Claims
-from lab.assessment.events.faults import KILL
+from lab.events.faults import KILL
 from lab.generator.envelope import Reach, envelope_for, family_of
 
 

@@ -5,19 +5,27 @@ All changes are in the flat form of a `Remedy`, so they may have a topology besi
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from enum import StrEnum, auto
 from typing import Final, Protocol
 
 from checkers.claims import Claims
 from checkers.outlook import Purpose, Quorum
 from checkers.remedy import REPLICAS, SPREAD, Remedy, combined, is_of_topology
-from lab.assessment.events import Event
-from lab.assessment.events.forecasts import forecast_of
-from lab.assessment.result import Goal
-from lab.audit.forecast import Failure, Service
 from lab.errors import PlanError
+from lab.events import Event
+from lab.events.forecasts import forecast_of
+from lab.findings.forecast import Failure, Service
 
 REMEDY_ROUNDS: Final = 3
 """A remedy may show only once another is applied."""
+
+
+class Goal(StrEnum):
+    """What a step of the advice is for."""
+
+    ONE_NODE = auto()  # the first step: no loss and no lasting downtime when one node or zone fails
+    POWER_CUT = auto()  # the second step, on top of the first: no loss when all nodes lose power
+    SERVERS_ALONE = auto()  # in place of the first step, if that changes the application
 
 
 class Claiming(Protocol):

@@ -5,11 +5,11 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from checkers.claims import Claims
-from lab.assessment.events import evidence, faults, promises
-from lab.assessment.events.event import Event, Operator, Victim
-from lab.assessment.events.forecasts import forecast_of
-from lab.audit.forecast import Failure, Forecast, Loss, duration_text
-from lab.audit.subject import Subject
+from lab.events import evidence, faults, promises
+from lab.events.event import Event, Operator, Victim
+from lab.events.forecasts import forecast_of
+from lab.events.subject import Subject
+from lab.findings.forecast import Failure, Forecast, Loss, duration_text
 from lab.settings.deployment import Fact, NodeSet, Ready, T
 
 LONGEST_GRACE_S: Final = 120.0

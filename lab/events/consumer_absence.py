@@ -14,15 +14,15 @@ from checkers.claims import Claims
 from checkers.explanation.formatting import listed
 from checkers.outlook import Hazard, HazardKind, ScaledLimit
 from checkers.remedy import combined
-from lab.assessment.events import evidence, faults, promises
-from lab.assessment.events.event import Event, Operator, Victim
-from lab.assessment.events.faults import Step
-from lab.assessment.events.promises import Promised
-from lab.assessment.events.target import NotApplicableError, Target
-from lab.audit.forecast import Failure, Forecast, Loss, Service
 from lab.audit.hazard_findings import TIMED, amount_text, limits_of_absence
-from lab.audit.subject import Subject
 from lab.errors import PlanError
+from lab.events import evidence, faults, promises
+from lab.events.event import Event, Operator, Victim
+from lab.events.faults import Step
+from lab.events.promises import Promised
+from lab.events.subject import Subject
+from lab.events.target import NotApplicableError, Target
+from lab.findings.forecast import Failure, Forecast, Loss, Service
 
 RATE: Final = 30
 RATE_WHILE_AWAY: Final = RATE / 2
