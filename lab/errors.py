@@ -1,6 +1,8 @@
 """The exceptions of the lab, each with the exit code that a command ends with."""
 
+import contextlib
 import errno
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, final
 
@@ -81,3 +83,13 @@ def _removed(error: OSError, runs: Path) -> bool:
     """Return whether a file or folder that the lab itself created is missing: somebody removed it."""
     name = error.filename
     return error.errno == errno.ENOENT and isinstance(name, str) and Path(name).is_relative_to(runs.absolute())
+
+
+@contextlib.contextmanager
+def report_write_errors(path: Path) -> Iterator[None]:
+    """Create the parent folder of `path` for the file that the block writes. An OSError becomes a SetupError."""
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        yield
+    except OSError as error:
+        raise SetupError(f"cannot write {path}: {error.strerror}") from None

@@ -1,22 +1,19 @@
 """`lab audit`: what can lose the messages of a cluster, from its files alone, and whether a change promises less."""
 
-import contextlib
 import json
-import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from checkers.safe_files import replace_file
 from lab.commands.console import RUNS, end, enter_namespace
-from lab.errors import ExitCode, PlanError, SetupError
+from lab.errors import ExitCode, PlanError, report_write_errors
 
 if TYPE_CHECKING:
     from lab.assessment.audit_sources import Choices
-    from lab.audit.proof import Row
+    from lab.audit.proof.rows import Row
     from lab.audit.result import Audit
     from lab.findings.finding import Finding
     from lab.systems.rocketmq.deployment.cluster import Cluster
@@ -85,7 +82,7 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
         findings, code = result.findings, _exit_code(result, rows)
         text = audit_markdown(result) if as_markdown else audit_text(result)
     if rows:
-        from lab.audit.rendering import proof_text
+        from lab.audit.proof.rendering import proof_text
 
         text += f"\n\n{proof_text(rows, as_markdown=as_markdown)}"
     if asked["patch"] is not None:
@@ -176,80 +173,22 @@ def _write_sarif(path: Path, findings: "Sequence[Finding]", source: Path | None,
     from lab.audit.sarif import sarif_of
 
     first_file = source / result.files[0] if source and source.is_dir() and result.files else source
-    with _report_write_errors(path):
+    with report_write_errors(path):
         path.write_text(json.dumps(sarif_of(findings, first_file), indent=1), encoding="utf-8")
 
 
 def _save_and_prove(cluster: "Cluster | None", result: "Audit", asked: dict[str, Any]) -> "tuple[list[Row], list[str]]":
-    from lab.audit.rendering import render_html, render_markdown_page
-    from lab.systems.rocketmq.deployment.cluster import write_cluster
+    from lab.audit.proof.request import ProofRequest, prove_and_report, save_topology
+    from lab.batch.suite import Execution
 
     if cluster is None:
         raise PlanError("--save and --prove need the unchanged files of RocketMQ's brokers; `lab assess` runs others")
-    if (save := asked["save"]) is not None:
-        with _report_write_errors(save):
-            save.write_text(write_cluster(cluster), encoding="utf-8")
+    if asked["save"] is not None:
+        save_topology(cluster, asked["save"])
     if not asked["prove"]:
         return [], []
-    options = {"system": asked["system"] or "", "release": asked["version"] or ""}
-    options |= {"monitor": asked["monitor"]} if asked["monitor"] else {}
-    to, execution = asked["to"], {name: asked[name] for name in ("jobs", "scheduler", "fresh")}
-    rows, notes = _prove(cluster, asked["only"], to, options, execution, quick=asked["quick"])
-    for name, content in (
-        ("report.md", render_markdown_page(cluster, result.findings, rows, notes)),
-        ("report.html", render_html(cluster, result.findings, rows, notes, to)),
-        ("topology.toml", write_cluster(cluster)),
-    ):
-        with _report_write_errors(to / name):
-            replace_file(to / name, content.encode())
-    return rows, [*notes, f"page: {to / 'report.html'}"]
-
-
-def _prove(
-    cluster: "Cluster",
-    only: tuple[str, ...],
-    to: Path,
-    options: dict[str, str],
-    execution_options: dict[str, Any],
-    *,
-    quick: bool,
-) -> "tuple[list[Row], list[str]]":
-    from lab.audit.failure_domains import all_failure_domains, one_of_each_kind
-    from lab.audit.proof import prove
-    from lab.batch.suite import Execution
-    from lab.show import show_for
-    from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
-
-    execution = Execution(**execution_options)
-    execution.refuse_shared_cores()
-    clusters, notes = lab_clusters(cluster, options["system"])
-    domains = [*all_failure_domains(cluster, clusters)]
-    domains = [*one_of_each_kind(domains)] if quick else domains
-    if only:
-        all_domains = domains
-        domains = [domain for domain in domains if any(word in domain.title for word in only)]
-        if not domains:
-            raise PlanError(
-                f"--only: no such failure domain; there are {'; '.join(domain.title for domain in all_domains)}"
-            )
-    if not options["system"]:
-        notes.append(
-            "the proof ran on brokerlab's own nodes, which keep more promises than Apache's; "
-            "--system rocketmq with --version runs Apache's"
-        )
-    power = os.geteuid() == 0 and Path("/dev/loop-control").exists()
-    if not power:
-        notes.append("without root and loop devices no power can be cut: hosts and zones are killed instead")
-
-    rows = prove(domains, to / "plans", Path(RUNS), execution, show_for(), power=power, **options)
-    return sorted(rows, key=lambda row: row.rank), notes
-
-
-@contextlib.contextmanager
-def _report_write_errors(path: Path) -> Iterator[None]:
-    """Create the parent folder of `path` for the file that the block writes. An OSError becomes a SetupError."""
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        yield
-    except OSError as error:
-        raise SetupError(f"cannot write {path}: {error.strerror}") from None
+    execution = Execution(jobs=asked["jobs"], scheduler=asked["scheduler"], fresh=asked["fresh"])
+    given = {"system": asked["system"], "release": asked["version"], "monitor": asked["monitor"]}
+    options = {name: value for name, value in given.items() if value}
+    request = ProofRequest(asked["to"], Path(RUNS), execution, asked["only"], asked["quick"], **options)
+    return prove_and_report(cluster, result.findings, request)

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.failure_domains import failure_domains, plan_tables_of
 from lab.audit.findings import findings
-from lab.audit.rendering import render_html, render_markdown_page
+from lab.audit.proof.failure_domains import failure_domains, plan_tables_of
+from lab.audit.proof.rendering import render_html, render_markdown_page
 from lab.commands.cli import main
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes

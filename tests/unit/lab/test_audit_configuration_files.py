@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from benches.simulated_cluster import SimulatedCluster
-from lab.audit.failure_domains import all_failure_domains, one_of_each_kind, plan_tables_of
 from lab.audit.findings import findings
+from lab.audit.proof.failure_domains import all_failure_domains, one_of_each_kind, plan_tables_of
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import ROCKETMQ

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.failure_domains import failure_domains, one_of_each_kind, plan_tables_of
 from lab.audit.proof import Row, outage_of, prove, remedy_for
+from lab.audit.proof.failure_domains import failure_domains, one_of_each_kind, plan_tables_of
 from lab.batch.executors import LocalExecutor
 from lab.batch.suite import Execution
 from lab.commands.cli import main
@@ -73,7 +73,7 @@ def test_a_proof_without_results_does_not_pass(tmp_path: Path, monkeypatch) -> N
 def test_a_proof_says_if_it_did_not_run_on_apaches_servers(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("lab.commands.audit.enter_namespace", lambda: None)
-    monkeypatch.setattr("lab.audit.proof.prove", lambda *_, **__: [ROW])
+    monkeypatch.setattr("lab.audit.proof.request.prove", lambda *_, **__: [ROW])
     for options, is_marked in (((), True), (("--system", "rocketmq", "--version", "5.3.3"), False)):
         output = CliRunner().invoke(main, ["audit", str(AUDITED / "one-room.toml"), "--prove", *options]).output
         assert ROW.thing in output

@@ -17,7 +17,7 @@ from lab.systems.registry import product_named
 
 ROOT = Path(__file__).parents[3]
 MAY_ASK = ("lab/systems/", "lab/plans/")
-ONLY_ROCKETMQ = {"lab/audit/failure_domains.py", "lab/commands/scenarios.py"}
+ONLY_ROCKETMQ = {"lab/audit/proof/failure_domains.py", "lab/commands/scenarios.py"}
 """The audit and the scenarios are for RocketMQ alone. They may tell our nodes from a release, and ask nothing else."""
 QUESTIONS = {"has_system_file", "names_compose_file", "names_file", "COMPOSE_SUFFIXES", "SYSTEM_FILE_SUFFIX"}
 LISTS = {"ENTRIES", "SHIPPED_SYSTEMS", "SERVERS", "ROCKETMQ", "OWN_NODES"}

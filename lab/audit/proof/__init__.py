@@ -1,0 +1,16 @@
+"""`lab audit --prove` and `--save`: rebuilds an audited cluster of RocketMQ in the lab, and lets each part of it fail.
+
+`request` carries out both options. `failure_domains` lists what can fail and makes the plans, `runs` runs them, `rows`
+turns each outcome into a row, `advice` says what would have helped, and `rendering` writes the table and the pages.
+"""
+
+from checkers.module_aliases import lazy_exports
+
+__getattr__ = lazy_exports(
+    __name__,
+    {
+        "advice": "remedy_for",
+        "rows": "FAULT HEAD MOMENT_S NOTHING_LOST Row outage_of row_of",
+        "runs": "FILE prove with_queue_counts",
+    },
+)

@@ -1,0 +1,96 @@
+"""Carries out `--save` and `--prove` for an audited cluster, and writes their files."""
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from checkers.safe_files import replace_file
+from lab.audit.proof.failure_domains import FailureDomain, all_failure_domains, one_of_each_kind
+from lab.audit.proof.rendering import render_html, render_markdown_page
+from lab.audit.proof.rows import Row
+from lab.audit.proof.runs import prove
+from lab.batch.suite import Execution
+from lab.errors import PlanError, report_write_errors
+from lab.findings.finding import Finding
+from lab.plans.plan import OWN_MONITOR
+from lab.show import show_for
+from lab.systems.rocketmq.deployment.cluster import Cluster, write_cluster
+from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
+
+
+@dataclass(frozen=True, slots=True)
+class ProofRequest:
+    """The options of `--prove`."""
+
+    folder: Path
+    """Gets the plans and the pages."""
+    runs_folder: Path
+    execution: Execution
+    only: tuple[str, ...] = ()
+    """Words of which a domain's title must have one; empty for all domains."""
+    quick: bool = False
+    system: str = ""
+    """Empty for our own nodes."""
+    release: str = ""
+    monitor: str = OWN_MONITOR
+
+
+def save_topology(cluster: Cluster, path: Path) -> None:
+    """Write the cluster as a file that `lab audit` reads. Raises SetupError if it cannot be written."""
+    with report_write_errors(path):
+        path.write_text(write_cluster(cluster), encoding="utf-8")
+
+
+def prove_and_report(
+    cluster: Cluster, findings: Sequence[Finding], request: ProofRequest
+) -> tuple[list[Row], list[str]]:
+    """Run the proof and write its pages. Return its rows, the worst first, and notes on how it ran."""
+    rows, notes = _rows_and_notes(cluster, request)
+    folder = request.folder
+    for name, content in (
+        ("report.md", render_markdown_page(cluster, findings, rows, notes)),
+        ("report.html", render_html(cluster, findings, rows, notes, folder)),
+        ("topology.toml", write_cluster(cluster)),
+    ):
+        with report_write_errors(folder / name):
+            replace_file(folder / name, content.encode())
+    return rows, [*notes, f"page: {folder / 'report.html'}"]
+
+
+def _rows_and_notes(cluster: Cluster, request: ProofRequest) -> tuple[list[Row], list[str]]:
+    request.execution.refuse_shared_cores()
+    clusters, notes = lab_clusters(cluster, request.system)
+    domains = _chosen_domains([*all_failure_domains(cluster, clusters)], request)
+    if not request.system:
+        notes.append(
+            "the proof ran on brokerlab's own nodes, which keep more promises than Apache's; "
+            "--system rocketmq with --version runs Apache's"
+        )
+    can_cut_power = os.geteuid() == 0 and Path("/dev/loop-control").exists()
+    if not can_cut_power:
+        notes.append("without root and loop devices no power can be cut: hosts and zones are killed instead")
+    rows = prove(
+        domains,
+        request.folder / "plans",
+        request.runs_folder,
+        request.execution,
+        show_for(),
+        power=can_cut_power,
+        system=request.system,
+        release=request.release,
+        monitor=request.monitor,
+    )
+    return sorted(rows, key=lambda row: row.rank), notes
+
+
+def _chosen_domains(domains: list[FailureDomain], request: ProofRequest) -> list[FailureDomain]:
+    """Return the domains that `--quick` and `--only` leave. Raises PlanError if `--only` matches none."""
+    if request.quick:
+        domains = [*one_of_each_kind(domains)]
+    if not request.only:
+        return domains
+    chosen = [domain for domain in domains if any(word in domain.title for word in request.only)]
+    if not chosen:
+        raise PlanError(f"--only: no such failure domain; there are {'; '.join(domain.title for domain in domains)}")
+    return chosen
