@@ -9,7 +9,7 @@ from typing import Final
 
 from lab.errors import PlanError
 from lab.settings.formats.text_files import places_text
-from lab.sources.clusters import Found, Survey
+from lab.sources.found import Found, Survey
 from lab.sources.layout import is_development
 from lab.sources.unread import Unread, UnreadForm, quoted
 from lab.systems.dump_commands import command_lines
@@ -52,32 +52,53 @@ def chosen_cluster(survey: Survey, source: Path, wanted: Choice, program: str) -
     there is no other. ``program`` begins the commands in messages. Raises NoSingleCluster."""
     if not survey.clusters and not survey.unread:
         return None
-    offer = _Offer(survey, source, program)
-    clusters = [one for one in survey.clusters if wanted.system in (None, one.system)]
-    unread = [one for one in survey.unread if wanted.system in (None, one.system)]
-    if not clusters and not unread:
-        raise offer.refusal(f"has no files of {wanted.system}, but these", survey.clusters, survey.unread)
+    offer = Offer(survey, source, program)
+    clusters, unread = offer.matching(wanted)
+    deployed = [cluster for cluster in clusters if not cluster.is_for_development]
+    deployed_forms = _rival_forms(survey, deployed, unread)
     if wanted.cluster not in (None, ALL):
-        label = posixpath.normpath(str(wanted.cluster))
-        named = [one for one in clusters if label in offer.labels[one]]
-        if len(named) == 1:
-            return named[0]
-        words = f"has {'several clusters' if named else 'no cluster'} called {wanted.cluster}; choose one of these"
-        raise offer.refusal(words, named or clusters, () if named else unread)
-    deployed = [one for one in clusters if not one.is_for_development]
-    deployed_forms = [one for one in unread if not is_development(survey.environments[one.names[0]])]
-    if any(one.unwrapped.has_servers for one in deployed):
-        systems = {one.system for one in deployed}
-        deployed_forms = [one for one in deployed_forms if one.is_certain or one.system in systems]
+        return clusters[0]
     if len(deployed) == 1 and not deployed_forms:
-        return offer.with_skipped(deployed[0], [one for one in clusters if one not in deployed])
+        return offer.with_skipped(deployed[0], [cluster for cluster in clusters if cluster not in deployed])
     if len(clusters) == 1 and not unread:
-        sentence = f"The only cluster in these files seems to be for tests or development: {clusters[0].names[0]}."
-        return _with_conditions(clusters[0], [sentence])
+        return _with_doubt_about_purpose(clusters[0])
     if not clusters:
         raise offer.refusal("describes its servers in a form that the lab does not read", (), deployed_forms or unread)
     several = "systems" if len({*(one.system for one in clusters), *(one.system for one in unread)}) > 1 else "clusters"
     raise offer.refusal(f"has files of several {several}; choose one", clusters, deployed_forms or unread)
+
+
+def audited_clusters(survey: Survey, source: Path, wanted: Choice) -> dict[Found, Choice]:
+    """Return each cluster that an audit reads, with the shortest choice that picks it. Those for development count
+    only if nothing else is deployed. Raises NoSingleCluster if there is none."""
+    program = "lab audit"
+    try:
+        only = chosen_cluster(survey, source, wanted, program)
+    except NoSingleCluster:
+        clusters, unread = (offer := Offer(survey, source, program)).matching(wanted)
+        deployed = [cluster for cluster in clusters if not cluster.is_for_development]
+        if not deployed and (not clusters or any(form.is_certain for form in _rival_forms(survey, (), unread))):
+            raise
+        if wanted.cluster != ALL:
+            return {cluster: offer.choice(cluster) for cluster in deployed or clusters}
+        if len({cluster.system for cluster in clusters}) < len(clusters):
+            raise
+        return {cluster: Choice(cluster.system, ALL) for cluster in clusters}
+    return {} if only is None else {only: wanted}
+
+
+def _rival_forms(survey: Survey, deployed: Sequence[Found], unread: Sequence[Unread]) -> list[Unread]:
+    """Return the unread forms that may describe another deployed cluster than these."""
+    forms = [form for form in unread if not is_development(survey.environments[form.names[0]])]
+    if not any(cluster.unwrapped.has_servers for cluster in deployed):
+        return forms
+    systems = {cluster.system for cluster in deployed}
+    return [form for form in forms if form.is_certain or form.system in systems]
+
+
+def _with_doubt_about_purpose(found: Found) -> Found:
+    sentence = f"The only cluster in these files seems to be for tests or development: {found.names[0]}."
+    return with_conditions(found, [sentence])
 
 
 def dump_lines(system: str, program: str) -> list[str]:
@@ -85,12 +106,29 @@ def dump_lines(system: str, program: str) -> list[str]:
     return [*command_lines(product_named(system).dump_commands()), f"{program} ."]
 
 
-class _Offer:
+class Offer:
     """The clusters of a source as a user is offered them."""
 
     def __init__(self, survey: Survey, source: Path, program: str) -> None:
-        self._survey, self._source, self._program = survey, source, program
+        self._survey, self.source, self._program = survey, source, program
         self.labels = {one: [*_labels(one), str(number)] for number, one in enumerate(survey.clusters, 1)}
+
+    def matching(self, wanted: Choice) -> tuple[list[Found], list[Unread]]:
+        """Return the clusters and unread forms that the options leave. Raises NoSingleCluster if they match nothing,
+        or a name is that of several clusters."""
+        clusters = [cluster for cluster in self._survey.clusters if wanted.system in (None, cluster.system)]
+        unread = [form for form in self._survey.unread if wanted.system in (None, form.system)]
+        if not clusters and not unread:
+            words = f"has no files of {wanted.system}, but these"
+            raise self.refusal(words, self._survey.clusters, self._survey.unread)
+        if wanted.cluster in (None, ALL):
+            return clusters, unread
+        label = posixpath.normpath(str(wanted.cluster))
+        named = [cluster for cluster in clusters if label in self.labels[cluster]]
+        if len(named) == 1:
+            return named, []
+        words = f"has {'several clusters' if named else 'no cluster'} called {wanted.cluster}; choose one of these"
+        raise self.refusal(words, named or clusters, () if named else unread)
 
     def choice(self, found: Found) -> Choice:
         """Return the shortest options that pick a cluster."""
@@ -104,7 +142,7 @@ class _Offer:
     def with_skipped(self, found: Found, skipped: Sequence[Found]) -> Found:
         """Return a cluster with sentences about those for development beside it."""
         sentences = [
-            f"{one.names[0]} is skipped as a cluster for tests or development; `{self._command(one)}` reads it."
+            f"{one.names[0]} is skipped as a cluster for tests or development; `{self.command(one)}` reads it."
             for one in skipped[:SKIPPED_MAX]
         ]
         return replace(found, unwrapped=replace(found.unwrapped, assumed=[*sentences, *found.unwrapped.assumed]))
@@ -112,9 +150,9 @@ class _Offer:
     def refusal(self, words: str, clusters: Sequence[Found], unread: Sequence[Unread]) -> NoSingleCluster:
         """Return the error that lists clusters and unread forms, each with its next command."""
         forms = _merged(unread)
-        lines = [f"{'standard input' if str(self._source) == '-' else self._source} {words}"]
+        lines = [f"{'standard input' if str(self.source) == '-' else self.source} {words}"]
         for found in sorted(clusters, key=lambda one: one.is_for_development)[:LISTED_MAX]:
-            lines += [f"{_described(found)}:", f"  {self._command(found)}"]
+            lines += [f"{cluster_title(found)}:", f"  {self.command(found)}"]
         alike = [(one.system, one.environment) for one in clusters if one.unwrapped.form in (Form.NATIVE, Form.DUMP)]
         if len(set(alike)) < len(alike):
             lines.append(f"If the folders are the nodes of one cluster, --cluster {ALL} reads them together.")
@@ -123,17 +161,18 @@ class _Offer:
         if more := len(clusters[LISTED_MAX:]) + len(forms[LISTED_MAX:]):
             lines.append(f"There are {more} more; name a folder further down, or add --system.")
         for system in dict.fromkeys(form.system for form in forms if not form.commands):
-            lines.append(f"To dump {_title(system)}, run these in an empty folder:")
+            lines.append(f"To dump {system_title(system)}, run these in an empty folder:")
             lines += [f"  {line}" for line in dump_lines(system, self._program)]
         return NoSingleCluster("\n  ".join(map(printable, lines)), [*map(self.choice, clusters)], forms, clusters)
 
-    def _command(self, found: Found) -> str:
-        return self.choice(found).command(self._program, self._source)
+    def command(self, found: Found) -> str:
+        """Return the command that reads a cluster."""
+        return self.choice(found).command(self._program, self.source)
 
     def _form_lines(self, form: Unread, listed: Sequence[Unread]) -> Iterator[str]:
         """A chart with several systems has the same lines for each, and its output is offered as a choice again."""
         alike = [one for one in listed if one.commands and (one.names, one.commands) == (form.names, form.commands)]
-        titles = " and for ".join(sorted(_title(one.system) for one in alike or [form]))
+        titles = " and for ".join(sorted(system_title(one.system) for one in alike or [form]))
         subject = f"{form.names[0]} is {form.form} for {titles}"
         if others := places_text(form.names[1:], 2):
             subject += f", with the Helm values {others}" if form.form is UnreadForm.CHART else f" (also {others})"
@@ -152,7 +191,7 @@ class _Offer:
             yield from filter(None, [readers()[form.system].signs.managed_note])
         elif form.form is UnreadForm.COMPOSE:
             yield f"{subject}. Dump the running cluster, or let the lab run its containers:"
-            yield f"  lab assess {quoted(self._source / form.names[0] if self._source.is_dir() else self._source)}"
+            yield f"  lab assess {quoted(self.source / form.names[0] if self.source.is_dir() else self.source)}"
         elif form.form is UnreadForm.TEMPLATE:
             yield f"{subject}. Render it, copy the finished file from a server, or dump the running cluster."
         else:
@@ -182,15 +221,18 @@ def _labels(found: Found) -> list[str]:
     return [*filter(None, [environment, *own, *qualified])]
 
 
-def _described(found: Found) -> str:
+def cluster_title(found: Found) -> str:
+    """Return the system, the form and the files of a cluster in one line."""
     form = found.unwrapped.form if found.unwrapped.has_servers else "only topics or clients"
     purpose = ", for tests or development" if found.is_for_development else ""
-    return f"{_title(found.system)}, {form} ({places_text(found.names, 3)}){purpose}"
+    return f"{system_title(found.system)}, {form} ({places_text(found.names, 3)}){purpose}"
 
 
-def _title(system: str) -> str:
+def system_title(system: str) -> str:
+    """Return the name of a system in sentences."""
     return readers()[system].signs.title or system
 
 
-def _with_conditions(found: Found, sentences: Sequence[str]) -> Found:
+def with_conditions(found: Found, sentences: Sequence[str]) -> Found:
+    """Return a cluster whose result begins with these sentences."""
     return replace(found, unwrapped=replace(found.unwrapped, conditions=[*sentences, *found.unwrapped.conditions]))

@@ -64,8 +64,8 @@ def environment_of_topics(name: str, environment: str, system_words: Collection[
 
 def home_of(name: str, system_words: Collection[str]) -> tuple[str, ...]:
     """Return the folder of a server's file without what tells nodes apart: orders/redis-1/conf and orders/sentinel
-    have the same, and cache/redis-1 has another."""
-    words = re.findall(r"cluster[-_]?(?:\d+|[a-z]\b)|[^\W\d_]+", posixpath.dirname(name).lower())
+    have the same, and cache/redis-1 has another. So has a layout that is named after its masters, such as 2m-2s."""
+    words = re.findall(r"cluster[-_]?(?:\d+|[a-z]\b)|\b\d+m(?:-\d+s)?\b|[^\W\d_]+", posixpath.dirname(name).lower())
     return tuple(word for word in words if word not in system_words and not _OF_A_NODE.fullmatch(word))
 
 

@@ -1,7 +1,7 @@
 """Turns what a user names (configuration files, a compose file, a plan, or options alone) into a `Configuration`."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,15 +21,23 @@ from lab.settings.assignments import Layer, Origin, Origins, key_of, slots_in
 from lab.settings.declared import Declarations
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import deviation_sentences
-from lab.sources.choice import Choice
+from lab.sources.choice import Choice, NoSingleCluster, cluster_title
 from lab.sources.listing import is_stream
 from lab.sources.preview import configuration_text as configuration_text
-from lab.sources.user_files import UnappliedFiles, UsersCluster, compose_file_in, is_compose_file, users_cluster
+from lab.sources.user_files import (
+    UnappliedFiles,
+    UsersCluster,
+    compose_file_in,
+    is_compose_file,
+    users_cluster,
+    users_clusters,
+)
 from lab.sources.versions import current_release, former_major_release, nearest_releases
 from lab.sources.zones import with_zones
 from lab.systems.configuration import Configuration, Location, Named
 from lab.systems.fetching import obtain_server
-from lab.systems.file_reading import NODES_MAX
+from lab.systems.file_reading import NODES_MAX, printable
+from lab.systems.inventory import Inventory
 from lab.systems.modes import mode_named
 from lab.systems.plan_settings import origins_in
 from lab.systems.registry import product_named
@@ -37,6 +45,19 @@ from lab.systems.secret_settings import secret_keys
 
 _OF_ONE_RUN: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
 """The keys of a plan that an assessment sets for each event."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class SourceCluster:
+    """One of the clusters that an audit judges. It has either a configuration or an error."""
+
+    choice: Choice  # picks it in commands
+    title: str
+    system: str
+    configuration: Configuration | None
+    error: PlanError | None = None  # why it cannot be read
+    inventory: Inventory | None = None  # if its reader came to an end, even though a later check failed
+    decides: bool = True  # whether it counts for the exit code
 
 
 def configuration_of(
@@ -61,10 +82,70 @@ def configuration_of(
     other. ``for_run`` replaces a version that cannot be had. Nothing is started and no file is changed. Raises
     PlanError with all mistakes.
     """
+    _check_replicas(replicas)
+    named = Named(source, system, version, tuple(settings), topic, cluster, replicas, mode)
+    return with_zones(replace(_of_named(named, None, with_server=with_server, for_run=for_run), named=named), zones)
+
+
+def clusters_of(named: Named, zones: str | None) -> list[SourceCluster]:
+    """Return the deployed clusters of a source for an audit; a plan, or options alone, give one. Raises PlanError if
+    there is none, or the options do not fit them."""
+    _check_replicas(named.replicas)
+    source, wanted = named.source, Choice(named.system, named.cluster)
+    has_files = source is not None and _has_users_files(source, runs_containers=False)
+    if source is None or not has_files or not (users := users_clusters(source, wanted)):
+        plan = compose_file_in(source, named.system, "lab audit") if source and has_files else source
+        configuration = with_zones(replace(_without_users_files(named, plan), named=named), zones)
+        system = configuration.tables["cluster"]["system"]
+        return [SourceCluster(wanted, configuration.name, system, configuration, None, configuration.inventory)]
+    has_decider = any(cluster.is_sole_decider for cluster, _ in users)
+    clusters = []
+    for cluster, choice in users:
+        decides = cluster.is_sole_decider or not has_decider
+        version = named.version if decides else None  # it is that of the system which decides
+        picked = replace(named, system=choice.system, cluster=choice.cluster, version=version)
+        clusters.append(replace(_source_cluster(cluster, picked, zones), decides=decides))
+    clusters = _with_topic(clusters, named.topic) if named.topic else clusters
+    if named.settings or named.mode or named.replicas or zones or (named.version and not has_decider):
+        _require_one_system(source, clusters)
+    if not any(cluster.decides for cluster in clusters):
+        return [replace(cluster, decides=True) for cluster in clusters]
+    return clusters
+
+
+def _source_cluster(users: UsersCluster, named: Named, zones: str | None) -> SourceCluster:
+    configuration, error = None, None
+    try:
+        read = _of_users_cluster(users, _options_of(named), named.topic, for_run=False)
+        configuration = with_zones(replace(read, named=named), zones)
+    except PlanError as refusal:
+        error = refusal
+    choice, title = Choice(named.system, named.cluster), printable(cluster_title(users.found))
+    return SourceCluster(choice, title, users.found.system, configuration, error, users.inventory)
+
+
+def _with_topic(clusters: list[SourceCluster], topic: str) -> list[SourceCluster]:
+    """Return the clusters whose files have a topic, or else those that take any topic, and those that are unknown."""
+    read = [(cluster, cluster.inventory.topics) for cluster in clusters if cluster.inventory]
+    having = [cluster for cluster, topics in read if any(known.name == topic for known in topics)]
+    having = having or [cluster for cluster in clusters if cluster.configuration]
+    if not having and len(clusters) > 1:
+        reasons = (f"{cluster.title}: {' '.join(str(cluster.error).split())}" for cluster in clusters)
+        raise PlanError("\n  ".join([printable(f"--topic: no cluster that the lab can read has {topic}"), *reasons]))
+    return [cluster for cluster in clusters if cluster in having or cluster.inventory is None] or clusters
+
+
+def _require_one_system(source: Path, clusters: Sequence[SourceCluster]) -> None:
+    choices = [Choice(system) for system in dict.fromkeys(cluster.system for cluster in clusters)]
+    if len(choices) > 1:
+        lines = [f"{source} has clusters of several systems, and the options hold for one; add --system"]
+        lines += [choice.command("lab audit", source) for choice in choices]
+        raise NoSingleCluster("\n  ".join(map(printable, lines)), choices)
+
+
+def _check_replicas(replicas: int | None) -> None:
     if replicas is not None and not 1 <= replicas <= NODES_MAX:
         raise PlanError(f"--replicas {replicas}: the lab builds 1 to {NODES_MAX} nodes")
-    named = Named(source, system, version, tuple(settings), topic, cluster, replicas, mode)
-    return with_zones(replace(_of_named(named, {}, with_server=with_server, for_run=for_run), named=named), zones)
 
 
 def edited_configuration(named: Named, edited: Mapping[Path, bytes]) -> Configuration:
@@ -72,15 +153,25 @@ def edited_configuration(named: Named, edited: Mapping[Path, bytes]) -> Configur
     return replace(_of_named(named, edited, with_server=False, for_run=False), named=named)
 
 
-def _of_named(named: Named, edited: Mapping[Path, bytes], *, with_server: bool, for_run: bool) -> Configuration:
-    source, system, topic, cluster = named.source, named.system, named.topic, named.cluster
-    options = RunOptions(
-        system=system, version=named.version, mode=named.mode, replicas=named.replicas, settings=tuple(named.settings)
-    )
+def _of_named(named: Named, edited: Mapping[Path, bytes] | None, *, with_server: bool, for_run: bool) -> Configuration:
+    source, wanted = named.source, Choice(named.system, named.cluster)
     if source is not None and _has_users_files(source, runs_containers=with_server):
-        if (users := users_cluster(source, Choice(system, cluster), builds=with_server, edited=edited)) is not None:
-            return _of_users_cluster(users, options, topic, for_run=for_run)
-        source = compose_file_in(source, system, "lab assess" if with_server else "lab audit")
+        if (users := users_cluster(source, wanted, builds=with_server, edited=edited)) is not None:
+            return _of_users_cluster(users, _options_of(named), named.topic, for_run=for_run)
+        source = compose_file_in(source, named.system, "lab assess" if with_server else "lab audit")
+    return _without_users_files(named, source)
+
+
+def _options_of(named: Named) -> RunOptions:
+    settings = tuple(named.settings)
+    return RunOptions(
+        system=named.system, version=named.version, mode=named.mode, replicas=named.replicas, settings=settings
+    )
+
+
+def _without_users_files(named: Named, source: Path | None) -> Configuration:
+    """Return the cluster of a plan, of a compose file whose containers run, or of the options alone."""
+    system, topic, cluster, options = named.system, named.topic, named.cluster, _options_of(named)
     if cluster:
         raise PlanError("--cluster picks one of the clusters in a folder or in manifests; leave it out")
     if source is None:

@@ -15,16 +15,20 @@ from lab.plans.planfile import stands_for_default_plan
 from lab.settings.deployment import Deployment, NodeSet
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import Place, TextFile, places_text, text_file
-from lab.sources.choice import ALL, Choice, NoSingleCluster, chosen_cluster, dump_lines
-from lab.sources.clusters import Found, survey_of
+from lab.sources.choice import ALL, Choice, NoSingleCluster, audited_clusters, chosen_cluster, dump_lines
+from lab.sources.clusters import survey_of
+from lab.sources.found import Found, Survey
 from lab.sources.layout import is_development
 from lab.sources.listing import Listing, is_compose, is_stream, listing_of, mounting_files
+from lab.sources.native_choice import cluster_of_native_files
+from lab.sources.omissions import SourceOmissions
 from lab.sources.storage import apply_storage
 from lab.sources.unread import named_systems, plain_text, quoted
 from lab.sources.unread_forms import SCRIPT
 from lab.sources.versions import current_release, version_in_names
 from lab.systems.configuration import Configuration
 from lab.systems.file_reading import NODES_MAX, Reading, printable
+from lab.systems.inventory import Inventory
 from lab.systems.modes import mode_refusal
 from lab.systems.registry import product_named, readers
 from lab.systems.unwrapping import Form, Gap, Lack
@@ -51,7 +55,7 @@ class UnappliedFiles(PlanError):
         self.mistakes = [printable(without_tokens(mistake)) for mistake in mistakes]
 
 
-@dataclass(frozen=True)
+@dataclass
 class UsersCluster:
     """The chosen cluster of a source. Without ``builds`` it is read for an audit, at its real size."""
 
@@ -59,6 +63,8 @@ class UsersCluster:
     found: Found
     builds: bool
     wrong_spaces: dict[str, list[int]]  # the lines with a no-break space beside the key, by file
+    omissions: SourceOmissions
+    inventory: Inventory | None = None  # of the last reading, even if its checks have failed
 
     def configuration(self, options: RunOptions, topic: str | None) -> Configuration:
         """Return the cluster without the options laid over it. Raises PlanError with all mistakes."""
@@ -86,6 +92,11 @@ class UsersCluster:
             scaled_from=nodes if nodes > reading.tables["cluster"]["replicas"] else None,
             inventory=reading.inventory,
         )
+
+    @property
+    def is_sole_decider(self) -> bool:
+        """Whether it alone decides an audit of its source."""
+        return self.found is self.omissions.survey.sole_decider
 
     def runnable_compose_file(self) -> Path | None:
         """Return the file that `docker compose up` would start in the source, if that is what defines the cluster."""
@@ -126,6 +137,8 @@ class UsersCluster:
         if version := reading.deployment.version:
             reading.take_version(version, reader.signs.releases)
         reader.read(reading)
+        reading.inventory.omissions += self.omissions.of_cluster(self.found, self._names_read(reading))
+        self.inventory = reading.inventory
         if options.mode and options.mode != reading.mode:
             reading.refuse("--mode", f"the files are those of mode {reading.mode}, and cannot run in another one")
         apply_storage(reading)
@@ -198,6 +211,32 @@ def users_cluster(
 ) -> UsersCluster | None:
     """Return the cluster that the user means; None if no file is about a broker. Raises PlanError, which is a
     `NoSingleCluster` if there are several or one must be rendered first."""
+    listing, survey, wrong_spaces = _surveyed(source, wanted, edited or {})
+    program = "lab assess" if builds else "lab audit"
+    try:
+        found = chosen_cluster(survey, source, wanted, program)
+    except NoSingleCluster:
+        is_assessed = builds or edited is not None  # a patch reads the cluster of an assessment again
+        if not is_assessed or (found := cluster_of_native_files(listing, survey, wanted, program)) is None:
+            raise
+    _refuse_unloaded(listing, survey, [found] if found else [])
+    omissions = SourceOmissions(listing, survey, wanted.system)
+    return None if found is None else UsersCluster(listing, found, builds, wrong_spaces, omissions)
+
+
+def users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster, Choice]]:
+    """Return all clusters that an audit reads, each with the choice that picks it. Raises PlanError."""
+    listing, survey, wrong_spaces = _surveyed(source, wanted, {})
+    choices = audited_clusters(survey, source, wanted)
+    _refuse_unloaded(listing, survey, [*choices])
+    omissions = SourceOmissions(listing, survey, wanted.system)
+    return [(UsersCluster(listing, found, False, wrong_spaces, omissions), choice) for found, choice in choices.items()]
+
+
+def _surveyed(
+    source: Path, wanted: Choice, edited: Mapping[Path, bytes]
+) -> tuple[Listing, Survey, dict[str, list[int]]]:
+    """Return the files of a source, its clusters, and the `UsersCluster.wrong_spaces`. Raises PlanError."""
     listing = listing_of(source)
     if edited:
         listing.lay_over(edited)
@@ -207,18 +246,21 @@ def users_cluster(
         for file in listing.files
     ]
     try:
-        survey = survey_of(listing, as_one=wanted.cluster == ALL)
+        return listing, survey_of(listing, as_one=wanted.cluster == ALL), wrong_spaces
     except FormatError as error:
         raise PlanError(printable(f"{error.where}: {error}")) from None
-    found = chosen_cluster(survey, source, wanted, "lab assess" if builds else "lab audit")
+
+
+def _refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[Found]) -> None:
+    """Raise PlanError if a file that may belong to one of the clusters could not be loaded."""
+    are_deployed = clusters and not any(cluster.is_for_development for cluster in clusters)
     lacking = [
         Mistake(f"{name}: {why}")
         for name, why in listing.unloaded.items()
-        if found is None or found.is_for_development or not is_development(survey.environments[name])
+        if not (are_deployed and is_development(survey.environments[name]))
     ]
     if lacking:
         raise refusal(lacking, Source("", what="files"))
-    return None if found is None else UsersCluster(listing, found, builds, wrong_spaces)
 
 
 def configuration_of_files(source: Path, options: RunOptions, topic: str | None) -> Configuration | None:

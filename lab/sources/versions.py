@@ -6,7 +6,7 @@ from typing import Final
 
 from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import Place, TextFile
-from lab.sources.clusters import Found
+from lab.sources.found import Found
 from lab.sources.layout import environments_of
 from lab.sources.listing import Listing
 from lab.sources.unread import plain_text

@@ -1,11 +1,18 @@
 """How a system shows in files that its reader does not parse, such as charts, templates and Terraform."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 NOTHING: Final = "(?!)"
+
+
+class Member(NamedTuple):
+    """What the file of a server says about its place in a cluster."""
+
+    name: Hashable  # no cluster has two servers with the same
+    ties: frozenset[Hashable]  # servers that share one of these belong together
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,6 +28,7 @@ class Signs:
     keys: str = NOTHING  # settings that only servers have
     coordinators: str = NOTHING  # a line that only the files of nodes without messages have
     identity: str = NOTHING  # its group is the same in the files of all nodes of one cluster
+    member: Callable[[str], Member | None] = lambda text: None  # tells more than `identity`, where a file has it
     options: str = NOTHING  # a command line or a variable that overrules the server's file
     archive: str = NOTHING  # the name of a release's archive, folder or image; its group is the version
     managed: Mapping[str, str] = field(default_factory=dict)  # by service, its resources in Terraform or CloudFormation
@@ -30,6 +38,10 @@ class Signs:
     releases: tuple[str, ...] = ()
     """For each line of releases one that can be downloaded. It stands for a tag such as 4.1."""
     current: str = ""  # the release for files that name none, if the default of `lab fetch` is too old for that
+    decides_alone: bool = False
+    """Whether the only cluster of this system decides an audit, whatever else the source has. Pipelines rely on that
+    for the system that the audit knew first, whose reader also follows the compose files that start its servers."""
+    clients_are_rivals: bool = True  # whether its Spring settings alone make an assessment ask which system is meant
 
     def is_named_in(self, name: str) -> bool:
         """Return whether a path or a key has one of the words, and not only inside of another, as "gnats" has."""

@@ -22,4 +22,5 @@ SIGNS: Final = Signs(
     copies=r"topic\.x-quorum-initial-group-size|topic\.(.+\.)?ha-params",
     releases=("3.10.8", "3.12.13", "3.13.7", "4.1.3", "4.2.5"),
     current="4.2.5",
+    clients_are_rivals=False,
 )

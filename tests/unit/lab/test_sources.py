@@ -54,9 +54,9 @@ def read(files, source="repo", **options):
     return configuration_of(Path(source), **options)
 
 
-def refused(files, source="repo"):
+def refused(files, source="repo", **options):
     with pytest.raises(NoSingleCluster) as caught:
-        read(files, source)
+        read(files, source, **options)
     return caught.value
 
 
@@ -158,14 +158,18 @@ def test_a_cluster_for_development_does_not_stand_in_for_a_chart():
         ({"main.tf": 'resource "aws_mq_broker" "q" {}\n'}, "MANAGED", "rabbitmqctl"),
     ],
 )
-def test_a_form_that_is_not_read_gets_its_command_and_no_export_beside_it_is_assessed_alone(files, form, command):
-    error = refused(files | {"definitions.json": definitions()})
+def test_a_form_that_is_not_read_gets_its_command_and_no_export_beside_it_is_audited_alone(files, form, command):
+    error = refused(files | {"definitions.json": definitions()}, with_server=False)
     assert ([(one.form.name, one.system) for one in error.unread], error.choices) == ([(form, "rabbitmq")], [])
     assert command in str(error)
+    assessed = read({})
+    assert assessed.files == ["definitions.json"]
+    assert error.unread[0].names[0] in assessed.conditions[0]
 
 
 def test_a_template_stops_the_files_beside_it_until_it_is_rendered():
-    assert not refused({"redis.conf.j2": "appendonly {{ aof }}\n", "sentinel.conf": SENTINEL}).choices
+    files = {"redis.conf.j2": "appendonly {{ aof }}\n", "sentinel.conf": SENTINEL}
+    assert not refused(files, with_server=False).choices
     assert read({"redis.conf": SYNCED}).files == ["redis.conf", "sentinel.conf"]
 
 

@@ -1,0 +1,66 @@
+"""Joins the parts of one cluster: a dump with its deployment, and servers with their topics."""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+
+from lab.settings.formats.text_files import TextFile
+from lab.sources.found import Found, nearest_clusters
+from lab.systems.unwrapping import Form, Unwrapped
+
+
+def with_dumps_joined(clusters: Sequence[Found]) -> list[Found]:
+    """Return the clusters with each dump joined to the deployment that it must have come from.
+
+    That is the only deployment near the dump, provided that no other dump has it as its only one, too.
+    """
+    dumps = [cluster for cluster in clusters if cluster.unwrapped.form is Form.DUMP]
+    deployments = [cluster for cluster in clusters if cluster not in dumps]
+    origins = {dump: _only_deployment_near(dump, deployments) for dump in dumps}
+    dumps_per_origin = Counter(origins.values())
+    pairs = {dump: origin for dump, origin in origins.items() if origin and dumps_per_origin[origin] == 1}
+    return [
+        *(_dump_of_deployment(dump, pairs[dump]) if dump in pairs else dump for dump in dumps),
+        *(deployment for deployment in deployments if deployment not in pairs.values()),
+    ]
+
+
+def _only_deployment_near(dump: Found, deployments: Sequence[Found]) -> Found | None:
+    same_purpose = [cluster for cluster in deployments if cluster.is_for_development == dump.is_for_development]
+    candidates = nearest_clusters(dump, same_purpose)
+    return candidates[0] if len(candidates) == 1 else None
+
+
+def _dump_of_deployment(dump: Found, deployment: Found) -> Found:
+    """Return one cluster with the settings of the dump and the facts of the deployment."""
+    deployed = deployment.unwrapped
+    if dump.unwrapped.servers and not _filling(dump.unwrapped, deployed):
+        sentence = f"The settings are those of the dump, and not those of {deployment.names[0]}."
+        deployed = replace(deployed, mistakes=(), left_out=(), assumed=[sentence])
+    return replace(deployment, unwrapped=joined(dump.unwrapped, deployed), names=[*dump.names, *deployment.names])
+
+
+def _filling(dump: Unwrapped, deployed: Unwrapped) -> list[TextFile]:
+    """Return the files of the servers that a dump lacks, such as those of Sentinels or controllers."""
+    return [file for file in deployed.servers if any(gap.is_filled_by(file) for gap in dump.gaps)]
+
+
+def joined(first: Unwrapped, second: Unwrapped) -> Unwrapped:
+    """Return the first with what the second adds. Dumped topics take the place of declared ones."""
+    dumped = [file for one in (first, second) if one.form is Form.DUMP for file in one.topics]
+    filling = _filling(first, second)
+    pairs = ((first, second), (second, first))
+    return replace(
+        first,
+        sources=[*first.sources, *second.sources],
+        servers=[*first.servers, *filling] if first.servers else second.servers,
+        gaps=[gap for one, other in pairs for gap in one.gaps if not any(map(gap.is_filled_by, other.servers))],
+        topics=dumped or [*first.topics, *second.topics],
+        deployment=first.deployment.completed_by(second.deployment, has_settings=not filling),
+        assumed=[*first.assumed, *second.assumed],
+        conditions=[*first.conditions, *second.conditions],
+        left_out=[*first.left_out, *second.left_out],
+        mistakes=[*first.mistakes, *second.mistakes],
+        omissions=[*first.omissions, *second.omissions],
+        containers={**second.containers, **first.containers},
+    )
