@@ -7,6 +7,7 @@ The packages of the lab, each of which imports only from those below it:
 * `commands`: the command line interface
 * `assessment`: tries the same events on a user's cluster, and the advice that follows from them
 * `audit`: judges the configuration of a production cluster
+* `events`: the failures that an audit forecasts and an assessment tries, and the advice that the claims give for them
 * `sources`: reads a user's cluster from files, manifests and dumps
 * `batch`: many runs, each in a process of its own, with one file of results from which an interrupted batch goes on
 * `background`: a cluster that a background process keeps running, for commands, users' programs and tests
@@ -17,6 +18,7 @@ The packages of the lab, each of which imports only from those below it:
 * `systems`: the systems under test and their contract; `workers`: the processes that the clients run in
 * `workloads`: what clients do
 * `generator`: the seeded schedules of operations and faults; `monitoring`: watches a running cluster
+* `findings`: the rules, findings and forecasts of an audit, as types that every system can use
 * `plans`: the plan format, topologies and durations
 * `settings`: which value a setting of a broker has, and where it comes from; the formats of configuration files
 * `recording`: events, journals and the run's folder
@@ -40,6 +42,14 @@ _NEW_PATHS: Final = {
     "lab.audit.containers": "lab.systems.rocketmq.deployment.containers",
     "lab.audit.embedded_files": "lab.settings.formats.embedded_files",
     "lab.audit.failure_domains": "lab.audit.proof.failure_domains",
+    "lab.audit.findings": "lab.systems.rocketmq.rules",
+    "lab.audit.address_findings": "lab.systems.rocketmq.rules.addresses",
+    "lab.audit.container_findings": "lab.systems.rocketmq.rules.volumes",
+    "lab.audit.controller_findings": "lab.systems.rocketmq.rules.controllers",
+    "lab.audit.dledger_findings": "lab.systems.rocketmq.rules.dledger",
+    "lab.audit.host_findings": "lab.systems.rocketmq.rules.hosts",
+    "lab.audit.promise_findings": "lab.systems.rocketmq.rules.promises",
+    "lab.audit.replication_findings": "lab.systems.rocketmq.rules.running",
     "lab.audit.finding": "lab.findings.finding",
     "lab.audit.running_cluster": "lab.systems.rocketmq.running_cluster",
     "lab.assessment.events": "lab.events",

@@ -3,11 +3,9 @@
 * `assess`: the course of an assessment
 * `rendering`: the screen, Markdown and the page; it decides nothing
 * `conclusions`: what follows from the rows; `trials`: the runs, their rows and the search for advice
-* `auditing`: findings and forecasts; `audit_sources` reads for `lab audit`, and `audited_rows` puts them into rows
-* `exposures`: the known losses that a cluster may have
+* `audited_rows`: puts the findings and forecasts of `lab.audit` into rows; `patching`: writes advice as patches
 * `variant`: a cluster with or without changed settings
-* `claimed_advice`: the advice that needs no run; `progress`: how far the runs have come
-* `events`: what is done to a cluster; `result`: what came of it
+* `progress`: how far the runs have come; `result`: what came of the events of `lab.events`
 """
 
 from checkers.module_aliases import serve_paths

@@ -5,10 +5,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from lab.assessment.auditing import as_files, audit_of
 from lab.assessment.result import Candidate, Row
+from lab.audit.audit import audit_of
 from lab.audit.report import topic_choice
 from lab.audit.result import Audit, Judged, merged
+from lab.audit.sources import as_files
 from lab.errors import PlanError
 from lab.events import Event
 from lab.events.forecasts import forecast_of, with_findings

@@ -8,11 +8,11 @@ from typing import Final
 
 from checkers.explanation.formatting import listed
 from checkers.remedy import ChangeKind
-from lab.assessment.auditing import READ_SINGLY, audit_of
 from lab.assessment.result import AdviceStep, Candidate, Goal
 from lab.audit.accepting import with_accepted
+from lab.audit.audit import READ_SINGLY, audit_of
 from lab.audit.result import Audit
-from lab.audit.rules import KNOWN_DEFECT
+from lab.audit.version_rules import known_defect
 from lab.errors import PlanError
 from lab.findings.finding import Finding, Severity
 from lab.findings.forecast import Failure
@@ -94,7 +94,7 @@ def _fixes(audit: Audit) -> Iterator[Wanted]:
 
 
 def _is_to_fix(finding: Finding) -> bool:
-    return not (finding.is_accepted or finding.severity is Severity.FACT or finding.kind.startswith(KNOWN_DEFECT))
+    return not (finding.is_accepted or finding.severity is Severity.FACT or finding.rule == known_defect.id)
 
 
 def _of_steps(named: Named, steps: Sequence[AdviceStep], paths: list[Path]) -> Iterator[Patch]:

@@ -1,10 +1,9 @@
-"""Judges a cluster as its owner runs it, without a run. `lab.assessment.auditing` applies this to the events.
+"""Judges clusters as their owners run them, without a run.
 
-* `subject`: one topic with its settings and claims; `result`, `finding` and `forecast`: what is said about it
-* `rules`: the ids of findings; `claim_findings`, `hazard_findings` and `deployment_findings` apply them to any system
-* `measures` and `baseline`: whether a cluster promises less than another; `revisions` takes that one from git
-* `report` and `sarif`: the output
-
-RocketMQ's files also describe each single node (`lab.systems.rocketmq.deployment`). `findings` judges these nodes,
-`node_findings` joins the result to the rest, `proof` lets each failure domain fail, and `rendering` writes its pages.
+* `sources`: audits each cluster of what a user names; `audit`: all topics of one cluster; `judging`: one topic
+* `catalogue`: all rules: those of `rules`, `version_rules`, `omission_rules`, `baseline` and each system's own
+* `case` and `hazard_checks`: what the rules check, and parts that they share
+* `result`: what is said about a cluster; `accepting`: what --accept excuses; `report` and `sarif`: the output
+* `baseline`: whether clusters promise less than they did
+* `proof`: lets each failure domain of a RocketMQ cluster fail
 """

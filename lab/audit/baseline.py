@@ -7,18 +7,19 @@ from typing import Final
 
 from lab.audit.accepting import with_accepted
 from lab.audit.measures import SENDS_SURVIVE
-from lab.audit.node_findings import OF_CLAIMS, SAME_AS
 from lab.audit.result import Audit, Judged, merged
-from lab.audit.rules import KNOWN_DEFECT, NOT_AUDITED, PROMISES_LESS, RULES
 from lab.errors import PlanError
 from lab.events.subject import Subject
-from lab.findings.finding import Finding, Severity
+from lab.findings.finding import Counted, Finding, Severity
+from lab.findings.omission import Omitted
+from lab.findings.rule import Match, Rule
 from lab.systems.inventory import Location, TopicId
 
 TOPICS_WITH_LINES: Final = 10
 """Of topics that have changed alike, so many are read again for their own lines."""
-_UNMEASURED: Final = ("temporary-store", "ephemeral-store", "changing-node-name", "left-out", NOT_AUDITED)
-_OF_REPLICAS: Final = ("shared-host", "shared-zone", "slave-refuses-reads")
+NOT_AUDITED: Final = Omitted.TOPIC_OR_CLUSTER.value
+PROMISES_LESS: Final = Rule[None](id="promises-less", finds="a change that promises less", severity=Severity.LOSS)
+RULES: Final = (PROMISES_LESS,)
 
 
 def regressions(new: Audit, old: Audit, accepted: Collection[str] = ()) -> tuple[Finding, ...]:
@@ -61,15 +62,15 @@ def _new_findings(new: Audit, old: Audit) -> Iterator[Finding]:
     unjudged = {topic for one in old.findings if one.kind == NOT_AUDITED for topic in one.topics}
     emptied = _no_longer_durable(new, old) if has_measures else set()
     for finding in new.findings:
-        kind = SAME_AS.get(finding.kind, finding.kind)
-        if kind.startswith(KNOWN_DEFECT):
-            counts = new.version != old.version and finding.severity is not Severity.FACT
-        elif kind in _OF_REPLICAS:
-            counts = had_replicas and finding.severity <= Severity.OUTAGE
-        elif finding.kind in OF_CLAIMS:
-            counts = not has_measures
-        else:
-            counts = finding.kind in _UNMEASURED or finding.kind not in RULES
+        kind = finding.replaces or finding.kind
+        counts = {
+            Counted.IF_VERSION_CHANGED: new.version != old.version and finding.severity is not Severity.FACT,
+            Counted.IF_NEW_WITH_REPLICAS: had_replicas and finding.severity <= Severity.OUTAGE,
+            Counted.BY_MEASURE: not has_measures,
+            Counted.AS_OMISSION: finding.is_undecided,
+            Counted.IF_NEW: True,
+            Counted.NEVER: False,
+        }[finding.counted]
         is_new = {*finding.topics} - unjudged if kind == NOT_AUDITED else _identity(finding) not in known
         if (counts and is_new) or (kind == "ephemeral-store" and finding.where in emptied):
             yield replace(finding, is_error=True)
@@ -91,7 +92,7 @@ def _further_temporary_stores(new: Audit, old: Audit) -> list[Finding]:
 def _identity(finding: Finding) -> tuple[str, Severity, str]:
     """Return what a finding shares with the same one of the baseline. Each setting that is left out counts alone."""
     detail = finding.problem if finding.kind == "left-out" else ""
-    return SAME_AS.get(finding.kind, finding.kind), finding.severity, detail
+    return finding.replaces or finding.kind, finding.severity, detail
 
 
 def _no_longer_durable(new: Audit, old: Audit) -> set[str]:
@@ -216,4 +217,4 @@ def _regression(problem: str, where: str, change: str, now: Judged, before: Judg
     cost = "; ".join(f"{', '.join(same)}: {text} (was {former})" for (text, former), same in alike.items())
     is_outage = all(now.measures[title].kind.startswith(("fragile-", "manual-")) for title in titles)
     severity = Severity.OUTAGE if is_outage else Severity.LOSS
-    return Finding(PROMISES_LESS, severity, problem, where, cost, change, is_error=True)
+    return PROMISES_LESS.finding(Match(problem, where, severity=severity, cost=cost, change=change))

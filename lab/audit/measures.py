@@ -5,11 +5,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from checkers.outlook import HazardKind, Purpose
-from lab.audit.claim_findings import QUORUM_RULES
-from lab.audit.hazard_findings import amount_text
+from lab.audit.rules.service import QUORUM_RULES
 from lab.events.placement import known_zones
 from lab.events.subject import Subject
 from lab.findings.forecast import Forecast, Loss, duration_text
+from lab.findings.hazards import amount_text
 from lab.settings.deployment import Spread
 
 
@@ -55,7 +55,8 @@ def _of_copies(subject: Subject) -> Iterator[tuple[str, Measure]]:
 
 def _of_quorums(subject: Subject) -> Iterator[tuple[str, Measure]]:
     claims = subject.claims
-    for purpose, (kind, _) in QUORUM_RULES.items():
+    for purpose, rule in QUORUM_RULES.items():
+        kind = rule.id
         quorums = [quorum for quorum in claims.quorums if quorum.purpose is purpose]
         holds = all(quorum.spare > 0 for quorum in quorums)
         if max(subject.shape.cluster.nodes) > 1:

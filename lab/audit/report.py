@@ -7,9 +7,9 @@ from typing import Final
 
 from checkers.explanation.formatting import many
 from checkers.report.text_tables import render_markdown
-from lab.audit.result import Audit, Group
+from lab.audit.result import Audit, Audits, Group
 from lab.errors import ExitCode
-from lab.findings.finding import SEVERITY_TEXT, Finding, Severity
+from lab.findings.finding import SEVERITY_TEXT, Counted, Finding, Severity
 from lab.findings.forecast import SERVICE_TEXT, Forecast
 from lab.settings.formats.text_files import places_text
 from lab.systems.file_reading import printable
@@ -19,17 +19,33 @@ WIDTH: Final = 80
 GROUPS_SHOWN: Final = 12
 SHOWN_OF_A_RULE: Final = 8
 OPENING_FINDINGS: Final = 8
+NOT_JUDGED: Final = "not judged"
 _MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#&~@"})
 
 
+def audits_text(audits: Audits, *, as_markdown: bool = False) -> str:
+    """Return the audit of the worst cluster, and after it one line for each cluster if there are several."""
+    text = audit_markdown(audits.worst) if as_markdown else audit_text(audits.worst)
+    if len(audits.clusters) == 1:
+        return text
+    heading = f"There are {many(len(audits.clusters), 'cluster')}; the one above gives the exit code:"
+    if as_markdown:
+        rows = [[*map(marked, (audit.title, _summary(audit), audit.command))] for audit in audits.clusters]
+        table = render_markdown(("cluster", "result", "its audit"), rows)
+        return "\n\n".join([f"## {marked(audits.worst.title)}", text, heading, table])
+    lines = (f"  {audit.command}  # {_summary(audit)}" for audit in audits.clusters)
+    return "\n".join([printable(audits.worst.title), text, "", heading, *map(printable, lines)])
+
+
 def audit_text(audit: Audit) -> str:
-    """Return the whole audit for a terminal. It ends with the verdict."""
-    lines = [*map(printable, audit.overview), *(line for text in _head(audit) for line in _wrapped(text))]
+    """Return the audit of one cluster for a terminal. It ends with the verdict."""
+    lines = []
+    for title, sentences in _judged_and_assumed(audit).items():
+        lines += [f"{title}:", *(line for text in sentences for line in _wrapped(text, "  "))]
     shown, hidden = _limited(audit.findings)
-    for severity in Severity:
-        if own := [finding for finding in shown if finding.severity is severity]:
-            lines += ["", f"{SEVERITY_TEXT[severity]}:"]
-            lines += [line for finding in own for line in _finding_lines(finding, audit.noun)]
+    for title in (*SEVERITY_TEXT.values(), NOT_JUDGED):
+        if findings := [finding for finding in shown if _section(finding) == title]:
+            lines += ["", f"{title}:", *(line for finding in findings for line in _finding_lines(finding, audit.noun))]
     for group in audit.groups[:GROUPS_SHOWN]:
         lines += ["", *_wrapped(_title(audit, group)), *_wrapped(", ".join(group.settings), "  ")]
         lines += _forecast_lines(group.judged.forecasts, WIDTH)
@@ -38,9 +54,14 @@ def audit_text(audit: Audit) -> str:
 
 
 def audit_markdown(audit: Audit) -> str:
-    """Return the whole audit for a document or a pull request."""
+    """Return the audit of one cluster for a document or a pull request."""
+    parts = []
+    for title, sentences in _judged_and_assumed(audit).items():
+        parts += [f"### {title.capitalize()}", "\n".join(f"* {marked(text)}" for text in sentences)]
     shown, hidden = _limited(audit.findings)
-    parts = ["\n".join(f"* {marked(line)}" for line in (*audit.overview, *_head(audit))), _findings_table(shown)]
+    for title, is_omission in (("findings", False), (NOT_JUDGED, True)):
+        if table := _findings_table([finding for finding in shown if (_section(finding) == NOT_JUDGED) is is_omission]):
+            parts += [f"### {title.capitalize()}", table]
     for group in audit.groups[:GROUPS_SHOWN]:
         rows = [
             (one.event, marked(one.loss_text), SERVICE_TEXT[one.service], marked(", ".join(one.conditions)))
@@ -98,8 +119,25 @@ def marked(text: str) -> str:
     return printable(text).translate(_MARKED)
 
 
-def _head(audit: Audit) -> list[str]:
-    return [*([f"read: {places_text(audit.files, 8)}"] if audit.files else []), *audit.conditions]
+def _judged_and_assumed(audit: Audit) -> dict[str, list[str]]:
+    """Return the sentences of the first two parts of a result by their titles, without a part that has none."""
+    topics = len({topic.name for group in audit.groups for topic in group.topics})
+    judged = [*audit.overview, *([many(topics, audit.noun)] if topics else [])]
+    judged += [f"read: {places_text(audit.files, 8)}"] if audit.files else []
+    return {title: texts for title, texts in (("judged", judged), ("assumed", [*audit.conditions])) if texts}
+
+
+def _section(finding: Finding) -> str:
+    return NOT_JUDGED if finding.counted is Counted.AS_OMISSION else SEVERITY_TEXT[finding.severity]
+
+
+def _summary(audit: Audit) -> str:
+    """Return the result of one of several clusters in a few words, with the ids of its errors."""
+    counting = [finding for finding in audit.findings if not finding.is_accepted]
+    errors = dict.fromkeys(finding.kind for finding in counting if finding.is_error)
+    result = f"fails with {places_text(errors, 3)}" if errors else "no error"
+    result += "; not all was judged" if any(finding.is_undecided for finding in counting) else ""
+    return result + ("" if audit.decides else "; counts only with this command")
 
 
 def _foot(audit: Audit, hidden: Sequence[str]) -> Iterator[str]:
@@ -107,14 +145,18 @@ def _foot(audit: Audit, hidden: Sequence[str]) -> Iterator[str]:
     if more := audit.groups[GROUPS_SHOWN:]:
         yield f"{many(len(more), 'further group')}, none of them worse: --json lists all, and --topic shows one."
     yield from (f"note: {note}" for note in audit.notes)
+    if not audit.omissions:
+        yield f"{NOT_JUDGED}: nothing that the lab has recognized"
     levels = Counter(finding.level for finding in audit.findings if not finding.is_accepted)
     counts = ", ".join(many(levels[level], level) for level in ("error", "warning", "note"))
     if audit.exit_code is ExitCode.INVALID:
         yield f"{counts}. --accept ID excuses a finding."
+    elif audit.exit_code is ExitCode.UNKNOWN:
+        yield f"{counts}. What was not judged may lose messages; --accept ID excuses it."
     elif any(finding.severity <= Severity.DOUBT for finding in audit.findings):
         yield f"{counts}."
     else:
-        yield f"{counts}: no single point of failure was found."
+        yield f"{counts}: no single point of failure was found in what was judged."
 
 
 def _limited(findings: Sequence[Finding]) -> tuple[list[Finding], list[str]]:
@@ -140,7 +182,7 @@ def _finding_lines(finding: Finding, noun: str) -> Iterator[str]:
     if finding.severity is not Severity.FACT:
         yield from _wrapped(f"fix: {finding.change}", "    ")
     if finding.command:
-        yield printable(f"    see it: {finding.command}")
+        yield printable(f"    {'next' if _section(finding) == NOT_JUDGED else 'see it'}: {finding.command}")
 
 
 def _findings_table(findings: Sequence[Finding]) -> str:

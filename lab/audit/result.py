@@ -5,11 +5,11 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.audit.measures import Measures
-from lab.audit.rules import NOT_AUDITED
 from lab.errors import ExitCode
 from lab.events.subject import Subject
 from lab.findings.finding import Finding, Severity
 from lab.findings.forecast import Forecast
+from lab.findings.omission import Omission
 from lab.settings.formats.text_files import places_text
 from lab.systems.inventory import TopicId
 
@@ -22,6 +22,7 @@ class Judged:
     forecasts: tuple[Forecast, ...]
     findings: tuple[Finding, ...]
     measures: Measures
+    omissions: tuple[Omission, ...] = ()  # the settings of this topic that were not judged
 
     @property
     def rank(self) -> tuple[int, ...]:
@@ -81,8 +82,13 @@ class Audit:
     version: str = ""
     noun: str = "topic"
     files: Sequence[str] = ()
-    conditions: Sequence[str] = ()  # sentences
+    conditions: Sequence[str] = ()  # sentences about what was assumed
     notes: tuple[str, ...] = ()
+    omissions: tuple[Omission, ...] = ()  # what was not judged; each is also among the findings
+    nodes: object = None  # as in `Inventory`
+    title: str = ""  # among the clusters of its source
+    command: str = ""  # audits this cluster alone
+    decides: bool = True  # its exit code counts for its source
     judge: Callable[[Subject], Judged] | None = None  # another subject of this cluster; it raises PlanError
     judge_topic: Callable[[TopicId | None], Judged] | None = None  # with the lines of that very topic
 
@@ -92,14 +98,21 @@ class Audit:
 
     @property
     def exit_code(self) -> ExitCode:
-        """1 with an error that is not accepted; else 3 if a topic could not be judged."""
+        """1 with an error that is not accepted; else 3 if something that may decide was not judged."""
         counting = [finding for finding in self.findings if not finding.is_accepted]
         if any(finding.is_error for finding in counting):
             return ExitCode.INVALID
-        return ExitCode.UNKNOWN if any(finding.kind == NOT_AUDITED for finding in counting) else ExitCode.VALID
+        return ExitCode.UNKNOWN if any(finding.is_undecided for finding in counting) else ExitCode.VALID
+
+    @property
+    def assumed_values(self) -> list[str]:
+        """The settings that no file gives and on which a forecast rests, each as KEY=VALUE."""
+        forecasts = (forecast for group in self.groups for forecast in group.judged.forecasts)
+        return [*dict.fromkeys(value for forecast in forecasts for value in forecast.conditions)]
 
     def to_json(self) -> dict[str, Any]:
         """Return the audit as plain JSON values."""
+        topics = [str(topic) for group in self.groups for topic in group.topics]
         return {
             "findings": [finding.to_json() for finding in self.findings],
             "system": self.system or None,
@@ -107,7 +120,44 @@ class Audit:
             "files": list(self.files),
             "conditions": list(self.conditions),
             "groups": [group.to_json() for group in self.groups],
+            "judged": {"cluster": list(self.overview), "files": list(self.files), "topics": topics},
+            "assumed": {"conditions": list(self.conditions), "values": self.assumed_values},
+            "not_judged": [omission.to_json() for omission in self.omissions],
         }
+
+
+@dataclass(frozen=True, slots=True)
+class Audits:
+    """The audits of all clusters of one source. There is at least one that `decides`."""
+
+    clusters: tuple[Audit, ...]
+
+    @property
+    def worst(self) -> Audit:
+        """The cluster that gives the exit code: the first with an error, or else the first that was not all judged."""
+        order = (ExitCode.INVALID, ExitCode.UNKNOWN, ExitCode.VALID)
+        return min((audit for audit in self.clusters if audit.decides), key=lambda audit: order.index(audit.exit_code))
+
+    def with_notes(self, notes: Iterable[str]) -> "Audits":
+        """Return the audits with further notes in the `worst`, which is the one that is shown."""
+        worst = self.worst
+        noted = replace(worst, notes=(*worst.notes, *notes))
+        return Audits(tuple(noted if audit is worst else audit for audit in self.clusters))
+
+    @property
+    def findings(self) -> list[Finding]:
+        """The findings of all clusters. One that several share, such as a file that was not read, comes once."""
+        return [*dict.fromkeys(finding for audit in self.clusters for finding in audit.findings)]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the `worst` audit as plain JSON values, with all of them under "clusters"."""
+        clusters = []
+        for audit in self.clusters:
+            identity = {"title": audit.title, "command": audit.command or None, "decides": audit.decides}
+            findings = [finding.to_json() for finding in audit.findings]
+            cluster = {"system": audit.system, "version": audit.version or None, "files": list(audit.files)}
+            clusters.append({**identity, **cluster, "exit_code": int(audit.exit_code), "findings": findings})
+        return {**self.worst.to_json(), "clusters": clusters}
 
 
 def merged(findings: Iterable[Finding]) -> tuple[Finding, ...]:

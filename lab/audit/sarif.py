@@ -6,7 +6,9 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
 
+from lab.audit.catalogue import rules_by_id
 from lab.findings.finding import Finding
+from lab.findings.rule import Rule
 from lab.settings.formats.text_files import places_text
 from lab.version import VERSION
 
@@ -17,18 +19,21 @@ _NO_LINKS: Final = str.maketrans({"[": "\\[", "]": "\\]", "\\": "\\\\", "{": "{{
 def sarif_of(findings: Sequence[Finding], fallback: Path | None) -> dict[str, Any]:
     """Return the log of one audit. Paths are relative to the current folder where they are below it. A finding without
     a file gets ``fallback``, since GitHub refuses one without a location."""
-    first = {finding.kind: finding for finding in reversed(findings)}
-    rules = [
-        {
-            "id": kind,
-            "shortDescription": {"text": kind.replace("-", " ").capitalize()},
-            "help": {"text": f"Source: {finding.source or 'the manual of brokerlab'}."},
-        }
-        for kind, finding in sorted(first.items())
-    ]
+    known, first = rules_by_id(), {finding.kind: finding for finding in reversed(findings)}
+    rules = [_described(finding, known[finding.rule]) for _, finding in sorted(first.items())]
     tool = {"driver": {"name": "brokerlab", "version": VERSION, "rules": rules}}
     results = [_result(finding, fallback) for finding in findings]
     return {"$schema": SCHEMA, "version": "2.1.0", "runs": [{"tool": tool, "results": results}]}
+
+
+def _described(finding: Finding, rule: Rule[Any]) -> dict[str, Any]:
+    return {
+        "id": finding.kind,
+        "shortDescription": {"text": finding.kind.replace("-", " ").capitalize()},
+        "fullDescription": {"text": f"Finds: {rule.finds.replace('`', '')}."},
+        "defaultConfiguration": {"level": rule.level},
+        "help": {"text": f"Source: {finding.source or 'the manual of brokerlab'}."},
+    }
 
 
 def _result(finding: Finding, fallback: Path | None) -> dict[str, Any]:

@@ -12,9 +12,9 @@ from lab.commands.console import RUNS, end, enter_namespace
 from lab.errors import ExitCode, PlanError, report_write_errors
 
 if TYPE_CHECKING:
-    from lab.assessment.audit_sources import Choices
     from lab.audit.proof.rows import Row
-    from lab.audit.result import Audit
+    from lab.audit.result import Audit, Audits
+    from lab.audit.sources import Choices
     from lab.findings.finding import Finding
     from lab.systems.rocketmq.deployment.cluster import Cluster
 
@@ -55,11 +55,12 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
     SOURCE is anything that `lab assess` reads, or a topology that --save wrote. All topics get findings and a forecast
     of each event.
 
-    Exits with 1 if a single failure loses messages or stops the service; else with 3 if a topic could not be judged;
-    else with 0. With --baseline it exits with 1 only if SOURCE promises less.
+    Exits with 1 if a single failure loses messages or stops the service; else with 3 if something that may
+    decide was not judged; else with 0. Of several clusters, the worst decides.
+    With --baseline it exits with 1 only if SOURCE promises less.
     """
-    from lab.assessment.audit_sources import Choices
-    from lab.audit.report import audit_markdown, audit_text, baseline_text
+    from lab.audit.report import audits_text, baseline_text
+    from lab.audit.sources import Choices
 
     if as_json and as_markdown:
         raise PlanError("--json and --markdown exclude each other")
@@ -68,19 +69,21 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
         enter_namespace()
     choices = Choices(**{field.name: asked[field.name] for field in fields(Choices)})
     accepted = [word.strip() for words in asked["accept"] for word in words.split(",") if word.strip()]
-    result, cluster = _audited(source, asked["name_servers"], choices, accepted)
-    rows, notes = _save_and_prove(cluster, result, asked) if asked["save"] or asked["prove"] else ([], [])
-    result = replace(result, notes=(*result.notes, *notes))
-    skipped = [f"{one.where}: {one.what}" for one in (cluster.unread if cluster else ()) if not one.advice]
-    further: dict[str, Any] = {"proof": [row.to_json() for row in rows], "notes": [*skipped, *result.notes]}
+    audits = _with_accepted(_audits(source, asked["name_servers"], choices), accepted)
+    if asked["save"] or asked["prove"] or asked["patch"]:
+        _require_one_cluster(audits)
+    rows, notes = _save_and_prove(audits.worst, asked) if asked["save"] or asked["prove"] else ([], [])
+    audits = audits.with_notes(notes)
+    result = audits.worst
+    further: dict[str, Any] = {"proof": [row.to_json() for row in rows], "notes": list(result.notes)}
     if source is not None and baseline is not None:
         findings = _regressions(result, source, baseline, choices, accepted)
         code = ExitCode.VALID if all(finding.is_accepted for finding in findings) else ExitCode.INVALID
         further["regressions"] = [finding.to_json() for finding in findings]
         text = baseline_text(result, findings, baseline, as_markdown=as_markdown)
     else:
-        findings, code = result.findings, _exit_code(result, rows)
-        text = audit_markdown(result) if as_markdown else audit_text(result)
+        findings, code = audits.findings, _exit_code(result, rows)
+        text = audits_text(audits, as_markdown=as_markdown)
     if rows:
         from lab.audit.proof.rendering import proof_text
 
@@ -90,7 +93,7 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
         text += f"\n\n{instructions}"
     if asked["sarif"] is not None:
         _write_sarif(asked["sarif"], findings, source, result)
-    end(code, json.dumps(result.to_json() | further, ensure_ascii=False) if as_json else text)
+    end(code, json.dumps(audits.to_json() | further, ensure_ascii=False) if as_json else text)
 
 
 def _refuse_misuse(source: Path | None, baseline: str | None, asked: dict[str, Any]) -> None:
@@ -106,19 +109,27 @@ def _refuse_misuse(source: Path | None, baseline: str | None, asked: dict[str, A
         raise PlanError("standard input is in no git revision; give --baseline a folder or a file")
 
 
-def _audited(
-    source: Path | None, name_servers: str | None, choices: "Choices", accepted: Sequence[str]
-) -> "tuple[Audit, Cluster | None]":
-    from lab.assessment.audit_sources import audit_of_nodes, audit_of_source, with_version
+def _audits(source: Path | None, name_servers: str | None, choices: "Choices") -> "Audits":
+    """Return the audits of a running cluster, of a topology that --save wrote, or of any other source."""
+    from lab.audit.sources import audits_of
+
+    return audits_of(source, choices)
+
+
+def _with_accepted(audits: "Audits", accepted: Sequence[str]) -> "Audits":
+    from lab.audit import baseline
     from lab.audit.accepting import unused_notes, with_accepted
 
-    if name_servers is None:
-        result, cluster = audit_of_source(source, choices)
-    else:
-        cluster = with_version(_running_cluster(name_servers), choices.version)
-        result = audit_of_nodes(cluster, None)
-    findings = tuple(with_accepted(result.findings, accepted))
-    return replace(result, findings=findings, notes=tuple(unused_notes(findings, accepted))), cluster
+    clusters = (replace(audit, findings=tuple(with_accepted(audit.findings, accepted))) for audit in audits.clusters)
+    audits = replace(audits, clusters=tuple(clusters))
+    return audits.with_notes(unused_notes(audits.findings, accepted, exempt=[rule.id for rule in baseline.RULES]))
+
+
+def _require_one_cluster(audits: "Audits") -> None:
+    if len(commands := [audit.command for audit in audits.clusters if audit.decides]) > 1:
+        raise PlanError(
+            "\n  ".join(["--patch, --save and --prove work on one cluster; add them to one of these", *commands])
+        )
 
 
 def _running_cluster(name_servers: str) -> "Cluster":
@@ -135,16 +146,15 @@ def _regressions(
     new: "Audit", source: Path, baseline: str, choices: "Choices", accepted: Sequence[str]
 ) -> "Sequence[Finding]":
     """Files that the revision lacks have nothing to be compared with, so all their errors are new."""
-    from lab.assessment.audit_sources import audit_of_source
     from lab.audit.baseline import regressions
     from lab.audit.revisions import baseline_of
-    from lab.audit.rules import NOT_AUDITED
+    from lab.audit.sources import audits_of
 
     with baseline_of(source, baseline) as path:
         if path is None:
-            return [finding for finding in new.findings if finding.is_error or finding.kind == NOT_AUDITED]
+            return [finding for finding in new.findings if finding.is_error or finding.is_undecided]
         try:
-            old, _ = audit_of_source(path, choices)
+            old = audits_of(path, choices).worst
         except PlanError as error:
             raise PlanError(f"the baseline {baseline} cannot be audited: {error}") from None
         return regressions(new, old, accepted)
@@ -177,12 +187,13 @@ def _write_sarif(path: Path, findings: "Sequence[Finding]", source: Path | None,
         path.write_text(json.dumps(sarif_of(findings, first_file), indent=1), encoding="utf-8")
 
 
-def _save_and_prove(cluster: "Cluster | None", result: "Audit", asked: dict[str, Any]) -> "tuple[list[Row], list[str]]":
+def _save_and_prove(result: "Audit", asked: dict[str, Any]) -> "tuple[list[Row], list[str]]":
     from lab.audit.proof.request import ProofRequest, prove_and_report, save_topology
     from lab.batch.suite import Execution
+    from lab.systems.rocketmq.deployment.cluster import Cluster
 
-    if cluster is None:
-        raise PlanError("--save and --prove need the unchanged files of RocketMQ's brokers; `lab assess` runs others")
+    if not isinstance(cluster := result.nodes, Cluster):
+        raise PlanError("--save and --prove need the files of RocketMQ's brokers; `lab assess` runs others")
     if asked["save"] is not None:
         save_topology(cluster, asked["save"])
     if not asked["prove"]:

@@ -14,7 +14,6 @@ from checkers.claims import Claims
 from checkers.explanation.formatting import listed
 from checkers.outlook import Hazard, HazardKind, ScaledLimit
 from checkers.remedy import combined
-from lab.audit.hazard_findings import TIMED, amount_text, limits_of_absence
 from lab.errors import PlanError
 from lab.events import evidence, faults, promises
 from lab.events.event import Event, Operator, Victim
@@ -23,6 +22,7 @@ from lab.events.promises import Promised
 from lab.events.subject import Subject
 from lab.events.target import NotApplicableError, Target
 from lab.findings.forecast import Failure, Forecast, Loss, Service
+from lab.findings.hazards import TIMED, amount_text, limits_of_absence
 
 RATE: Final = 30
 RATE_WHILE_AWAY: Final = RATE / 2

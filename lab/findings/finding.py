@@ -1,14 +1,13 @@
 """A finding of the audit: a problem with its severity, its place, its consequence and its fix."""
 
 from collections.abc import Iterable
-from dataclasses import KW_ONLY, dataclass
-from enum import IntEnum
+from dataclasses import KW_ONLY, dataclass, replace
+from enum import Enum, IntEnum, auto
 from pathlib import Path
 from typing import Any, Final
 
-from msgspec import Struct
-
 from lab.findings.forecast import Failure
+from lab.settings.deployment import BROKER
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,14 +19,41 @@ class Location:
     key: str  # as that file spells it
 
 
-class SettingPlace(Struct, frozen=True):
-    """Where a setting stands, for a reader. If it `is_unset`, the text names the file or broker that lacks it."""
+@dataclass(frozen=True, slots=True)
+class Where:
+    """A place as a reader sees it, with the name of its first file and its line there, if it has them."""
 
     text: str
-    is_unset: bool = False
+    file: str = ""
+    line: int = 0
+    is_missing: bool = False  # the problem is that something is not there, which a file that was not read may disprove
 
     def __str__(self) -> str:
         return self.text
+
+
+class ConsumerName(str):
+    """STREAM/consumer among the topics of a finding. A slash alone does not tell: a queue is called VHOST/queue."""
+
+    stream: str
+
+    @classmethod
+    def of(cls, stream: str, consumer: str) -> "ConsumerName":
+        """Return the name of one consumer of a stream."""
+        name = cls(f"{stream}/{consumer}")
+        name.stream = stream
+        return name
+
+
+class Counted(Enum):
+    """When a finding makes a cluster promise less than its baseline."""
+
+    IF_NEW = auto()
+    IF_NEW_WITH_REPLICAS = auto()  # as an error, and only if the baseline had several replicas
+    IF_VERSION_CHANGED = auto()
+    BY_MEASURE = auto()  # the measures of a forecast cover it; without a forecast, if it is new
+    AS_OMISSION = auto()
+    NEVER = auto()
 
 
 class Severity(IntEnum):
@@ -74,12 +100,14 @@ class Finding:
     """The stable id, as --accept takes it."""
     severity: Severity
     problem: str
-    place: SettingPlace | str
+    place: str
     cost: str
     change: str
-    subject: str = ""
-    """The group or broker that has the problem. Equal findings of several subjects are merged."""
     _: KW_ONLY
+    rule: str = ""  # the id of its rule, with which `kind` begins
+    replaces: str = ""  # the id of the common rule that it stands in for
+    role: str = BROKER  # of the nodes that have it
+    counted: Counted = Counted.IF_NEW
     location: Location | None = None  # the first of its places
     fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make
     event: str = ""  # of an assessment, which shows the harm with the user's own settings
@@ -90,19 +118,28 @@ class Finding:
     harmed_by: tuple[frozenset[Failure], ...] = ()
     """An event with all failures of one of these sets does the harm, although the lab's run may not show it."""
     is_error: bool = False  # it makes the exit code 1 unless it is accepted
+    is_undecided: bool = False  # it makes the exit code 3 unless it is accepted
     is_accepted: bool = False
 
     @property
     def where(self) -> str:
         """The place as text."""
-        return str(self.place)
+        return self.place
+
+    @property
+    def file_name(self) -> str:
+        """The path of its first file; empty if it has none."""
+        return str(self.location.file) if self.location else ""
+
+    @property
+    def ids(self) -> frozenset[str]:
+        """The ids by which --accept excuses it."""
+        return frozenset(filter(None, (self.kind, self.rule, self.replaces)))
 
     @property
     def level(self) -> str:
         """The severity in the words of linters: error, warning or note."""
-        if self.is_error:
-            return "error"
-        return "note" if self.severity is Severity.FACT else "warning"
+        return level_of(self.severity, is_error=self.is_error)
 
     @property
     def sentence(self) -> str:
@@ -140,12 +177,15 @@ class Finding:
         }
 
 
-def is_unset(place: SettingPlace | str) -> bool:
-    """Tell whether a place is that of a missing setting."""
-    return isinstance(place, SettingPlace) and place.is_unset
+def level_of(severity: Severity, *, is_error: bool) -> str:
+    """Return a severity in the words of linters: error, warning or note."""
+    if is_error:
+        return "error"
+    return "note" if severity is Severity.FACT else "warning"
 
 
-def joined_places(places: Iterable[SettingPlace | str]) -> SettingPlace:
-    """Return several places as one, which is unset if any of them is."""
-    distinct = dict.fromkeys(places)
-    return SettingPlace(", ".join(map(str, distinct)), any(map(is_unset, distinct)))
+def joined_places(places: Iterable[Where]) -> Where:
+    """Return one or more places as one, which lies in the first file and `is_missing` if any of them is."""
+    distinct = [*dict.fromkeys(places)]
+    text = ", ".join(dict.fromkeys(map(str, distinct)))
+    return replace(distinct[0], text=text, is_missing=any(place.is_missing for place in distinct))

@@ -25,6 +25,11 @@ class Failure(Enum):
     DISK_FULL = auto()
 
 
+WITH_DISK: Final = (frozenset({Failure.DISK_LOST}),)
+WITH_CONTAINER: Final = (frozenset({Failure.REPLACEMENT}), frozenset({Failure.ALL_DOWN, Failure.REBOOT}))
+"""The failures in which a node loses its disk, and those in which every node may get a new container."""
+
+
 class Scope(Enum):
     """How much fails at once."""
 

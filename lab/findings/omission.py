@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 from typing import Any
 
+from lab.findings.forecast import Failure
 from lab.settings.formats.text_files import Place
 
 
@@ -38,6 +39,9 @@ class Omission:
     command: str = ""  # the complete command for that
     digest: str = ""
     """The `digest_of` the text that was not judged. A baseline with an equal one has the same, wherever it is."""
+    cost: str = ""  # if that of its rule does not fit
+    topics: tuple[str, ...] = ()  # those that it concerns; empty if it is about the whole cluster
+    harmed_by: tuple[frozenset[Failure], ...] = ()  # as of a `Finding`
 
     def to_json(self) -> dict[str, Any]:
         """Return the omission as plain JSON values."""

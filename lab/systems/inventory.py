@@ -5,11 +5,12 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from lab.findings.finding import ConsumerName
 from lab.findings.finding import Location as Location
 from lab.findings.omission import Omission
 from lab.settings.assignments import Assignment
 from lab.settings.formats.entries import Part
-from lab.settings.formats.text_files import Place, TextFile
+from lab.settings.formats.text_files import Place
 
 
 class Holder(NamedTuple):
@@ -27,7 +28,7 @@ class TopicId(NamedTuple):
     consumer: str = ""
 
     def __str__(self) -> str:
-        return f"{self.name}/{self.consumer}" if self.consumer else self.name
+        return ConsumerName.of(self.name, self.consumer) if self.consumer else self.name
 
 
 class NodeValue(NamedTuple):
@@ -77,10 +78,11 @@ class Inventory:
     spreads_replicas: bool = False  # the brokers know their zones, and put the replicas of a topic into different ones
     addresses: dict[str, list[NodeValue]] = field(default_factory=dict)  # by role; HOST:PORT or NAME@HOST
     paths: dict[str, Path] = field(default_factory=dict)  # of the user's files, by their names in results
-    unwrapped: dict[str, TextFile] = field(default_factory=dict)  # the files that were made of manifests and dumps
     holders: dict[str, tuple[Holder, ...]] = field(default_factory=dict)  # by the name of a setting, for patches
     omissions: list[Omission] = field(default_factory=list)  # of the whole cluster
     nodes: object = None  # each single node, in the product's own form, if its files tell them
+    overview: Sequence[str] = ()  # lines that describe these nodes
+    has_stand_in: bool = False  # the lab cannot build the topology, so the plan has one node with the user's settings
 
     def name_of(self, path: Path) -> str:
         """Return what results call one of the user's files."""
@@ -88,7 +90,7 @@ class Inventory:
 
     def without_reader(self) -> "Inventory":
         """Return the inventory for a result, which must not keep the content of the files."""
-        return replace(self, read_topic=None, topics={}, unwrapped={}, holders={}, nodes=None)
+        return replace(self, read_topic=None, topics={}, holders={}, nodes=None)
 
 
 def node_values(parts: Sequence[Part], *names: str, default: str = "") -> list[NodeValue]:

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from checkers.claims import Claims
+    from lab.findings.rule import Rule
     from lab.infrastructure import Hosts
     from lab.plans.mistakes import Mistake, Source
     from lab.plans.plan import Plan
@@ -333,7 +334,18 @@ class Assessing(Modes, Protocol):
         return ()
 
 
-class Product(Assessing, BackgroundClusters, Rolling, Running, PlanChecking, PlanMaking, Servers, Protocol):
+class Auditing(Protocol):
+    """What an audit (`lab.audit`) needs beside the `stated_claims`."""
+
+    warning_rules: Collection[str] = ()
+    """The ids of the common rules that are never errors for this system."""
+
+    def audit_rules(self) -> Sequence[Rule[Any]]:
+        """Return the system's own rules. Their checks get the `Inventory.nodes` that its reader has found."""
+        return ()
+
+
+class Product(Assessing, Auditing, BackgroundClusters, Rolling, Running, PlanChecking, PlanMaking, Servers, Protocol):
     """One system that plans can name. An instance has no state, and imports what a method needs when it is called.
 
     Products inherit from this class and override members of any part. A new member goes into the part whose job it

@@ -1,9 +1,13 @@
 """The first lines of `lab assess`, which need no server."""
 
+import textwrap
 from collections.abc import Collection, Iterator, Sequence
 
-from lab.assessment.auditing import opening_text
 from lab.assessment.rendering.terminal_text import screen_width, wrapped
+from lab.audit import report
+from lab.audit.audit import audit_of
+from lab.audit.sources import as_files
+from lab.errors import PlanError, SetupError
 from lab.events import EVENTS
 from lab.systems.configuration import Configuration
 
@@ -17,3 +21,15 @@ def opening_lines(configurations: Sequence[Configuration], only: Collection[str]
         if text := opening_text(configuration, screen_width()):
             yield from wrapped(f"Audit of {configuration.name}:", screen_width())
             yield from text.splitlines()
+
+
+def opening_text(configuration: Configuration, width: int = 80) -> str:
+    """Return the findings and the forecast with which `lab assess` begins. It is empty if only a start tells the
+    cluster, or if its settings cannot work, which the checks of its plans then report."""
+    try:
+        configuration = as_files(configuration)
+        of_topic = [textwrap.fill(line, width) for line in configuration.topic_lines]
+        of_audit = report.opening_lines(audit_of(configuration), configuration.inventory.tried, width)
+        return "\n".join([*of_topic, *of_audit])
+    except (PlanError, SetupError):
+        return ""

@@ -34,6 +34,7 @@ from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, TRIMS_SINCE
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import broker_texts, cluster_of_files, refuse_examples
 from lab.systems.rocketmq.deployment.lab_clusters import NAME_SERVERS_MAX, LabCluster, lab_clusters, unbuildable_groups
+from lab.systems.rocketmq.deployment.overview import overview
 from lab.systems.rocketmq.migration import (
     NO_SHARED_STORE,
     OF_CONTROLLERS_SAMPLES,
@@ -90,7 +91,7 @@ def _read(reading: Reading) -> None:
         reading.take_version(Fact(version, Place("the image of the brokers", reading.source)), SIGNS.releases)
         cluster = cluster_of_files(reading.source, reading.files, release_numbers(reading.version))
     reading.inventory.nodes = cluster
-    reading.inventory.unwrapped = {file.name: file for file in reading.files if file.origin is not None}
+    reading.inventory.overview = [*overview(cluster)]
     _note_unread(reading, cluster)
     built = _built(reading, cluster)
     if built is not None:

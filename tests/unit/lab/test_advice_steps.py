@@ -8,11 +8,11 @@ from msgspec import structs
 
 from checkers.outlook import Outlook
 from checkers.remedy import SPREAD, ChangeKind, Remedy
-from lab.assessment.auditing import audit_of
 from lab.assessment.conclusions.advice import Remainder, effect_of_advice, remainders_of
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.result import AdviceStep, Goal
 from lab.assessment.variant import Variant
+from lab.audit.audit import audit_of
 from lab.events.catalogue import EVENTS
 from lab.events.claimed_advice import claimed_steps, stops_sends, with_service
 from lab.sources.reading import configuration_of

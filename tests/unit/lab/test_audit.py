@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.findings import findings
 from lab.audit.proof.failure_domains import failure_domains, plan_tables_of
 from lab.audit.proof.rendering import render_html, render_markdown_page
 from lab.commands.cli import main
@@ -16,6 +15,7 @@ from lab.plans.planfile import build_plan
 from lab.systems.rocketmq.deployment.cluster import Cluster, read_cluster, write_cluster
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
+from lab.systems.rocketmq.rules import findings
 
 AUDITED = Path(__file__).resolve().parents[3] / "docs" / "audited"
 HOSTILE = "<script>alert(1)</script>|`x`"

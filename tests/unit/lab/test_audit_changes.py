@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.audit.findings import findings
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
+from lab.systems.rocketmq.rules import findings
 
 NAMES = {"namesrvAddr": "10.0.1.1:9876;10.0.1.2:9876"}
 PAIR = {

@@ -7,7 +7,6 @@ import msgspec
 import pytest
 
 from benches.simulated_cluster import SimulatedCluster
-from lab.audit.findings import findings
 from lab.audit.proof.failure_domains import all_failure_domains, one_of_each_kind, plan_tables_of
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
@@ -16,6 +15,7 @@ from lab.plans.planfile import build_plan
 from lab.systems.rocketmq.deployment.cluster import Cluster, read_cluster, write_cluster
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
+from lab.systems.rocketmq.rules import findings
 from lab.systems.rocketmq.running_cluster import running_cluster
 from tests.unit.ports import refusing_port
 

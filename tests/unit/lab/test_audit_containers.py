@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from lab.audit.findings import findings
 from lab.systems.rocketmq.deployment.cluster import Cluster
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
+from lab.systems.rocketmq.rules import findings
 
 SAFE = "flushDiskType=SYNC_FLUSH\nnamesrvAddr=n1:9876;n2:9876\n"
 MASTER = f"--- conf/a.conf\nbrokerName=a\nbrokerRole=SYNC_MASTER\ninSyncReplicas=2\n{SAFE}"

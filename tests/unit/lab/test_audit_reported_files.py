@@ -2,8 +2,8 @@
 
 import pytest
 
-from lab.audit.findings import findings
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
+from lab.systems.rocketmq.rules import findings
 from tests.input_files import INPUTS
 
 

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from benches.simulated_cluster import SimulatedCluster
-from lab.audit.findings import findings
 from lab.systems.rocketmq import running_cluster as audited
 from lab.systems.rocketmq.deployment.cluster import Cluster
+from lab.systems.rocketmq.rules import findings
 from lab.systems.rocketmq.running_cluster import running_cluster
 from nodes.remoting.codes import RequestCode
 from tests.unit.nodes.broker_support import SLAVE, SYNC, name_server, running, settings, until

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.audit.findings import findings
 from lab.systems.rocketmq.deployment.configuration_files import read_configurations
+from lab.systems.rocketmq.rules import findings
 
 BROKER = "brokerName=x\nnamesrvAddr=10.0.0.1:9876;10.0.0.2:9876\n"
 BOTH = "10.0.0.1:9876;10.0.0.2:9876"

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.findings import findings
 from lab.commands.cli import main
 from lab.errors import PlanError
 from lab.systems.rocketmq.deployment.cluster import read_cluster, write_cluster
+from lab.systems.rocketmq.rules import findings
 from tests.unit.lab.test_audit_containers import MASTER, SLAVE, cluster_of, kinds
 
 README = """\

@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.assessment.auditing import audit_of
 from lab.assessment.result import Goal
 from lab.assessment.trials.candidate_runs import Gate
+from lab.audit.audit import audit_of
 from lab.errors import PlanError
 from lab.events import NotApplicableError, Target, events_of
 from lab.events.claimed_advice import claimed_steps

@@ -7,7 +7,7 @@ import textwrap
 import pytest
 import yaml
 
-from lab.assessment.auditing import audit_of
+from lab.audit.audit import audit_of
 from lab.audit.baseline import regressions
 from lab.errors import PlanError
 from lab.events.catalogue import EVENTS

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from lab.assessment.auditing import audit_of
+from lab.audit.audit import audit_of
 from lab.errors import PlanError
 from lab.findings.forecast import Service
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables

@@ -25,6 +25,7 @@ from lab.systems.rocketmq.product import RocketMQProduct
 from lab.systems.rocketmq.settings import DECLARED
 
 if TYPE_CHECKING:
+    from lab.findings.rule import Rule
     from lab.systems.compose.drivers.interface import Driver
     from lab.systems.dump_commands import DumpCommand
     from lab.systems.editing import Editing
@@ -55,6 +56,8 @@ class ApacheRocketMQ(RocketMQProduct):
     usual_routing = AS_JAVA
     has_costly_start = True
     start_note = ARCHIVED_START
+    warning_rules = ("manual-failover", "fragile-quorum")
+    """RocketMQ's own synchronous layout has both: a pair stops taking sends rather than lose them, and serves reads."""
 
     def title(self, plan: Plan) -> str:
         return "Apache RocketMQ"
@@ -102,6 +105,11 @@ class ApacheRocketMQ(RocketMQProduct):
         from lab.systems.rocketmq.configuration import READER
 
         return READER
+
+    def audit_rules(self) -> Sequence[Rule[Any]]:
+        from lab.systems.rocketmq.rules import own_rules
+
+        return own_rules()
 
     def dump_commands(self) -> Sequence[DumpCommand]:
         from lab.systems.rocketmq.dump_commands import DUMP_COMMANDS

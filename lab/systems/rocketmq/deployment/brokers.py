@@ -68,6 +68,16 @@ def name_servers_of(text: str) -> tuple[str, ...]:
         return ()
 
 
+def controller_addresses(settings: Mapping[str, str]) -> tuple[str, ...]:
+    """Return the addresses in controllerAddr, sorted."""
+    return tuple(sorted({address.strip() for address in settings.get("controllerAddr", "").split(";")} - {""}))
+
+
+def looks_up_controllers(settings: Mapping[str, str]) -> bool:
+    """Return whether a broker asks DNS for its controllers, so that one name may stand for several."""
+    return is_on(settings, "fetchControllerAddrByDnsLookup")
+
+
 def dledger_members(settings: Mapping[str, str]) -> dict[str, str]:
     """Return the members in dLegerPeers: each id with its address."""
     parts = [part.strip().partition("-") for part in settings.get("dLegerPeers", "").split(";") if part.strip()]

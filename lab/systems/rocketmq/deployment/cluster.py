@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from lab.errors import PlanError
-from lab.findings.finding import SettingPlace as SettingPlace
+from lab.findings.finding import Where
 from lab.plans.mistakes import Mistake, refusal
 from lab.plans.planfile import tables_text
 from lab.plans.synonyms import nearest
@@ -68,7 +68,8 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
     ``settings_known`` is False for a running broker that did not report its settings. ``lines`` has the line of each
     setting in ``file``, and ``ignored`` the lines of those that RocketMQ ignores, since it has no such key or cannot
-    read the value. ``placeholders`` are keys whose value is filled in when the broker starts.
+    read the value. ``other_files`` names the file or option of each setting that ``file`` does not give.
+    ``placeholders`` are keys whose value is filled in when the broker starts.
 
     ``container`` is the place that describes the broker's container, if it has one. ``folders`` says for each setting
     of a folder where that folder outlives the container, and ``own_network`` whether the container has ports of its
@@ -95,6 +96,7 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     settings_known: bool = msgspec.field(default=True, name="told")
     lines: dict[str, int] = {}
     ignored: dict[str, int] = {}
+    other_files: dict[str, str] = {}
     placeholders: tuple[str, ...] = ()
     container: str = ""
     folders: dict[str, str] = {}
@@ -133,14 +135,15 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         """Whether controllers appoint the master of this broker's group."""
         return self.role == APPOINTED
 
-    def place(self, key: str) -> SettingPlace:
+    def place(self, key: str) -> Where:
         """Return the file and line of a setting, or that it is not set."""
         line = self.lines.get(key) or next((self.ignored[word] for word in self.ignored if spelled(word) == key), 0)
+        file = self.other_files.get(key, self.file)
         if line:
-            return SettingPlace(f"{self.file}:{line}")
+            return Where(f"{file}:{line}", file, line)
         if key in self.settings:
-            return SettingPlace(f"{self.address}: {key}={self.settings[key]}")
-        return SettingPlace(f"{self.file or self.address}: {key} is not set", is_unset=True)
+            return Where(f"{self.other_files.get(key, self.address)}: {key}={self.settings[key]}", file)
+        return Where(f"{file or self.address}: {key} is not set", file, is_missing=True)
 
     def where(self, key: str) -> str:
         """Return the place of a setting as text."""
@@ -170,6 +173,9 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
     ``doubts`` are about lines that RocketMQ ignores or reads in another way than they seem to mean. ``silent`` is about
     running nodes that did not answer or did not report their settings.
+
+    ``name_server_pods`` and ``controllers`` are the numbers that a deployment tells, in which one address may stand for
+    several pods; 0 if it tells none. Operators and dumps give the settings, and do not tell all addresses and folders.
     """
 
     name_server: tuple[NameServer, ...] = ()
@@ -178,6 +184,15 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     doubts: tuple[Remark, ...] = ()
     silent: tuple[Remark, ...] = ()
     unread: tuple[Unread, ...] = ()
+    name_server_pods: int = 0
+    controllers: int = 0
+    tells_addresses: bool = True
+
+    @property
+    def is_incomplete(self) -> bool:
+        """Whether it was read from files, of which others may add brokers or settings."""
+        has_gaps = bool(self.silent) or any(remark.advice for remark in self.unread)
+        return has_gaps and any(broker.file for broker in self.broker)
 
     @property
     def groups(self) -> dict[str, list[Broker]]:
@@ -250,6 +265,12 @@ def _mistake(error: msgspec.ValidationError) -> Mistake:
         unknown_key_text if place else f"this is not a topology of `lab audit`: {unknown_key_text}",
         (*place, unknown[1]),
     )
+
+
+def stored_place(text: str) -> Where:
+    """Return the single place that a topology stores as FILE, FILE:LINE or "FILE: what it lacks"."""
+    file, _, line = text.rpartition(":")
+    return Where(text, file, int(line)) if file and line.isdecimal() else Where(text, text.partition(": ")[0])
 
 
 def name_servers(addresses: Iterable[tuple[str, str]]) -> tuple[NameServer, ...]:

@@ -9,8 +9,8 @@ import pytest
 from click.testing import CliRunner
 
 from lab.assessment.audited_rows import AuditedRows
-from lab.assessment.auditing import opening_text
 from lab.assessment.rendering.first_screen import cautions, split_cautions
+from lab.assessment.rendering.opening import opening_text
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.commands.cli import main
 from lab.events import EVENTS
@@ -98,9 +98,9 @@ def test_the_audit_needs_no_server_and_no_client_library(tmp_path):
     program = f"""
 import sys, pathlib
 sys.modules.update(dict.fromkeys(["confluent_kafka", "nats", "redis", "aio_pika", "grpc"]))
-from lab.assessment.audit_sources import Choices, audit_of_source
+from lab.audit.sources import Choices, audits_of
 for system in {SYSTEMS}:
-    assert audit_of_source(pathlib.Path({str(EXAMPLES)!r}, system), Choices())[0].groups
+    assert audits_of(pathlib.Path({str(EXAMPLES)!r}, system), Choices()).worst.groups
 """
     subprocess.run([sys.executable, "-c", program], check=True, env={"HOME": str(tmp_path), "PATH": ""})
 

@@ -4,10 +4,10 @@ import subprocess
 
 import pytest
 
-from lab.assessment.audit_sources import Choices, audit_of_source
-from lab.assessment.auditing import audit_of
+from lab.audit.audit import audit_of
 from lab.audit.baseline import regressions
 from lab.audit.result import Audit
+from lab.audit.sources import Choices, audits_of
 from lab.findings.finding import Finding, Severity
 from lab.sources.choice import NoSingleCluster
 from lab.sources.reading import configuration_of
@@ -17,9 +17,9 @@ from tests.unit.lab.audit.clusters import audited, edited
 def test_rocketmq_does_not_hide_another_system(tmp_path):
     (tmp_path / "broker.conf").write_text("brokerClusterName=c\nbrokerName=a\nbrokerId=0\n")
     (tmp_path / "valkey.conf").write_text("port 6379\nappendonly no\n")
-    with pytest.raises(NoSingleCluster):
-        audit_of_source(tmp_path, Choices())
-    assert audit_of_source(tmp_path, Choices(system="rocketmq"))[1] is not None
+    audits = audits_of(tmp_path, Choices())
+    assert {audit.system: audit.decides for audit in audits.clusters} == {"rocketmq": True, "valkey": False}
+    assert "single-copy" in {finding.kind for finding in audits.findings}
 
 
 def test_a_second_setting_that_is_left_out_is_a_regression():
@@ -36,7 +36,7 @@ def written(folder, files):
 
 
 def kinds_in(folder):
-    return {one.kind for one in audit_of_source(folder, Choices())[0].findings}
+    return {one.kind for one in audits_of(folder, Choices()).worst.findings}
 
 
 @pytest.mark.parametrize(("other_name", "code"), [("", 0), ("brokerClusterName=other", 3)])
@@ -76,7 +76,7 @@ def test_a_store_of_compose_is_durable_only_in_a_durable_volume(tmp_path, servic
 
 def test_a_second_temporary_store_is_a_regression(tmp_path):
     one, two = (
-        audit_of_source(edited(tmp_path / ids, "kafka", (f"broker-[{ids}].*", "", "log.dirs=/tmp/k")), Choices())[0]
+        audits_of(edited(tmp_path / ids, "kafka", (f"broker-[{ids}].*", "", "log.dirs=/tmp/k")), Choices()).worst
         for ids in ("1", "12")
     )
     assert [each.location.file.name for each in regressions(two, one)] == ["broker-2.properties"]
@@ -103,7 +103,7 @@ def test_topics_in_a_linked_folder_count_also_in_the_baseline(tmp_path):
 @pytest.mark.parametrize(("image", "topics"), [("wurstmeister/kafka", {"a", "b"}), ("apache/kafka", set())])
 def test_topics_that_an_image_creates_are_judged(tmp_path, image, topics):
     text = f"services:\n  k:\n    image: {image}\n    environment:\n      KAFKA_CREATE_TOPICS: a:1:1,b:3:1:compact\n"
-    audit, _ = audit_of_source(written(tmp_path, {"compose.yaml": text}), Choices())
+    audit = audits_of(written(tmp_path, {"compose.yaml": text}), Choices()).worst
     assert {topic for one in audit.findings if one.kind == "single-copy" for topic in one.topics} == topics
 
 

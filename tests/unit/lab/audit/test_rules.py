@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.assessment.auditing import audit_of
+from lab.audit.audit import audit_of
 from lab.audit.baseline import regressions
 from lab.audit.rules import RULES
 from lab.settings.deployment import Deployment, Fact, NodeSet, Spread, Storage

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from checkers.remedy import ChangeKind
-from lab.assessment.audit_sources import Choices, audit_of_source
 from lab.assessment.patching import patch_of_audit, with_patches
 from lab.assessment.result import AdviceStep, Candidate, Change, Goal
+from lab.audit.sources import Choices, audits_of
 from lab.errors import PlanError
 from lab.patches.diffs import text_diff
 from lab.patches.documents import Document, Revision
@@ -156,7 +156,7 @@ def apply(patch):
 
 
 def audit(source):
-    return audit_of_source(source, Choices())[0]
+    return audits_of(source, Choices()).worst
 
 
 def advised(source, *steps, **options):

@@ -1,0 +1,50 @@
+"""What the rules of all systems check, and how they point at the user's files."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from checkers.explanation.formatting import listed
+from checkers.remedy import Remedy
+from lab.events.subject import Subject
+from lab.findings.finding import Location
+from lab.findings.forecast import Forecast
+from lab.findings.rule import Match
+from lab.settings.formats.text_files import Place, places_text
+
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """One topic of a cluster, with what its claims let one expect."""
+
+    subject: Subject
+    forecasts: Sequence[Forecast]
+    """Of the events that always count. Empty if the lab cannot build the cluster's topology."""
+    advise: Callable[[str], Mapping[str, str]]
+    """Returns the fewest changes with which the claims promise the event with this name; none if none do."""
+
+
+def at_setting(subject: Subject, problem: str, setting: str = "", remedy: Mapping[str, str] | None = None) -> Match:
+    """Return a match at the line of a setting, or else at the number of nodes.
+
+    A ``remedy`` that needs more replicas or another mode gives no fixes, since its settings alone would not work.
+    """
+    change = Remedy.from_table(remedy or {})
+    fixes = subject.fixes(change.settings)
+    where, location = subject.place_of(setting)
+    phrases = [*Remedy(topology=change.topology).phrases(), *map(str, fixes)]
+    usable_fixes = () if change.needs_other_members else fixes
+    return Match(problem, where, location=location, change=listed(phrases) if change else "", fixes=usable_fixes)
+
+
+def at_places(problem: str, places: Iterable[Place], key: str = "") -> Match:
+    """Return a match at these lines of the user's files."""
+    first, *others = places
+    location = Location(first.path, first.line or None, first.key or key)
+    return Match(problem, places_text(map(str, (first, *others))), location=location)
+
+
+def as_assumed(match: Match, subject: Subject, setting: str) -> Match:
+    """Return the match with its condition, if it rests on a setting that no file shows."""
+    if not setting or not subject.is_assumed(setting):
+        return match
+    return replace(match, condition=f"if {subject.shown(setting)}, which is assumed")

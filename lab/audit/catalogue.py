@@ -1,0 +1,25 @@
+"""All rules of the audit, for the audit itself, for SARIF and for the manual."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from lab.audit import baseline, omission_rules, version_rules
+from lab.audit.judging import common_rules
+from lab.findings.rule import Rule
+from lab.systems.registry import product_named, readers
+
+
+def catalogue() -> Mapping[str, Sequence[Rule[Any]]]:
+    """Return the rules under the titles that they have in the manual."""
+    own_rules = {reader.signs.title: product_named(system).audit_rules() for system, reader in readers().items()}
+    return {
+        "All brokers": (*common_rules(), *version_rules.RULES),
+        **{title: rules for title, rules in own_rules.items() if rules},
+        "What was not judged": omission_rules.RULES,
+        "With `--baseline`": baseline.RULES,
+    }
+
+
+def rules_by_id() -> dict[str, Rule[Any]]:
+    """Return every rule by its id."""
+    return {rule.id: rule for rules in catalogue().values() for rule in rules}

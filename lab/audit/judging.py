@@ -1,0 +1,166 @@
+"""Judges one topic: forecasts each event, and applies the rules to it. Nothing runs."""
+
+import contextlib
+import functools
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+import msgspec
+
+from lab.audit.case import Case
+from lab.audit.measures import measures_of
+from lab.audit.omission_rules import omission_findings
+from lab.audit.result import Judged
+from lab.audit.version_rules import known_defect, open_defects
+from lab.errors import PlanError
+from lab.events import Event, NotApplicableError, Target, events_of
+from lab.events.claimed_advice import promising_advice
+from lab.events.consumer_absence import CONSUMER_AWAY
+from lab.events.forecasts import forecast_of, with_defects, with_findings
+from lab.events.subject import Subject, subject_of
+from lab.findings.finding import Finding
+from lab.findings.forecast import Failure, Forecast
+from lab.findings.hazards import limits_of_absence
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.findings.rule import Rule, rules_in
+from lab.plans.plan import Plan
+from lab.plans.topology import topology_of
+from lab.settings.declared import Scope
+from lab.settings.formats.containers import NOWHERE
+from lab.settings.formats.text_files import Place
+from lab.systems.configuration import Configuration
+from lab.systems.inventory import Inventory, TopicId
+from lab.systems.product import Product
+from lab.systems.registry import product_of
+
+
+@functools.cache
+def common_rules() -> tuple[Rule[Case], ...]:
+    """Return the rules that are applied to each topic of every system."""
+    return rules_in("lab.audit.rules")
+
+
+def node_findings(product: Product, inventory: Inventory) -> list[Finding]:
+    """Return what the system's own rules find in its single nodes, if the files tell these."""
+    rules = () if inventory.nodes is None else product.audit_rules()
+    return [finding for rule in rules for finding in rule.findings(inventory.nodes, inventory.paths)]
+
+
+@dataclass(slots=True)
+class _Forecasts:
+    """What follows from one set of claims, whatever their limits are."""
+
+    events: Mapping[str, Event]
+    forecasts: Sequence[Forecast]
+    advice: dict[str, Mapping[str, str]] = field(default_factory=dict)
+
+    def advise(self, subject: Subject, name: str) -> Mapping[str, str]:
+        if name not in self.advice:
+            self.advice[name] = promising_advice(subject, self.events[name])
+        return self.advice[name]
+
+
+class Judge:
+    """Judges the topics of one configuration, whose plan without faults is ``plan``. Its methods raise PlanError."""
+
+    def __init__(self, configuration: Configuration, plan: Plan) -> None:
+        self._configuration, self._plan, self._product = configuration, plan, product_of(plan)
+        self._node_findings = node_findings(self._product, configuration.inventory)
+        self._forecasts: dict[bytes, _Forecasts] = {}
+
+    def judge_topic(self, topic: TopicId | None) -> Judged:
+        """Judge a topic. Where the files of the nodes differ in a setting, the value counts that promises the least."""
+        judged = self.judge(subject_of(self._configuration, self._plan, topic))
+        for values in judged.subject.unbuilt.disagreements:
+            choices = [self.judge(judged.subject.with_values([value])) for value in values]
+            judged = min(choices, key=lambda one: (one.rank, [measure.value for measure in one.measures.values()]))
+        return judged
+
+    def judge(self, subject: Subject) -> Judged:
+        """Judge a topic of this cluster, which may have changed settings."""
+        known = self._forecasts_of(subject)
+        counting = [forecast for forecast in known.forecasts if not forecast.gates_only_loss]
+        case, sources = (
+            Case(subject, counting, functools.partial(known.advise, subject)),
+            subject.claims.outlook.sources,
+        )
+        common = [finding for rule in common_rules() for finding in rule.findings(case, sources=sources)]
+        omissions = (*_unjudged_settings(subject),)
+        findings = _joined(self._node_findings, _as_warnings(common, self._product.warning_rules))
+        findings += omission_findings(omissions)
+        forecasts = _completed(known.forecasts, subject, [finding for finding in findings if finding.harmed_by])
+        return Judged(subject, forecasts, tuple(findings), measures_of(subject, known.forecasts), omissions)
+
+    def _forecasts_of(self, subject: Subject) -> _Forecasts:
+        if self._configuration.inventory.has_stand_in:
+            return _Forecasts({}, ())
+        claims = subject.claims
+        outlook = msgspec.structs.replace(claims.outlook, hazards=())
+        key = msgspec.json.encode(msgspec.structs.replace(claims, limits=[], outlook=outlook))
+        key += msgspec.json.encode((subject.shape.cluster.nodes, subject.shape.cluster.roles, subject.is_spread))
+        if key not in self._forecasts:
+            events = {event.name: event for event in _possible_events(subject) if event.name != CONSUMER_AWAY.name}
+            self._forecasts[key] = _Forecasts(events, [forecast_of(event, claims) for event in events.values()])
+        return self._forecasts[key]
+
+
+def _as_warnings(findings: Sequence[Finding], rules: Collection[str]) -> list[Finding]:
+    return [replace(finding, is_error=False) if finding.rule in rules else finding for finding in findings]
+
+
+def _joined(of_nodes: Sequence[Finding], common: Sequence[Finding]) -> list[Finding]:
+    """Return the findings of the system's own rules, and the common ones that none of them replaces. A finding gets the
+    fixes and the event of the one that it replaces, since only the claims know these."""
+    by_cause = {(finding.rule, finding.role): finding for finding in reversed(common)}
+    completed = []
+    for finding in of_nodes:
+        replaced = by_cause.get((finding.replaces, finding.role))
+        completed.append(replace(finding, fixes=replaced.fixes, event=replaced.event) if replaced else finding)
+    covered = {(finding.replaces, finding.role) for finding in of_nodes}
+    return completed + [finding for finding in common if (finding.rule, finding.role) not in covered]
+
+
+def _unjudged_settings(subject: Subject) -> Iterator[Omission]:
+    """Yield the settings that may decide a loss, and whose effect the claims do not know."""
+    for value in subject.unbuilt.unjudged:
+        path = subject.configuration.inventory.paths.get(value.origin.file, NOWHERE.path)
+        is_of_client = subject.values.declared.scope_of(value.key) is Scope.CLIENT
+        yield Omission(
+            Omitted.SETTING,
+            Place(value.origin.file, path, value.origin.line, value.key),
+            f"the lab leaves out {value.key}, which may decide a loss",
+            Weight.DECIDING,
+            digest=digest_of(value.key),
+            harmed_by=(frozenset({Failure.CONSUMER_DOWN} if is_of_client else ()),),
+        )
+
+
+def _possible_events(subject: Subject) -> Iterator[Event]:
+    """Yield the events that can happen to a cluster, including those that the lab cannot do to it."""
+    target = Target(subject.claims, topology_of(subject.plan), subject.plan.load.route_poll.s)
+    for event in events_of(target, subject=subject):
+        with contextlib.suppress(NotApplicableError):
+            with contextlib.suppress(PlanError):
+                event.steps(target)
+            yield event
+
+
+def _completed(of_claims: Sequence[Forecast], subject: Subject, harming: Sequence[Finding]) -> tuple[Forecast, ...]:
+    """Return the forecasts of the claims with that of the limits, and with their conditions, findings and defects."""
+    if not of_claims:
+        return ()
+    of_limits = [forecast_of(CONSUMER_AWAY, subject.claims)] if limits_of_absence(subject.claims) else []
+    defects = {f"{known_defect.id}-{name}": exposure.loss for name, exposure in open_defects(subject).items()}
+    conditional = _with_conditions([*of_claims, *of_limits], subject)
+    return tuple(with_defects(with_findings(forecast, harming), defects) for forecast in conditional)
+
+
+def _with_conditions(forecasts: Sequence[Forecast], subject: Subject) -> Iterator[Forecast]:
+    outlook = subject.claims.outlook
+    of_brokers, of_consumers = (
+        tuple(subject.shown(key) for key in keys if subject.is_uncertain(key))
+        for keys in (outlook.rests_on, outlook.consumers_rest_on)
+    )
+    for forecast in forecasts:
+        conditions = of_consumers if Failure.CONSUMER_DOWN in forecast.failures else of_brokers
+        yield replace(forecast, conditions=conditions) if conditions and forecast.failures else forecast

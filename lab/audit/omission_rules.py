@@ -1,0 +1,76 @@
+"""The rules that turn what was not judged into findings, so that `--accept` can excuse it. Pure."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from lab.findings.finding import Counted, Finding, Location, Severity
+from lab.findings.omission import Omission, Omitted, Weight
+from lab.findings.rule import Match, Rule
+
+
+def _rule(kind: Omitted, finds: str, cost: str, change: str) -> Rule[Omission]:
+    def check(omission: Omission) -> Iterator[Match]:
+        place, is_deciding = omission.place, omission.weight is Weight.DECIDING
+        if omission.kind is kind:
+            yield Match(
+                omission.what,
+                str(place),
+                location=Location(place.path, place.line or None, place.key) if place.path.parts else None,
+                severity=None if is_deciding else Severity.FACT,
+                cost=omission.cost,
+                change=omission.next_step,
+                command=omission.command,
+                topics=omission.topics,
+                harmed_by=omission.harmed_by,
+                is_undecided=is_deciding,
+            )
+
+    return Rule(
+        id=kind.value,
+        finds=finds,
+        severity=Severity.DOUBT,
+        milder="a note if it decides nothing",
+        cost=cost,
+        change=change,
+        counted=Counted.AS_OMISSION,
+        check=check,
+    )
+
+
+RULES: Final = (
+    _rule(
+        Omitted.FILE,
+        "a file, profile, resource or command that the audit does not read",
+        "the result does not cover it",
+        "audit a dump of the running cluster",
+    ),
+    _rule(
+        Omitted.SETTING,
+        "a setting that the lab neither applies nor judges",
+        "no run and no forecast covers its effect",
+        "test it with your own programs under `lab try`",
+    ),
+    _rule(
+        Omitted.TOPIC_OR_CLUSTER,
+        "a topic or cluster whose settings cannot work or cannot be read",
+        "nothing is known about its messages",
+        "correct it, or add the missing files",
+    ),
+    _rule(
+        Omitted.NODE,
+        "a node whose settings are unknown",
+        "the result rests on the other nodes",
+        "ask again when it answers, or audit the file that it starts with",
+    ),
+    _rule(
+        Omitted.BROKER,
+        "a broker that the lab does not know, such as Redpanda",
+        "nothing is known about its messages",
+        "test it with `lab run` and a system file",
+    ),
+)
+
+
+def omission_findings(omissions: Iterable[Omission]) -> list[Finding]:
+    """Return one finding for each omission."""
+    return [finding for omission in omissions for rule in RULES for finding in rule.findings(omission)]

@@ -1,0 +1,156 @@
+"""Rules about limits that delete messages or offsets. Pure."""
+
+from typing import Final
+
+from checkers.claims import Claims
+from checkers.outlook import Hazard, HazardKind
+from lab.audit.case import Case
+from lab.audit.hazard_checks import hazard_check
+from lab.findings.finding import Counted, Severity
+from lab.findings.forecast import Failure
+from lab.findings.hazards import limit_severity
+from lab.findings.rule import Rule
+
+_AWAY: Final = "consumers may be away for at most {amount}"
+_UNTIL_FULL: Final = "consumers may be away until {amount} wait for them"
+_HIGHER: Final = "raise it above the largest backlog that you expect"
+_LONGER: Final = "raise it above the longest absence of your consumers"
+_BY_CONSUMER: Final = (frozenset({Failure.CONSUMER_DOWN}),)
+
+
+def _severity_of_attempts(limit: Hazard, claims: Claims) -> Severity:
+    """Return LOSS if one crash of a consumer uses up all attempts, unless it acknowledges early anyway."""
+    return Severity.LOSS if limit.amount <= 1 and not claims.to_acknowledge_late else Severity.RISK
+
+
+AGE_LIMIT = Rule[Case](
+    id="age-limit",
+    finds="retention and TTLs",
+    severity=Severity.LOSS,
+    milder="a warning above 5 min, a note from a day on",
+    cost=_AWAY,
+    change=_LONGER,
+    about="limits",
+    counted=Counted.BY_MEASURE,
+    harmed_by=_BY_CONSUMER,
+    check=hazard_check(
+        HazardKind.AGE_LIMIT, "{setting} {deletes} messages after {amount}, read or not", limit_severity
+    ),
+)
+
+IDLE_LIMIT = Rule[Case](
+    id="idle-limit",
+    finds="`x-expires`, auto-delete, `inactive_threshold` on an interest stream",
+    severity=Severity.LOSS,
+    milder="a warning above 5 min",
+    cost=_AWAY,
+    change=_LONGER,
+    about="limits",
+    counted=Counted.BY_MEASURE,
+    harmed_by=_BY_CONSUMER,
+    check=hazard_check(
+        HazardKind.IDLE_LIMIT, "{setting} discards the waiting messages when no consumer is connected", limit_severity
+    ),
+)
+
+LENGTH_LIMIT = Rule[Case](
+    id="length-limit",
+    finds="a topic with too many messages drops the oldest",
+    severity=Severity.RISK,
+    milder="a note in a log",
+    cost=_UNTIL_FULL,
+    change=_HIGHER,
+    about="limits",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(HazardKind.LENGTH_LIMIT, "{setting} {deletes} the oldest messages, read or not", limit_severity),
+)
+
+SIZE_LIMIT = Rule[Case](
+    id="size-limit",
+    finds="a topic with too many bytes drops its oldest messages",
+    severity=Severity.RISK,
+    milder="a note in a log",
+    cost=_UNTIL_FULL,
+    change=_HIGHER,
+    about="limits",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(HazardKind.SIZE_LIMIT, "{setting} {deletes} the oldest messages, read or not", limit_severity),
+)
+
+PROGRESS_EXPIRES = Rule[Case](
+    id="progress-expires",
+    finds="consumer offsets that are deleted after an absence",
+    severity=Severity.RISK,
+    milder="a note from a day on",
+    cost="after an absence of {amount}, a group repeats or skips messages",
+    change=_LONGER,
+    about="consumers",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(
+        HazardKind.PROGRESS_EXPIRES, "{setting} deletes the offsets of an idle consumer group", limit_severity
+    ),
+)
+
+DELIVERY_LIMIT = Rule[Case](
+    id="delivery-limit",
+    finds="a message is given up after some attempts",
+    severity=Severity.LOSS,
+    milder="a warning with several attempts",
+    cost="a consumer that keeps crashing leaves it unhandled",
+    change="add a dead-letter exchange for such messages",
+    about="limits",
+    counted=Counted.BY_MEASURE,
+    harmed_by=_BY_CONSUMER,
+    check=hazard_check(
+        HazardKind.DELIVERY_LIMIT, "{setting} {deletes} a message after {amount}", _severity_of_attempts
+    ),
+)
+
+EVICTION = Rule[Case](
+    id="eviction",
+    finds="`maxmemory` with an `allkeys-` policy",
+    severity=Severity.LOSS,
+    cost="consumers may be away until {amount} are in use",
+    change="refuse writes instead",
+    about="limits",
+    counted=Counted.BY_MEASURE,
+    harmed_by=_BY_CONSUMER,
+    check=hazard_check(HazardKind.EVICTION, "{setting} evicts whole queues when the memory is full", limit_severity),
+)
+
+DISK_CLEANUP = Rule[Case](
+    id="disk-cleanup",
+    finds="RocketMQ's forced cleaning",
+    severity=Severity.FACT,
+    cost="consumers may be away until the disk is {amount} full",
+    change="watch the disk",
+    about="limits",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(
+        HazardKind.DISK_CLEANUP, "{setting} deletes unexpired messages when the disk fills up", Severity.FACT
+    ),
+)
+
+COMPACTION = Rule[Case](
+    id="compaction",
+    finds="Kafka's compaction",
+    severity=Severity.FACT,
+    cost="a consumer that falls behind misses the earlier ones",
+    change="keep events in a topic without compaction",
+    about="limits",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(HazardKind.COMPACTION, "{setting} keeps only the last message of each key", Severity.FACT),
+)
+
+LATE_DISK_ALARM = Rule[Case](
+    id="late-disk-alarm",
+    finds="a `disk_free_limit` below 1 GB",
+    severity=Severity.RISK,
+    cost="the disk may fill up first, and the node then crashes",
+    change="raise it",
+    about="store",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(
+        HazardKind.LATE_DISK_ALARM, "{setting} blocks producers only when {amount} are left", Severity.RISK
+    ),
+)

@@ -1,0 +1,131 @@
+"""Rules about single settings that take durability or consistency away. Pure."""
+
+from checkers.claims import Claims
+from checkers.outlook import HazardKind
+from lab.audit.case import Case
+from lab.audit.hazard_checks import hazard_check
+from lab.findings.finding import Counted, Severity
+from lab.findings.forecast import Failure
+from lab.findings.rule import Rule
+
+
+def _failures_that_empty_memory(claims: Claims) -> tuple[Failure, ...]:
+    """Return the failures that lose messages held in memory. Followers may copy a leader that has restarted empty."""
+    return (Failure.ALL_DOWN, Failure.REPLACEMENT) if claims.successor_has_all else (Failure.PROCESS_ENDS,)
+
+
+NOT_PERSISTENT = Rule[Case](
+    id="not-persistent",
+    finds="memory storage, transient queues or messages, neither AOF nor snapshots",
+    severity=Severity.LOSS,
+    cost="a restart of all replicas loses every message",
+    change="store the messages on disk",
+    about="store",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(
+        HazardKind.NOT_PERSISTENT,
+        "with {setting} messages do not outlive the server's process",
+        Severity.LOSS,
+        _failures_that_empty_memory,
+    ),
+)
+
+PROGRESS_IN_MEMORY = Rule[Case](
+    id="progress-in-memory",
+    finds="consumer offsets that are not on disk",
+    severity=Severity.RISK,
+    cost="after a restart of all replicas, the consumer begins anew",
+    change="store the offsets on disk",
+    about="consumers",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(
+        HazardKind.PROGRESS_IN_MEMORY, "with {setting} the consumer's offsets are in memory only", Severity.RISK
+    ),
+)
+
+NO_ACKNOWLEDGEMENT = Rule[Case](
+    id="no-acknowledgement",
+    finds="producers that do not wait: `acks=0`, no confirms, `no_ack`",
+    severity=Severity.LOSS,
+    cost="any failure may lose messages without an error",
+    change="wait for the acknowledgement",
+    about="producers",
+    counted=Counted.BY_MEASURE,
+    harmed_by=(frozenset({Failure.BROKER_DOWN}), frozenset({Failure.ALL_DOWN})),
+    check=hazard_check(
+        HazardKind.NO_ACKNOWLEDGEMENT, "with {setting} producers do not wait for an acknowledgement", Severity.LOSS
+    ),
+)
+
+NEW_GROUP_SKIPS = Rule[Case](
+    id="new-group-skips",
+    finds="a new group begins with the newest message",
+    severity=Severity.RISK,
+    cost="without stored offsets, it skips the messages that wait",
+    change="begin with the oldest message",
+    about="consumers",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(
+        HazardKind.NEW_GROUP_SKIPS,
+        "with {setting} a new consumer group does not begin with the oldest message",
+        Severity.RISK,
+    ),
+)
+
+PARTITION_HANDLING = Rule[Case](
+    id="partition-handling",
+    finds="RabbitMQ up to 4.2 without `pause_minority`",
+    severity=Severity.RISK,
+    cost="the sides may diverge, and one loses its changes when they are joined",
+    change="pause the minority",
+    about="quorum",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(
+        HazardKind.PARTITION_HANDLING, "with {setting} both sides of a network partition go on", Severity.RISK
+    ),
+)
+
+UNSYNCHRONISED_FOLLOWER = Rule[Case](
+    id="unsynchronised-follower",
+    finds="a mirrored queue with `ha-sync-mode=manual`",
+    severity=Severity.RISK,
+    cost="if the leader then fails, they are lost or unavailable",
+    change="synchronise it after each restart",
+    about="replication",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(
+        HazardKind.UNSYNCHRONISED_FOLLOWER,
+        "with {setting} a restarted follower lacks the messages that wait",
+        Severity.RISK,
+    ),
+)
+
+RESTART_PROMOTES_EMPTY = Rule[Case](
+    id="restart-promotes-empty",
+    finds="the same with `ha-promote-on-shutdown=always`",
+    severity=Severity.LOSS,
+    cost="a rolling restart loses the messages that wait",
+    change="synchronise it after each restart",
+    about="replication",
+    counted=Counted.BY_MEASURE,
+    harmed_by=(frozenset({Failure.REPLACEMENT}),),
+    check=hazard_check(
+        HazardKind.RESTART_PROMOTES_EMPTY,
+        "with {setting} a follower takes over although its restart has emptied it",
+        Severity.LOSS,
+    ),
+)
+
+UNSYNCED_METADATA = Rule[Case](
+    id="unsynced-metadata",
+    finds="ZooKeeper's `forceSync=no`",
+    severity=Severity.LOSS,
+    cost="a power cut may lose topics, or make an outdated replica the leader",
+    change="sync it",
+    about="metadata",
+    counted=Counted.BY_MEASURE,
+    harmed_by=(frozenset({Failure.ALL_DOWN, Failure.REBOOT}),),
+    check=hazard_check(
+        HazardKind.UNSYNCED_METADATA, "with {setting} the cluster's metadata is not synced to disk", Severity.LOSS
+    ),
+)

@@ -1,0 +1,116 @@
+"""Rules about where nodes keep their data. Pure."""
+
+import posixpath
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from lab.audit.case import Case, at_places
+from lab.events.subject import Subject
+from lab.findings.finding import Severity
+from lab.findings.forecast import WITH_CONTAINER, Failure
+from lab.findings.rule import Match, Rule
+from lab.settings.deployment import BROKER, NodeSet, Storage
+from lab.systems.unwrapping import Form
+
+_TEMPORARY: Final = re.compile(r"(?:(?:/private)?(?:/var)?/tmp|/dev/shm|(?:/var)?/run(?!/media))(?:/.*)?")
+_ROLES_WITH_DATA: Final = (BROKER, "controller", "zookeeper")
+_STORAGE_TEXT: Final = {
+    Storage.POD: "in a volume that is deleted with its pod",
+    Storage.MEMORY: "in memory",
+    Storage.CONTAINER: "inside the container, without a volume",
+}
+
+
+@Rule[Case](
+    id="temporary-store",
+    finds="a store below `/tmp`, `/var/tmp`, `/run` or `/dev/shm`, also by default",
+    severity=Severity.LOSS,
+    cost="a reboot or a cleaner may empty it, on every node that has this setting",
+    change="move the store to a durable folder, for example below /var/lib",
+    about="store",
+)
+def temporary_store(case: Case) -> Iterator[Match]:
+    subject = case.subject
+    reboot = {Failure.REBOOT, Failure.ALL_DOWN} if subject.claims.successor_has_all else {Failure.REBOOT}
+    for match in (*_temporary_paths(subject), *_temporary_host_folders(subject)):
+        yield replace(match, harmed_by=(frozenset(reboot),))
+
+
+@Rule[Case](
+    id="ephemeral-store",
+    finds="a pod or container without a persistent volume",
+    severity=Severity.LOSS,
+    cost="each replaced pod or container starts empty, so an update may lose every message",
+    change="mount a persistent volume at the store; one above a VOLUME of the image does not count",
+    about="store",
+)
+def ephemeral_store(case: Case) -> Iterator[Match]:
+    subject = case.subject
+    for nodes in subject.configuration.deployment.nodes:
+        role, storage = next((role for role in _ROLES_WITH_DATA if role in nodes.roles), None), nodes.storage
+        if role is not None and storage is not None and not storage.value.outlives_pod:
+            match = at_places(f"{nodes.name} keeps its store {_STORAGE_TEXT[storage.value]}", [storage.place])
+            harmed_by = (*WITH_CONTAINER, *_harmful_crashes(subject, nodes, storage.value))
+            event = "restart" if subject.claims.replicas == 1 and nodes.is_pod else ""
+            yield replace(match, harmed_by=harmed_by, event=event, role=role)
+
+
+@Rule[Case](
+    id="changing-node-name",
+    finds="RabbitMQ in a container whose host name changes",
+    severity=Severity.LOSS,
+    cost="a replaced container starts empty beside its old data",
+    change="give each container a fixed hostname, or use a StatefulSet",
+    about="names",
+    harmed_by=WITH_CONTAINER,
+)
+def changing_node_name(case: Case) -> Iterator[Match]:
+    subject = case.subject
+    for nodes in subject.configuration.deployment.nodes if subject.claims.outlook.store_has_host_name else ():
+        if (is_stable := nodes.has_stable_names) is not None and not is_stable.value:
+            problem = f"the host name of {nodes.name} changes with its container, and the store is named after it"
+            yield at_places(problem, [is_stable.place])
+
+
+def _is_temporary(folder: str) -> bool:
+    return _TEMPORARY.fullmatch(posixpath.normpath(folder)) is not None
+
+
+def _temporary_paths(subject: Subject) -> Iterator[Match]:
+    """Yield the settings that name a temporary folder. In a container, the mounts decide and not the path."""
+    configuration = subject.configuration
+    if any(nodes.storage is not None for nodes in configuration.deployment.with_role()):
+        return
+    for store in (store for store in configuration.inventory.stores if _is_temporary(store.value)):
+        if store.place.line:
+            problem, condition = f"{store.key}={store.value} puts the store into a temporary folder", ""
+        elif configuration.form is Form.DUMP:  # a whole dump has the folder in use, even if that is the default
+            continue
+        else:
+            problem = f"{store.key} is not set, so the store is in the temporary folder {store.value}"
+            condition = "unless the command line or the environment sets it"
+        yield replace(at_places(problem, [store.place], store.key), condition=condition)
+
+
+def _temporary_host_folders(subject: Subject) -> Iterator[Match]:
+    for nodes in subject.configuration.deployment.nodes:
+        for folder in (folder for folder in nodes.host_folders or () if _is_temporary(folder.value)):
+            problem = f"{nodes.name} keeps its store in the temporary folder {folder.value} of its host"
+            yield at_places(problem, [folder.place])
+
+
+def _harmful_crashes(subject: Subject, nodes: NodeSet, storage: Storage) -> Iterator[frozenset[Failure]]:
+    """Yield the failures after which one broker leads again with an empty store.
+
+    After a crash, Kubernetes starts a new container with the old volumes, and Docker the old one with an empty tmpfs.
+    """
+    claims = subject.claims
+    is_emptied_by_crash = storage is (Storage.CONTAINER if nodes.is_pod else Storage.MEMORY)
+    if BROKER not in nodes.roles:
+        return
+    if claims.replicas == 1 and (is_emptied_by_crash or storage is Storage.MEMORY):
+        yield frozenset({Failure.PROCESS_ENDS if is_emptied_by_crash else Failure.REBOOT})
+    elif is_emptied_by_crash and not claims.restart_forces_election:
+        yield frozenset({Failure.QUICK_RESTART})

@@ -1,0 +1,102 @@
+"""Audits what `lab audit` is given, cluster by cluster. The files are read as `lab assess` reads them."""
+
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+
+from checkers.report.passwords import masked_command
+from lab.audit.audit import audit_of, audit_of_refused
+from lab.audit.result import Audit, Audits
+from lab.errors import PlanError
+from lab.plans.plan_from_tables import plan_from_tables
+from lab.settings.assignments import assignments_in
+from lab.settings.formats.containers import NOWHERE
+from lab.settings.formats.text_files import Place
+from lab.sources.reading import SourceCluster, clusters_of, configuration_of
+from lab.systems.configuration import Configuration, Named
+from lab.systems.inventory import Inventory
+from lab.systems.registry import product_of
+
+
+@dataclass(frozen=True, slots=True)
+class Choices:
+    """The options that say how a source is read."""
+
+    system: str | None = None
+    version: str | None = None
+    settings: Sequence[str] = ()
+    topic: str | None = None
+    cluster: str | None = None
+    replicas: int | None = None
+    zones: str | None = None
+    mode: str | None = None
+
+    def arguments(self) -> list[str]:
+        """Return them for a command line, without the topic."""
+        single = {name: value for name, value in asdict(self).items() if value and name not in ("settings", "topic")}
+        pairs = [*single.items(), *(("set", setting) for setting in self.settings)]
+        return [word for name, value in pairs for word in (f"--{name}", str(value))]
+
+    def named(self, source: Path | None) -> Named:
+        """Return a source with these options, apart from the zones."""
+        options = {name: value for name, value in asdict(self).items() if name != "zones"}
+        return Named(source, **options)
+
+
+def audits_of(source: Path | None, choices: Choices) -> Audits:
+    """Return the audit of each cluster of a source. Raises PlanError if nothing can be said about any of them."""
+    clusters = clusters_of(choices.named(source), choices.zones)
+    audits = []
+    for cluster in clusters:
+        picking = replace(choices, system=cluster.choice.system, cluster=cluster.choice.cluster)
+        picking = picking if cluster.decides else replace(picking, version=None)
+        arguments = [*([str(source)] if source else []), *picking.arguments()]
+        audit = audit_of_cluster(cluster, source, picking, arguments, is_alone=len(clusters) == 1)
+        command = masked_command(["lab", "audit", *arguments])
+        audits.append(replace(audit, title=cluster.title, command=command, decides=cluster.decides))
+    return Audits(tuple(audits))
+
+
+def audit_of_cluster(
+    cluster: SourceCluster,
+    source: Path | None,
+    choices: Choices,
+    arguments: Sequence[str] = (),
+    *,
+    is_alone: bool = True,
+) -> Audit:
+    """Return the audit of one cluster; ``arguments`` are those of `audit_of`.
+
+    If its settings are refused, that is a finding beside those of its single nodes. Raises PlanError instead if that
+    would be all that is said, since the cluster ``is_alone`` and its nodes are unknown.
+    """
+    error, inventory = cluster.error, cluster.inventory or Inventory()
+    if cluster.configuration is not None:
+        try:
+            return _with_defaults(audit_of(cluster.configuration, arguments=arguments), cluster.configuration, choices)
+        except PlanError as refusal:
+            error = refusal
+    assert error is not None
+    if is_alone and inventory.nodes is None:
+        raise error
+    return audit_of_refused(cluster.system, inventory, Place(cluster.title, source or NOWHERE.path), error)
+
+
+def as_files(configuration: Configuration) -> Configuration:
+    """Return a compose file whose containers run as its text describes it, and any other configuration as it is. Raises
+    PlanError if only a start tells its brokers."""
+    plan, _ = plan_from_tables(configuration.tables)
+    if product_of(plan).survey is None:
+        return configuration
+    settings = [f"{one.key}={one.text}" for one in assignments_in(configuration.tables)]
+    return configuration_of(Path(plan.cluster.system), settings=settings, with_server=False)
+
+
+def _with_defaults(audit: Audit, configuration: Configuration, choices: Choices) -> Audit:
+    """Return the audit with sentences about the defaults of the lab that it rests on."""
+    if configuration.form is None:  # a plan or options
+        return replace(audit, conditions=[*configuration.assumed, *audit.conditions])
+    if audit.version and not (choices.version or configuration.deployment.version):
+        assumed = f"Version {audit.version} is assumed; --version names another."
+        return replace(audit, conditions=[assumed, *audit.conditions])
+    return audit

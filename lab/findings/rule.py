@@ -1,0 +1,117 @@
+"""A rule of the audit as one value. Its findings, `--accept`, `--baseline`, SARIF and the manual follow from it."""
+
+import pkgutil
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import KW_ONLY, dataclass, field
+from importlib import import_module
+from pathlib import Path
+from typing import Any, Generic, TypeVar
+
+from lab.findings.finding import Counted, Finding, Fix, Location, Severity, Where, level_of
+from lab.findings.forecast import Failure
+from lab.settings.deployment import BROKER
+
+T = TypeVar("T")
+Check = Callable[[T], Iterable["Match"]]
+
+
+@dataclass(frozen=True, slots=True)
+class Match:
+    """What a check has found. Fields that it leaves empty get the values of its rule."""
+
+    problem: str
+    place: Where | str
+    _: KW_ONLY
+    location: Location | None = None  # if `place` does not tell it
+    severity: Severity | None = None
+    cost: str = ""
+    change: str = ""
+    amount: str = ""  # fills {amount} in the cost of the rule
+    suffix: str = ""  # completes the id of a rule that has one finding for each of several things
+    subject: str = ""  # the group or broker that has the problem; equal matches of several are merged
+    role: str = BROKER  # of the nodes that have the problem
+    fixes: tuple[Fix, ...] = ()
+    event: str = ""
+    command: str = ""
+    condition: str = ""
+    source: str = ""
+    topics: tuple[str, ...] = ()
+    harmed_by: tuple[frozenset[Failure], ...] = ()
+    is_undecided: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class Rule(Generic[T]):
+    """One kind of problem. Its check gets a `T`, such as one topic or the nodes of a cluster. The texts are clauses."""
+
+    id: str  # as --accept takes it
+    finds: str  # Markdown for the manual
+    severity: Severity  # the worst that a match may have
+    milder: str = ""  # for the manual: when a match has a lower severity
+    cost: str = ""
+    change: str = ""  # for a match that names none
+    source: str = ""  # in the vendor's documentation or code
+    about: str = ""  # for a rule of all systems: the key of its source in `Outlook.sources`
+    replaces: str = ""  # the id of the common rule that would report the same problem
+    counted: Counted = Counted.IF_NEW
+    harmed_by: tuple[frozenset[Failure], ...] = ()  # for its matches that lose messages
+    is_always_error: bool = False  # also for a severity that is a warning otherwise
+    check: Check[T] = field(default=lambda _: (), compare=False)
+
+    def __call__(self, check: Check[T]) -> "Rule[T]":
+        """Return the rule with this check, so that a rule can stand above its check as a decorator."""
+        return Rule(**(vars(self) | {"check": check}))
+
+    def findings(
+        self, checked: T, paths: Mapping[str, Path] | None = None, sources: Mapping[str, str] | None = None
+    ) -> Iterator[Finding]:
+        """Yield a finding for each match. ``paths`` are the user's files by name, and ``sources`` the vendor's."""
+        for match in self.check(checked):
+            yield self.finding(match, paths, sources)
+
+    def finding(
+        self, match: Match, paths: Mapping[str, Path] | None = None, sources: Mapping[str, str] | None = None
+    ) -> Finding:
+        """Return the finding for one match."""
+        severity = self.severity if match.severity is None else match.severity
+        location = match.location
+        if location is None and isinstance(match.place, Where) and paths and (path := paths.get(match.place.file)):
+            location = Location(path, match.place.line or None, "")
+        return Finding(
+            f"{self.id}-{match.suffix}" if match.suffix else self.id,
+            severity,
+            match.problem,
+            str(match.place),
+            match.cost or self.cost.replace("{amount}", match.amount),
+            match.change or self.change,
+            rule=self.id,
+            replaces=self.replaces,
+            role=match.role,
+            counted=self.counted,
+            location=location,
+            fixes=match.fixes,
+            event=match.event,
+            command=match.command,
+            condition=match.condition,
+            source=match.source or self.source or (sources or {}).get(self.about, ""),
+            topics=match.topics,
+            harmed_by=match.harmed_by or (self.harmed_by if severity is Severity.LOSS else ()),
+            is_error=self.is_error(severity),
+            is_undecided=match.is_undecided,
+        )
+
+    @property
+    def level(self) -> str:
+        """The level of its worst findings."""
+        return level_of(self.severity, is_error=self.is_error(self.severity))
+
+    def is_error(self, severity: Severity) -> bool:
+        """Return whether a finding of this rule with this severity fails the audit."""
+        return self.is_always_error or severity <= Severity.OUTAGE
+
+
+def rules_in(package: str) -> tuple[Rule[Any], ...]:
+    """Return the rules that the modules of a package define, by the names of the modules and then in their order."""
+    names = sorted(module.name for module in pkgutil.iter_modules(import_module(package).__path__))
+    values = (value for name in names for value in vars(import_module(f"{package}.{name}")).values())
+    return tuple({value.id: value for value in values if isinstance(value, Rule)}.values())

@@ -1,0 +1,56 @@
+"""RocketMQ's own rules of the audit. Each is a `Rule` that checks a `Cluster`, and so knows every single node."""
+
+import functools
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from lab.findings.finding import Finding, Where
+from lab.findings.rule import Check, Match, Rule, rules_in
+from lab.settings.formats.text_files import places_text
+from lab.systems.rocketmq.deployment.cluster import Cluster
+
+SOURCE: Final = "RocketMQ, BrokerStartup.java, BrokerConfig.java and MessageStoreConfig.java"
+_SUBJECT: Final = "\0"  # stands for a group or a broker while matches are compared
+
+
+def own_rules() -> tuple[Rule[Cluster], ...]:
+    """Return the rules of the modules in this package. Each reports a problem once, however many groups have it."""
+    return tuple(
+        replace(rule, source=rule.source or SOURCE, check=functools.partial(_merged_matches, rule.check))
+        for rule in rules_in(__name__)
+    )
+
+
+def findings(cluster: Cluster, paths: Mapping[str, Path] | None = None) -> tuple[Finding, ...]:
+    """Return what these rules alone find in a cluster, the most severe first."""
+    found = (finding for rule in own_rules() for finding in rule.findings(cluster, paths))
+    return tuple(sorted(found, key=lambda finding: finding.severity))
+
+
+def _merged_matches(check: Check[Cluster], cluster: Cluster) -> Iterator[Match]:
+    alike: dict[Match, list[Match]] = {}
+    for match in check(cluster):
+        if cluster.is_incomplete and isinstance(match.place, Where) and match.place.is_missing:
+            match = replace(match, problem=f"{match.problem}, as far as the files were read")
+        alike.setdefault(replace(_with_subject(match, _SUBJECT), place=""), []).append(match)
+    for pattern, matches in alike.items():
+        subjects = [*dict.fromkeys(match.subject for match in matches)]
+        subject = f"each of {', '.join(subjects)}" if subjects[1:] else subjects[0]
+        yield replace(_with_subject(pattern, subject), place=_all_places(matches))
+
+
+def _with_subject(match: Match, subject: str) -> Match:
+    """Return the same match for another group or broker."""
+    if not match.subject:
+        return match
+    texts = {name: getattr(match, name).replace(match.subject, subject) for name in ("problem", "cost", "change")}
+    return replace(match, **texts, subject=subject)
+
+
+def _all_places(matches: Sequence[Match]) -> Where:
+    first = matches[0].place
+    texts = [str(match.place) for match in matches]
+    text = places_text(texts) if matches[1:] else places_text(texts, limit=None)
+    return replace(first, text=text) if isinstance(first, Where) else Where(text)

@@ -1,0 +1,82 @@
+"""Rules about the addresses that brokers announce. Pure."""
+
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from lab.findings.finding import Severity
+from lab.findings.rule import Match, Rule
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback
+
+_HOST: Final = re.compile(r"[\w.-]+|\[?[0-9a-fA-F:]*:[0-9a-fA-F:]*:[0-9a-fA-F:.%\w]*\]?", re.ASCII)
+"""A name, or an address of IPv4 or IPv6, without a port."""
+_FOR_CLIENTS: Final = "brokerIP1"
+_FOR_SLAVES: Final = "brokerIP2"
+
+
+class _Announced(NamedTuple):
+    """The host that a broker announces under one key."""
+
+    broker: Broker
+    key: str
+    host: str
+
+    def match(self, text: str, alternative: str = "") -> Match:
+        """Return the match that says that the broker announces ``text``."""
+        return Match(
+            f"{self.broker.name} announces {text}",
+            self.broker.place(self.key),
+            amount="clients on other hosts" if self.key == _FOR_CLIENTS else "slaves on other hosts",
+            change=f"{self.key}=the address by which others reach it{alternative}",
+            subject=self.broker.name,
+        )
+
+
+@Rule[Cluster](
+    id="announces-nothing",
+    finds="an empty `brokerIP1` or `brokerIP2`",
+    severity=Severity.OUTAGE,
+    cost="{amount} take it for localhost, and connect to themselves in place of this broker",
+)
+def announces_nothing(cluster: Cluster) -> Iterator[Match]:
+    for announced in _announced(cluster):
+        if not announced.host:
+            port = _port_of(announced.broker, announced.key)
+            yield announced.match(f"an address without a host, ':{port}'", f", or no {announced.key} at all")
+
+
+@Rule[Cluster](
+    id="announces-loopback",
+    finds="a broker that announces `localhost`",
+    severity=Severity.OUTAGE,
+    cost="{amount} connect to themselves in place of this broker",
+)
+def announces_loopback(cluster: Cluster) -> Iterator[Match]:
+    return (announced.match(announced.host) for announced in _announced(cluster) if loopback(announced.host))
+
+
+@Rule[Cluster](
+    id="announces-no-address",
+    finds="a `brokerIP1` or `brokerIP2` that is no host",
+    severity=Severity.OUTAGE,
+    cost="{amount} do not reach it",
+)
+def announces_no_address(cluster: Cluster) -> Iterator[Match]:
+    for announced in _announced(cluster):
+        if announced.host and not loopback(announced.host) and not _HOST.fullmatch(announced.host):
+            yield announced.match(f"{announced.host!r}, which is not an address")
+
+
+def _announced(cluster: Cluster) -> Iterator[_Announced]:
+    for broker in cluster.broker if cluster.tells_addresses else ():
+        for_clients, for_slaves = broker.settings.get(_FOR_CLIENTS), broker.settings.get(_FOR_SLAVES)
+        if for_clients is not None:
+            yield _Announced(broker, _FOR_CLIENTS, for_clients)
+        if for_slaves not in (None, for_clients):
+            yield _Announced(broker, _FOR_SLAVES, broker.settings[_FOR_SLAVES])
+
+
+def _port_of(broker: Broker, key: str) -> int:
+    """Return the port that RocketMQ announces behind brokerIP1 or brokerIP2."""
+    listen_port = int(broker.address.rpartition(":")[2])
+    return listen_port if key == _FOR_CLIENTS else int(broker.settings.get("haListenPort", "0")) or listen_port + 1

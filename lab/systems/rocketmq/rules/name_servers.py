@@ -1,0 +1,150 @@
+"""Rules about name servers: too few of them, and brokers or clients that do not know all. Pure."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from lab.findings.finding import Severity
+from lab.findings.rule import Match, Rule
+from lab.plans.topology import NAMESRV
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback, stored_place
+
+_KEY: Final = "namesrvAddr"
+_ADDRESS: Final = re.compile(r"[^\s,;/\uff0c\uff1b\u3001\uff1a]+:[0-9]+")
+"""One address as Java reads it. Commas and colons of Chinese keyboards do not separate addresses."""
+
+
+@Rule[Cluster](
+    id="name-server-of-its-own",
+    finds="brokers on several hosts that register only with `localhost`",
+    severity=Severity.LOSS,
+    cost="clients that ask another name server do not find it{amount}",
+    change="namesrvAddr=the addresses by which all hosts reach the same name servers",
+    replaces="fragile-failover",
+)
+def name_server_of_its_own(cluster: Cluster) -> Iterator[Match]:
+    groups = cluster.groups
+    for broker in _with_own_name_server(cluster):
+        has_copies = len(groups[broker.group]) > 1
+        yield Match(
+            f"{broker.name} registers with the name server of its own host only, though others are on other hosts",
+            broker.place(_KEY),
+            severity=None if has_copies else Severity.OUTAGE,
+            amount=", and a slave finds no master to copy from" if has_copies else "",
+            subject=broker.name,
+            role=NAMESRV,
+        )
+
+
+@Rule[Cluster](
+    id="one-name-server",
+    finds="a single name server",
+    severity=Severity.OUTAGE,
+    cost="while it is away no new client finds a broker, and no running one learns of another master",
+    change="start a second one on another host, and name both in namesrvAddr of every broker and client",
+    replaces="fragile-failover",
+)
+def one_name_server(cluster: Cluster) -> Iterator[Match]:
+    is_single = len(cluster.name_server) == 1 and cluster.name_server_pods < 2
+    if cluster.tells_addresses and is_single and not _with_own_name_server(cluster):
+        (server,) = cluster.name_server
+        yield Match(f"{server.address} is the only name server", stored_place(server.where), role=NAMESRV)
+
+
+@Rule[Cluster](
+    id="no-name-server",
+    finds="no `namesrvAddr` in any file",
+    severity=Severity.OUTAGE,
+    cost="unless NAMESRV_ADDR is set, no client finds a broker",
+    change="set namesrvAddr",
+    replaces="fragile-failover",
+)
+def no_name_server(cluster: Cluster) -> Iterator[Match]:
+    is_named = any(broker.settings.get(_KEY) or _KEY in broker.placeholders for broker in cluster.broker)
+    if cluster.tells_addresses and not cluster.name_server and not is_named:
+        place = replace(cluster.broker[0].place(_KEY), is_missing=True)
+        yield Match("no broker names a name server", place, role=NAMESRV)
+
+
+@Rule[Cluster](
+    id="unknown-name-server",
+    finds="a broker that does not register with every name server",
+    severity=Severity.OUTAGE,
+    cost="clients that ask there do not find this broker",
+)
+def unknown_name_server(cluster: Cluster) -> Iterator[Match]:
+    addresses = _addresses(cluster)
+    for broker in cluster.broker if cluster.tells_addresses else ():
+        if broker.name_servers and (lacking := [one for one in addresses if one not in broker.name_servers]):
+            problem = f"{broker.name} is not registered with {', '.join(lacking)}"
+            yield Match(problem, broker.place(_KEY), change=f"{_KEY}={';'.join(addresses)}", subject=broker.name)
+
+
+@Rule[Cluster](id="client-knows-fewer", finds="a client that does not know every name server", severity=Severity.OUTAGE)
+def client_knows_fewer(cluster: Cluster) -> Iterator[Match]:
+    addresses = _addresses(cluster)
+    for client in cluster.client if cluster.tells_addresses else ():
+        if (known := len({*client.name_servers})) < len(addresses):
+            away = f"{' and '.join(client.name_servers)} {'is' if known == 1 else 'are'} away"
+            yield Match(
+                f"a client knows {known} of {len(addresses)} name servers",
+                stored_place(client.where),
+                cost=f"when {away} it finds no broker, though others answer",
+                change=f"name all: {';'.join(addresses)}",
+            )
+
+
+@Rule[Cluster](
+    id="client-asks-elsewhere",
+    finds="a client with a name server that no broker names",
+    severity=Severity.OUTAGE,
+    is_always_error=True,
+    cost="clients that ask there find no broker{amount}",
+    change="write the same addresses into all files",
+)
+def client_asks_elsewhere(cluster: Cluster) -> Iterator[Match]:
+    addresses = _addresses(cluster)
+    for client in cluster.client if cluster.tells_addresses else ():
+        if unknown := sorted({*client.name_servers} - {*addresses}):
+            may_be_aliases = len(unknown) == len({*client.name_servers})
+            yield Match(
+                f"a client asks {', '.join(unknown)}, and brokers name {', '.join(addresses)}",
+                stored_place(client.where),
+                severity=Severity.DOUBT if may_be_aliases else None,
+                amount=", unless these are other names of the same servers" if may_be_aliases else "",
+            )
+
+
+@Rule[Cluster](
+    id="unreadable-name-server",
+    finds="a `namesrvAddr` with commas, blanks or no port",
+    severity=Severity.OUTAGE,
+    cost="RocketMQ separates addresses by semicolons only, and takes blanks, commas and remarks for a part of the "
+    "name: this broker is not registered there, or does not start",
+)
+def unreadable_name_server(cluster: Cluster) -> Iterator[Match]:
+    for broker in cluster.broker if cluster.tells_addresses else ():
+        written = filter(None, broker.settings.get(_KEY, "").split(";"))
+        if wrong := [address for address in written if not _ADDRESS.fullmatch(address)]:
+            yield Match(
+                f"{broker.name} finds no name server at {' or '.join(map(repr, wrong))}",
+                broker.place(_KEY),
+                change=f"{_KEY}={';'.join(broker.name_servers) or 'HOST:PORT;HOST:PORT'}",
+                subject=broker.name,
+            )
+
+
+def _addresses(cluster: Cluster) -> list[str]:
+    return sorted({server.address for server in cluster.name_server})
+
+
+def _with_own_name_server(cluster: Cluster) -> list[Broker]:
+    """Return the brokers that name no name server but localhost, if the brokers are on several hosts."""
+    if not cluster.tells_addresses or len({broker.host for broker in cluster.broker if broker.host}) < 2:
+        return []
+    return [
+        broker
+        for broker in cluster.broker
+        if all(loopback(address.strip().rpartition(":")[0]) for address in broker.settings.get(_KEY, "").split(";"))
+    ]

@@ -1,0 +1,92 @@
+"""Rules about a host, disk, link or room that several replicas, or all name servers, share. Pure."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from lab.findings.finding import Counted, Severity, Where, joined_places
+from lab.findings.forecast import WITH_DISK
+from lab.findings.rule import Check, Match, Rule
+from lab.plans.topology import NAMESRV, majority
+from lab.systems.rocketmq.deployment.cluster import Cluster, by_domain, stored_place
+
+_SOURCE: Final = "RocketMQ, docs/en/Deployment.md"
+
+
+def _replicas_check(domain: str, phrase: str, cost: str) -> Check[Cluster]:
+    """Return a check for groups that fail with one domain. ``cost`` may have {group} and {copies}."""
+
+    def check(cluster: Cluster) -> Iterator[Match]:
+        for name, members in cluster.groups.items():
+            voters = members[0].members
+            fatal = max(2, voters - majority(voters) + 1) if voters else len(members)  # so many failed members
+            change = f"move {'members' if voters else 'a slave'} to another {domain}"
+            change += ": a majority must be left whichever fails, so three of them" if voters else ""
+            for shared, replicas in by_domain(members, domain).items():
+                if len(members) > 1 and len(replicas) >= fatal:
+                    yield Match(
+                        f"{name} has {len(replicas)} of its replicas {phrase}, {shared}",
+                        joined_places(Where(broker.file or broker.address, broker.file) for broker in replicas),
+                        cost=cost.format(group=name, copies="its majority" if voters else "all of its copies"),
+                        change=change,
+                        subject=name,
+                    )
+
+    return check
+
+
+def _name_servers_rule(domain: str, phrase: str, replaces: str = "") -> Rule[Cluster]:
+    def check(cluster: Cluster) -> Iterator[Match]:
+        for shared, servers in by_domain(cluster.name_server, domain).items():
+            if len(servers) == len(cluster.name_server) > 1:
+                places = joined_places(stored_place(server.where) for server in servers)
+                yield Match(f"all name servers share the {domain} {shared}", places, role=NAMESRV)
+
+    return Rule(
+        id=f"name-servers-one-{domain}",
+        finds=f"all name servers {phrase}",
+        severity=Severity.OUTAGE,
+        cost="when it fails no new client finds a broker, and no running one learns of another master",
+        change=f"move one to another {domain}",
+        source=_SOURCE,
+        replaces=replaces,
+        check=check,
+    )
+
+
+ONE_HOST = Rule(
+    id="one-host",
+    finds="all copies of a group, or its majority, on one host",
+    severity=Severity.LOSS,
+    source=_SOURCE,
+    replaces="shared-host",
+    counted=Counted.IF_NEW_WITH_REPLICAS,
+    harmed_by=WITH_DISK,
+    check=_replicas_check("host", "on one host", "when this machine is lost {group} loses {copies}"),
+)
+ONE_DISK = Rule(
+    id="one-disk",
+    finds="the same on one `disk` of a saved topology",
+    severity=Severity.LOSS,
+    source=_SOURCE,
+    harmed_by=WITH_DISK,
+    check=_replicas_check("disk", "on one disk", "when this storage fails {group} loses {copies}"),
+)
+ONE_LINE = Rule(
+    id="one-line",
+    finds="the same behind one network link (`line`)",
+    severity=Severity.OUTAGE,
+    source=_SOURCE,
+    check=_replicas_check("line", "behind one link", "when this link fails, {group} cannot be reached"),
+)
+ONE_ROOM = Rule(
+    id="one-room",
+    finds="the same in one availability zone (`room`)",
+    severity=Severity.LOSS,
+    source=_SOURCE,
+    check=_replicas_check(
+        "room", "in one room", "if this room loses power, {group} is unavailable and loses what was not yet on disk"
+    ),
+)
+NAME_SERVERS_ONE_HOST = _name_servers_rule("host", "on one host", replaces="shared-host")
+NAME_SERVERS_ONE_LINE = _name_servers_rule("line", "behind one network link")
+NAME_SERVERS_ONE_ROOM = _name_servers_rule("room", "in one availability zone")

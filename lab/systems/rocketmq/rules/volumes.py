@@ -1,0 +1,52 @@
+"""Rules about brokers in containers: what is lost when a container is replaced, as every update does. Pure."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from lab.findings.finding import Severity, joined_places
+from lab.findings.forecast import WITH_CONTAINER
+from lab.findings.rule import Match, Rule
+from lab.systems.rocketmq.deployment.brokers import STORE_KEYS
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, stored_place
+
+_ROOT, _LOG = STORE_KEYS
+_DEFAULT_PLACE: Final = "the folder store in the home of the program's user (/home/rocketmq/store in Apache's image)"
+_SOURCE: Final = "RocketMQ, MessageStoreConfig.java: storePathRootDir"
+
+
+@Rule[Cluster](
+    id="messages-outside-volume",
+    finds="a commit log outside of its container's volumes",
+    severity=Severity.LOSS,
+    cost="when the container is replaced, by an update for example, this copy is gone",
+    source=_SOURCE,
+    replaces="ephemeral-store",
+    harmed_by=WITH_CONTAINER,
+)
+def messages_outside_volume(cluster: Cluster) -> Iterator[Match]:
+    for broker in cluster.broker:
+        if broker.container and not broker.folders.get(_LOG):
+            yield _lost_with_container(broker, "all messages", _LOG if _LOG in broker.settings else _ROOT)
+
+
+@Rule[Cluster](
+    id="progress-outside-volume",
+    finds="topics and consumer offsets outside of their container's volumes",
+    severity=Severity.LOSS,
+    cost="when the container is replaced, consumers begin anew: some messages come again, or never",
+    source=_SOURCE,
+    harmed_by=WITH_CONTAINER,
+)
+def progress_outside_volume(cluster: Cluster) -> Iterator[Match]:
+    for broker in cluster.broker:
+        if broker.container and broker.folders.get(_LOG) and not broker.folders.get(_ROOT):
+            yield _lost_with_container(broker, "consumer progress and topics", _ROOT)
+
+
+def _lost_with_container(broker: Broker, content: str, key: str) -> Match:
+    return Match(
+        f"{content} of {broker.name} are lost with its container: they lie outside of its volumes",
+        joined_places((stored_place(broker.container), broker.place(key))),
+        change=f"a volume at {broker.settings.get(key) or _DEFAULT_PLACE}",
+        subject=broker.name,
+    )
