@@ -13,6 +13,7 @@ import msgspec
 
 from checkers.outlook import Outlook, Purpose, Quorum
 from checkers.remedy import Remedy as Remedy
+from checkers.remedy import RemedyTable
 
 Successor = Literal["majority", "in-sync", "any", "by-hand", "never", "leaderless"]
 """Who leads after a leader has failed: a replica that has all that a majority has, one that is in sync, or any replica;
@@ -158,13 +159,13 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """For the disk."""
     to_write: Remedy | None = None
     """For a loss by a kill."""
-    to_acknowledge_late: Remedy = msgspec.field(default_factory=Remedy)
+    to_acknowledge_late: RemedyTable = msgspec.field(default_factory=RemedyTable)
     """With it, a message is acknowledged only after its handling."""
-    to_keep_progress: Remedy = msgspec.field(default_factory=Remedy)
+    to_keep_progress: RemedyTable = msgspec.field(default_factory=RemedyTable)
     """With it, a consumer group goes past no message that it has not received."""
-    to_stop_eviction: Remedy = msgspec.field(default_factory=Remedy)
+    to_stop_eviction: RemedyTable = msgspec.field(default_factory=RemedyTable)
     """With it, a node that lacks memory refuses messages instead of dropping stored ones."""
-    to_be_atomic: Remedy = msgspec.field(default_factory=Remedy)
+    to_be_atomic: RemedyTable = msgspec.field(default_factory=RemedyTable)
     """With it, a request that arrives late ends no later transaction."""
     edits: dict[str, str] = msgspec.field(default_factory=dict)
     """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
@@ -188,6 +189,12 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """A follower of one partition may lead another."""
     outlook: Outlook = msgspec.field(default_factory=Outlook)
     """What forecasts need beyond all this."""
+
+    def __post_init__(self) -> None:
+        """Take a dictionary or a `Remedy` in place of a `RemedyTable`, as users' programs pass them."""
+        for name in _FLAT_REMEDIES:
+            if not isinstance(given := getattr(self, name), RemedyTable):
+                msgspec.structs.force_setattr(self, name, RemedyTable(given))
 
     @property
     def needed_replicas(self) -> int:
@@ -231,10 +238,10 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
                 del stored[name]
         if not self.min_in_sync:
             del stored["min_in_sync"], stored["to_copy_despite_lag"]
-        return {**stored, **{name: getattr(self, name).to_table() for name in _FLAT_REMEDIES}}
+        return {**stored, **{name: dict(getattr(self, name)) for name in _FLAT_REMEDIES}}
 
 
 def with_typed_remedies(stored: dict[str, Any]) -> dict[str, Any]:
     """Return the claims of a history in the form that msgspec converts to `Claims`. Raises msgspec.ValidationError."""
     tables = {name: msgspec.convert(stored.get(name, {}), dict[str, str]) for name in _FLAT_REMEDIES}
-    return stored | {name: Remedy.from_table(table) for name, table in tables.items()}
+    return stored | {name: RemedyTable(table) for name, table in tables.items()}

@@ -13,6 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.claims import Abilities, Claims, Remedy, Successor
+from checkers.remedy import RemedyTable
 
 
 class Described(msgspec.Struct, frozen=True):
@@ -133,8 +134,8 @@ def _of_system_file(meta: _OlderMeta, declared: Declared, group: _OlderGroup) ->
         to_copy_after_promotion=Remedy(declared.to_copy),
         to_sync=Remedy(declared.to_sync),
         to_write=Remedy(declared.to_sync),
-        to_acknowledge_late=Remedy(declared.to_acknowledge_late),
-        to_keep_progress=Remedy(declared.to_keep_progress),
+        to_acknowledge_late=RemedyTable(declared.to_acknowledge_late),
+        to_keep_progress=RemedyTable(declared.to_keep_progress),
         edits=declared.edits,
         caveats=declared.caveats,
     )

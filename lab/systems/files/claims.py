@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
 from checkers.explanation.formatting import many
+from checkers.remedy import RemedyTable
 from lab.plans.plan import TRANSACTIONAL, Plan
 from lab.plans.topology import majority
 from lab.systems.files.api import Promise
@@ -78,7 +79,7 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         may_split=promise.may_split,
         followers_restart_empty=promise.followers_restart_empty,
         transactions="atomic" if promise.atomic else "not-atomic",
-        to_be_atomic=_remedy(promise.to_be_atomic) if plan.load.workload in TRANSACTIONAL else Remedy(),
+        to_be_atomic=_table(promise.to_be_atomic if plan.load.workload in TRANSACTIONAL else {}),
         replication_port=promise.replication_port,
         lag_s=promise.lag_s,
         vendor_advice=_texts(promise.vendor_advice),
@@ -92,9 +93,9 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         to_copy_despite_lag=_remedy(promise.to_copy_despite_lag),
         to_sync=to_sync,
         to_write=_remedy(promise.to_write) or to_sync,
-        to_acknowledge_late=_remedy(promise.to_acknowledge_late) if consumes else Remedy(),
-        to_keep_progress=_remedy(promise.to_keep_progress) if consumes else Remedy(),
-        to_stop_eviction=_remedy(promise.to_stop_eviction),
+        to_acknowledge_late=_table(promise.to_acknowledge_late if consumes else {}),
+        to_keep_progress=_table(promise.to_keep_progress if consumes else {}),
+        to_stop_eviction=_table(promise.to_stop_eviction),
         operated_faults=_texts(promise.operated_faults),
     )
 
@@ -133,3 +134,7 @@ def _texts(table: Mapping[str, object]) -> dict[str, str]:
 def _remedy(advice: Remedy | Mapping[str, object]) -> Remedy:
     """Return the advice of a promise with texts as its values, as a history needs them."""
     return Remedy.from_table(advice.to_table() if isinstance(advice, Remedy) else advice)
+
+
+def _table(advice: Remedy | Mapping[str, object]) -> RemedyTable:
+    return RemedyTable(_remedy(advice).to_table())
