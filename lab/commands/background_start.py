@@ -45,5 +45,5 @@ def bring_up(path: Path | None, options: RunOptions, out: Path) -> str:
         usage = (_ROUTES_USAGE if location["has_routes"] else _USAGE).format(
             client=topology.clients[0], variables=", ".join(location["environment"])
         )
-        usage = re.sub(r"lab (exec|hurt|heal|down)", lambda match: " ".join(lab_command(match[1])), usage)
+        usage = re.sub(r"lab (exec|inject|heal|down)", lambda match: " ".join(lab_command(match[1])), usage)
         return f"{answer_text(ask(folder, {'do': 'status'}))}\n{usage}{before}"

@@ -49,7 +49,7 @@ def inject(out: Path, fault: str) -> None:
     _send_command(out, {"do": "hurt", "fault": fault})
 
 
-hurt = click.Command("hurt", callback=inject.callback, params=inject.params, help=inject.help, hidden=True)
+hurt = click.Command("hurt", callback=inject.callback, params=[*inject.params], help=inject.help, hidden=True)
 """The name of `inject` up to release 0.3.0."""
 
 

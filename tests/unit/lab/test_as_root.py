@@ -1,15 +1,18 @@
 """The option --sudo with a stand-in for sudo, and the owners of what root has written for a user."""
 
+import inspect
 import json
 import os
 import pwd
 import subprocess
 import sys
 
+import click
 import pytest
 from click.testing import CliRunner
 
 from lab.cluster.cleanup.manifest import boot_id, start_ticks
+from lab.cluster.privileges.sudo_user import with_sudo
 from lab.commands.cli import main
 from lab.commands.users_files import handed_back
 from lab.errors import PlanError
@@ -40,6 +43,14 @@ def called(tmp_path, sudo, *options):
 def test_sudo_is_called_only_on_request_and_the_variables_stay(tmp_path, options, printed):
     done = called(tmp_path, 'shift; case "$*" in *bus:1*) exit 9;; esac; exec env -i SUDO_COMMAND=yes "$@"', *options)
     assert (done.stdout, done.returncode, os.listdir(tmp_path)) == (printed, 3, ["sudo"]), done.stderr
+
+
+@pytest.mark.parametrize("name", ["up", "status", "inject", "hurt", "heal", "promote", "exec", "admin", "down"])
+def test_each_command_for_a_running_cluster_takes_sudo_and_is_advised_with_it(name):
+    command = main.get_command(click.Context(main), name)
+    assert [parameter.opts for parameter in command.params].count(["--sudo"]) == 1
+    assert "sudo" in inspect.signature(command.callback, follow_wrapped=False).parameters
+    assert with_sudo(["lab", name]) == ["lab", name, "--sudo"]
 
 
 def test_a_refusal_of_sudo_is_no_verdict(tmp_path):
