@@ -339,7 +339,8 @@ class SystemFile:
     def _takes(self, advice: Mapping[str, str], settings: Settings) -> bool:
         remedy = Remedy.from_table({str(key): value for key, value in advice.items()})
         has_numbers = all(value.isdecimal() for key, value in remedy.topology.items() if key != MODE)
-        return has_numbers and (self.takes_other_settings or remedy.settings.keys() <= settings.keys())
+        are_known = all(key in settings or key in self.declared for key in remedy.settings)
+        return has_numbers and (self.takes_other_settings or are_known)
 
     def _promise(self, plan: Plan) -> Promise:
         settings, nodes = self.settings(plan), plan.cluster.replicas

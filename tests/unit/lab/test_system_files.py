@@ -37,6 +37,7 @@ from lab.systems.files.api import NotStored
 from lab.systems.files.clients import FileProcess, numbered
 from lab.systems.files.node_calls import CALLS_MAX
 from lab.systems.files.system_file import CallFailedError, SystemFile
+from lab.systems.registry import product_of
 from lab.systems.servers import SERVERS, server_folder
 from lab.workloads.client_process import Sentinel
 from lab.workloads.draining import drain_queue
@@ -450,3 +451,17 @@ def test_a_replica_is_dumped_when_it_has_the_sentinel(tmp_path):
     assert (
         asyncio.run(described.dump(group, view, ["0badcafe/0/9"], tmp_path / "dump")).problem == "it was still copying"
     )
+
+
+@pytest.mark.parametrize(
+    ("options", "advice"),
+    [({}, {"fsync": "always"}), ({"version": "2.0"}, {}), ({"settings": ("sync=always",)}, {})],
+)
+def test_advice_may_name_a_declared_setting_that_no_plan_gives(tmp_path, options, advice):
+    """The class is that of the manual, with the other methods of the file above."""
+    manual = (Path(__file__).parents[3] / "docs/settings.md").read_text()
+    example = manual.partition("## In your own system file")[2].partition("```python")[2].partition("```")[0]
+    example = example.replace("class System:", "class System(System):\n    settings = {}")
+    plan = checked(tmp_path, "class Client:", f"{example}\nclass Client:", **options).plan
+    claims = product_of(plan).claims(plan)
+    assert (claims.synced, claims.to_sync.settings) == (not advice, advice)
