@@ -220,6 +220,7 @@ class Row:
     lost_by_promotion: int = 0  # those of `lost` that the old leader would have kept without the lab's promotion
     step: Goal | None = None  # of a row with advice: the step that its run had
     gates_only_loss: bool = False  # no other result of it counts for the exit code, since --only has not named it
+    gates_only_if_named: bool = False  # nor does a loss, since the event exceeds a limit that the owner has chosen
 
     @property
     def is_at_risk(self) -> bool:
@@ -263,7 +264,8 @@ class Row:
     @property
     def is_excused(self) -> bool:
         """Whether its result would change the exit code only if --only named the event."""
-        return self.gates_only_loss and not self.lost and self.result.gate != VALID
+        is_ignored = self.gates_only_if_named or (self.gates_only_loss and not self.lost)
+        return is_ignored and self.result.gate != VALID
 
     @property
     def gate(self) -> str:

@@ -77,6 +77,11 @@ def limits_of_absence(claims: Claims) -> list[Hazard]:
     return sorted(warned, key=lambda one: (_severity(one, claims), _OF_ABSENCE.index(one.kind), one.amount))
 
 
+def is_error(hazard: Hazard, claims: Claims) -> bool:
+    """Return whether the audit calls a hazard an error, since a single failure is enough for it to lose messages."""
+    return _severity(hazard, claims) is Severity.LOSS
+
+
 def problem_of(subject: Subject, hazard: Hazard) -> str:
     """Return what a hazard does, as a clause."""
     deletes = "gives up" if hazard.kind is HazardKind.DELIVERY_LIMIT else "deletes"

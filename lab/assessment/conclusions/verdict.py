@@ -16,7 +16,7 @@ class Ground(Enum):
     FAILED_CHECK = auto()
     LONG_DOWNTIME = auto()
     INCOMPLETE = auto()
-    VALID_BUT_EXCUSED = auto()  # an event that counts only with a loss has failed otherwise, or has no result
+    VALID_BUT_EXCUSED = auto()  # an event has a result that counts only if --only names it
     VALID_BUT_ACCEPTED = auto()
     VALID_BUT_INAPPLICABLE = auto()
     VALID = auto()

@@ -1,6 +1,7 @@
 """The event consumer-away: the only consumer stays away beyond the worst limit that the audit warns of.
 
 Ordinary retention is no such limit. Every log deletes old messages, so scaling it down would fail every cluster.
+A limit that is no error in the audit is its owner's choice, so its row fails a job only if --only names the event.
 """
 
 import math
@@ -20,7 +21,7 @@ from lab.assessment.events.faults import Step
 from lab.assessment.events.promises import Promised
 from lab.assessment.events.target import NotApplicableError, Target
 from lab.audit.forecast import Failure, Forecast, Loss, Service
-from lab.audit.hazard_findings import TIMED, amount_text, limits_of_absence
+from lab.audit.hazard_findings import TIMED, amount_text, is_error, limits_of_absence
 from lab.audit.subject import Subject
 from lab.errors import PlanError
 
@@ -103,6 +104,7 @@ def _fitted(event: Event, subject: Subject) -> Event:
         event,
         faults=absence.steps,
         faults_if_named=None,
+        gates_only_if_named=not is_error(limits[0], subject.claims),
         settings=absence.settings,
         setup_notes=absence.notes,
         load={**event.load, "message_bytes": absence.message_bytes},

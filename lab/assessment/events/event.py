@@ -54,6 +54,7 @@ class Event:
     needs_root: bool = False  # its faults need disks on loop devices
     repeats: int = 1  # how often a run without a result is repeated
     gates_only_loss: bool = False  # unless --only names it, only a loss in it changes the exit code
+    gates_only_if_named: bool = False  # unless --only names it, not even a loss does
     fit: Callable[["Event", Subject], "Event"] | None = None  # to the user's placement, manifests or limits
     forecast: Callable[["Event", Claims], Forecast] | None = None  # if `failures` do not tell it
     setup_notes: Callable[[Target], Iterable[str]] = lambda _: ()  # how it follows the user's files, for its row
@@ -78,7 +79,8 @@ class Event:
 
     def as_named(self) -> "Event":
         """Return the event as --only asks for it."""
-        return replace(self, gates_only_loss=False, faults=self.faults_if_named or self.faults)
+        faults = self.faults_if_named or self.faults
+        return replace(self, gates_only_loss=False, gates_only_if_named=False, faults=faults)
 
     def steps(self, target: Target) -> list[Step]:
         """Return its faults with the operator's step. Raises NotApplicableError if the cluster cannot have the event,

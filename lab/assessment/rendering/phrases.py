@@ -106,7 +106,9 @@ def shown_row(row: Row) -> ShownRow:
     remarks += map(_group_text, row.groups_down)
     if row.exceeds_downtime:
         remarks.append("Producers or consumers stalled for longer than --downtime allows.")
-    if row.is_excused:
+    if row.is_excused and row.gates_only_if_named:
+        remarks.append("The limit is your choice, so this event changes the exit code only if --only names it.")
+    elif row.is_excused:
         remarks.append("This event changes the exit code only if it loses messages, or if --only names it.")
     if row.redelivered:
         remarks.append(f"{many(row.redelivered, 'delivery')} to consumers repeated an earlier one.")

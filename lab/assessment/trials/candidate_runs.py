@@ -276,7 +276,7 @@ class CandidateRuns:
             chosen, *others = (self._row_of_run(cell, each) for each in found)
             return row_of_runs(chosen, others)
         row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
-        if not cell.cell.obstacle:  # its run may yet lose messages, so nothing excuses it
+        if not cell.cell.obstacle:  # its run may yet lose messages, which count for most events
             row = replace(row, gates_only_loss=False)
         if cell.is_applicable:
             row = self._audited.row(row, cell.event, cell.variant.changes)

@@ -93,7 +93,13 @@ def with_evidence(outcome: Outcome, verdict: Mapping[str, Any], evidence: Sequen
 def untried_row(event: Event, reason: str, *, is_applicable: bool = True) -> Row:
     """Return the row of an event without a run."""
     return Row(
-        event.name, event.title, NOT_TRIED, reason, is_applicable=is_applicable, gates_only_loss=event.gates_only_loss
+        event.name,
+        event.title,
+        NOT_TRIED,
+        reason,
+        is_applicable=is_applicable,
+        gates_only_loss=event.gates_only_loss,
+        gates_only_if_named=event.gates_only_if_named,
     )
 
 
@@ -182,6 +188,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         timeline=timeline_of(outcome),
         evidence=evidence,
         gates_only_loss=event.gates_only_loss,
+        gates_only_if_named=event.gates_only_if_named,
         fault_s=max((fault.lasted_s for fault in lasting), default=0.0),
     )
     return row if downtime_s is None else _with_downtime(row, faults, downtime_s)

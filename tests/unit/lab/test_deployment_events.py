@@ -1,5 +1,7 @@
 """How lose-zone, restart, restart-all and consumer-away follow a user's files."""
 
+from dataclasses import replace
+
 import pytest
 
 from lab.assessment.auditing import audit_of
@@ -8,6 +10,7 @@ from lab.assessment.events import NotApplicableError, Target, events_of
 from lab.assessment.events.forecasts import forecast_of
 from lab.assessment.result import Goal
 from lab.assessment.trials.candidate_runs import Gate
+from lab.assessment.trials.rows import untried_row
 from lab.audit.forecast import Loss, Service
 from lab.audit.placement import HOST, ZONE, Placement
 from lab.errors import PlanError
@@ -160,3 +163,25 @@ def test_the_audit_warns_of_an_ordered_start_whose_probe_needs_peers(tmp_path, c
 def test_a_limit_is_scaled_down_unless_advice_removes_it(setting, changed, scaled):
     fitted = Fitted("consumer-away", None, changed, system="nats", settings=["topic.retention=workqueue", setting])
     assert (fitted.event.settings(fitted.target), fitted.forecast.loss) == (scaled, Loss.UNBOUNDED)
+
+
+@pytest.mark.parametrize(
+    ("system", "settings", "is_error"),
+    [
+        ("nats", ["topic.max_age=1h"], False),
+        ("nats", ["topic.max_age=5m"], True),
+        ("nats", ["topic.retention=workqueue", "topic.max_msgs=50000"], False),
+        ("nats", ["topic.retention=workqueue", "topic.max_msgs=50000", "topic.max_age=1m"], True),
+        ("kafka", ["log.retention.hours=1"], False),
+        ("rabbitmq", ["topic.x-max-length=100000"], False),
+        ("rocketmq", ["fileReservedTime=2"], False),
+        ("valkey", ["maxmemory=1gb", "maxmemory-policy=allkeys-lru"], True),
+    ],
+)
+def test_a_loss_beyond_a_limit_counts_only_for_an_error_or_a_named_event(system, settings, is_error):
+    def gate_after_loss(event):
+        return replace(untried_row(event, ""), verdict="invalid", lost=91).gate
+
+    fitted = Fitted("consumer-away", None, system=system, settings=settings)
+    assert gate_after_loss(fitted.event) == ("invalid" if is_error else "valid")
+    assert gate_after_loss(fitted.event.as_named()) == "invalid"
