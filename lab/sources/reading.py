@@ -25,7 +25,7 @@ from lab.sources.choice import Choice
 from lab.sources.listing import is_stream
 from lab.sources.preview import configuration_text as configuration_text
 from lab.sources.user_files import UnappliedFiles, UsersCluster, compose_file_in, is_compose_file, users_cluster
-from lab.sources.versions import current_release, former_major_release, nearest_releases
+from lab.sources.versions import current_release, fetched_instead_of, former_major_release, nearest_releases
 from lab.sources.zones import with_zones
 from lab.systems.configuration import Configuration, Location, Named
 from lab.systems.fetching import obtain_server
@@ -64,7 +64,8 @@ def configuration_of(
     if replicas is not None and not 1 <= replicas <= NODES_MAX:
         raise PlanError(f"--replicas {replicas}: the lab builds 1 to {NODES_MAX} nodes")
     named = Named(source, system, version, tuple(settings), topic, cluster, replicas, mode)
-    return with_zones(replace(_of_named(named, {}, with_server=with_server, for_run=for_run), named=named), zones)
+    configuration = replace(_of_named(named, {}, with_server=with_server, for_run=for_run), named=named)
+    return with_zones(_with_fetched_release(configuration, named) if with_server else configuration, zones)
 
 
 def edited_configuration(named: Named, edited: Mapping[Path, bytes]) -> Configuration:
@@ -90,6 +91,27 @@ def _of_named(named: Named, edited: Mapping[Path, bytes], *, with_server: bool, 
     if stands_for_default_plan(source):
         return _of_containers(source, options, topic)
     return _of_plan(find_plan(source), options, topic)
+
+
+def _with_fetched_release(assumed: Configuration, named: Named) -> Configuration:
+    """Return the same cluster with the release that `fetched_instead_of` gives, if nothing names a version and the
+    settings work with that release. Otherwise return the configuration as it is."""
+    cluster = assumed.tables["cluster"]
+    is_plan = named.source is not None and not _has_users_files(named.source, runs_containers=True)
+    if is_plan or named.version or assumed.deployment.version is not None or not cluster.get("version"):
+        return assumed
+    if (release := fetched_instead_of(cluster["system"], cluster["version"])) is None:
+        return assumed
+    named = replace(named, version=release)
+    try:
+        fetched = _of_named(named, {}, with_server=True, for_run=False)
+    except PlanError:
+        return assumed
+    sentence = (
+        f"Version {release} is assumed, since it is on this machine and {cluster['version']} is not. "
+        "Other versions may lose other messages, so name yours with `--version`."
+    )
+    return replace(fetched, named=named, conditions=[sentence, *fetched.conditions])
 
 
 def _has_users_files(source: Path, *, runs_containers: bool) -> bool:

@@ -25,6 +25,18 @@ def current_release(system: str) -> str:
     return (reader.signs.current if reader else "") or (download.default_version if download else "")
 
 
+def fetched_instead_of(system: str, assumed: str) -> str | None:
+    """Return the release that a plain `lab fetch` has brought, if it can spare the download of an assumed one.
+
+    This concerns a system whose current release is not that of `lab fetch`. Releases that were fetched by their number
+    may be there for an upgrade or an old defect, and never stand for a user's cluster.
+    """
+    download = product_named(system).download()
+    if download is None or (usual := download.default_version) in (assumed, current_release(system)):
+        return None
+    return usual if download.is_complete(usual, ()) and not download.is_complete(assumed, ()) else None
+
+
 def version_in_names(found: Found, listing: Listing, files: Iterable[TextFile]) -> Fact[str] | None:
     """Return the version in the names of archives and folders, such as kafka_2.13-3.9.1, and in the paths and images
     that these files name. None unless all of them agree."""
