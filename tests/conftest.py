@@ -7,7 +7,7 @@ one process runs from first to last, so that they can share a cluster.
 import gc
 import os
 from collections import Counter
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings, strategies
@@ -92,6 +92,15 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> SideBySid
     """The scheduler of `-n`."""
     config.option.loadscopereorder = False
     return SideBySide(config, log)
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _empty_cache(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Hide the servers of this machine from a file of tests without clusters, which must pass with and without them."""
+    with pytest.MonkeyPatch.context() as patch:
+        if not request.node.nodeid.startswith(CLUSTERS):
+            patch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("empty-cache")))
+        yield
 
 
 def pytest_sessionstart() -> None:

@@ -117,7 +117,8 @@ def test_only_the_volume_under_the_store_decides_what_a_restart_promises(read, v
     plan = build_plan(configuration.tables, "test")
     assert plan.cluster.ephemeral == ({} if storage.outlives_pod else {"broker": 3})
     (restart,) = (event for event in EVENTS if event.name == "restart")
-    assert restart.is_promised(product_of(plan).claims(plan)) is storage.outlives_pod
+    product = product_of(plan)
+    assert restart.is_promised(product.stated_claims(plan, product.resolved_settings(plan))) is storage.outlives_pod
 
 
 @pytest.mark.parametrize(
