@@ -1,4 +1,4 @@
-"""What people typed with 0.1.0 is taken: commands, options, programs run by ``python -m``, make targets.
+"""What people typed with a release is taken: commands, options, programs run by ``python -m``, make targets.
 
 Nothing is carried out: each command line ends with an option that no program has, and make gets -n.
 """
@@ -10,19 +10,25 @@ import sys
 from itertools import takewhile
 from pathlib import Path
 
+import click
 import pytest
 
+from lab.commands.cli import main
 from tests.examples import thorough
 from tests.released.programs import typed
+from tests.released.test_names import listed
 
 ROOT = Path(__file__).resolve().parents[2]
-LINES = [line for line in (ROOT / "tests/released/commands.txt").read_text().splitlines() if line]
+LINES = listed("commands.txt")
 NONE = "--no-such-option"
 PRINTING = ("--help", "-h", "--version")
 
 
 def refusal(words, options=()):
     """What a program says to a command line other than that the last option is none; or nothing."""
+    if words == ("lab", "try"):  # it would take an unknown option for the user's program, and run that
+        declared = {name for one in main.get_command(click.Context(main), "try").params for name in one.opts}
+        return " ".join(option[0] for option in options if option[0] not in declared)
     done = typed(*words, *(word for option in options for word in option), NONE)
     said = " ".join(done.errors.split())
     refused = re.search(rf"(no such option:? '?|unrecognized arguments: ){NONE}", said, re.IGNORECASE)
@@ -37,7 +43,7 @@ def commands():
         words = line.split()
         if words[0] in ("make", "python"):
             continue
-        command = tuple(takewhile(lambda word: word.isalpha() and not word.isupper(), words))
+        command = tuple(takewhile(lambda word: re.fullmatch("[a-z][a-zA-Z-]*", word), words))
         options = found.setdefault(command, {})
         option, *value = words[len(command) :] or [""]
         if option.startswith("-"):
@@ -45,7 +51,7 @@ def commands():
     return found
 
 
-@pytest.mark.parametrize("program", ["lab", "mqadmin", "mqbroker", "mqnamesrv", "mqshutdown"])
+@pytest.mark.parametrize("program", ["lab", "mqadmin", "mqbroker", "mqnamesrv", "mqproxy", "mqshutdown"])
 def test_commands_take_their_options(program):
     """All options of a command at once; one by one where something is refused, to name it."""
     wrong = []

@@ -3,6 +3,7 @@
 import importlib
 import importlib.util
 import os
+import re
 import subprocess
 import sys
 from importlib.machinery import PathFinder
@@ -17,6 +18,8 @@ from tests.released import returned
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
+PATHS_UP_TO_0_3_0 = 1704
+"""So many lines of modules.txt are from the releases that promised the path of every module."""
 COMPARISON = """
 from tests.released import names, returned, test_names
 for line in (*names.broken(test_names.listed("names.txt")), *returned.lost(test_names.listed("returned.txt"))):
@@ -56,6 +59,18 @@ def test_every_module_is_found_at_its_old_place():
         except (ImportError, AssertionError) as error:
             wrong.append(f"{name}: {error}")
     assert wrong == []
+
+
+def undocumented(paths):
+    """The module paths that no document for users imports or names as code. The changelog names those that moved."""
+    files = [ROOT / "README.md", ROOT / "CHANGELOG.md", *ROOT.glob("docs/**/*.md")]
+    text = "\n".join(file.read_text() for file in files)
+    return [path for path in paths if not re.search(rf"(\bfrom |\bimport |`){re.escape(path)}\b", text)]
+
+
+def test_later_releases_add_only_the_paths_that_a_document_tells_people_to_import():
+    assert undocumented(listed("modules.txt")[PATHS_UP_TO_0_3_0:]) == []
+    assert undocumented(["brokerlab.system", "lab.commands.preparation"]) == ["lab.commands.preparation"]
 
 
 def is_file_or_folder(name):
