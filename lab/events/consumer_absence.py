@@ -1,6 +1,7 @@
 """The event consumer-away: the only consumer stays away beyond the worst limit that the audit warns of.
 
 Ordinary retention is no such limit. Every log deletes old messages, so scaling it down would fail every cluster.
+A limit that is no error in the audit is its owner's choice, so its row fails a job only if --only names the event.
 """
 
 import math
@@ -22,7 +23,7 @@ from lab.events.promises import Promised
 from lab.events.subject import Subject
 from lab.events.target import NotApplicableError, Target
 from lab.findings.forecast import Failure, Forecast, Loss, Service
-from lab.findings.hazards import TIMED, amount_text, limits_of_absence
+from lab.findings.hazards import TIMED, amount_text, is_error, limits_of_absence
 
 RATE: Final = 30
 RATE_WHILE_AWAY: Final = RATE / 2
@@ -103,6 +104,7 @@ def _fitted(event: Event, subject: Subject) -> Event:
         event,
         faults=absence.steps,
         faults_if_named=None,
+        gates_only_if_named=not is_error(limits[0], subject.claims),
         settings=absence.settings,
         setup_notes=absence.notes,
         load={**event.load, "message_bytes": absence.message_bytes},
