@@ -1,39 +1,127 @@
-"""Says what would have avoided the consequences of a failure domain's failure. Pure."""
+"""Says what would have avoided the consequences of a failure domain's failure. Pure.
 
-from lab.audit.proof.failure_domains import FailureDomain
-from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE
-from lab.systems.rocketmq.send_ok import in_sync_copies
-from lab.systems.rocketmq.setting_values import with_defaults
+Settings come from the claims of the plan that ran, with the release of the audited cluster: the advice is for the
+owner's servers, also if our own nodes stood in for them.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any, Final
+
+from checkers.claims import Claims
+from checkers.remedy import GROUPS, Remedy, topology_phrase
+from lab.audit.proof.failure_domains import FailureDomain, plan_tables_of
+from lab.events import EVENTS, Event
+from lab.events.claimed_advice import advice_for, all_remedies, fewest_promising
+from lab.events.event import Operator
+from lab.plan_checks.remedied import lacking_changes, with_changes
+from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
+from lab.plans.planfile import build_plan
+from lab.settings.assignments import role_and_key
+from lab.settings.resolved import Resolved
+from lab.systems.registry import product_of
+
+EVENT_BY_NAME: Final = {event.name: event for event in EVENTS}
 
 
-def remedy_for(domain: FailureDomain, *, lost: bool, stays: bool) -> str:
-    """Return the setting that would have avoided the worst consequence. Empty if the failure had none."""
-    lab_cluster = domain.lab_cluster
-    broker, master = lab_cluster.settings["broker"], lab_cluster.settings.get("master", {})
-    without_replica = min(lab_cluster.sizes) == 1
-    if lost and domain.kind in ("host", "room") and broker["flushDiskType"] == "ASYNC_FLUSH":
-        return "flushDiskType=SYNC_FLUSH"
-    if lost and without_replica:
-        return "a slave on another host, brokerRole=SYNC_MASTER"
-    if lost and lab_cluster.mode == CONTROLLER and in_sync_copies(with_defaults(broker)) < 2:
-        return "allAckInSyncStateSet=true, minInSyncReplicas=2"
-    if lost and master.get("inSyncReplicas") == "1":
-        return "inSyncReplicas=2"
-    if lost and master.get("brokerRole") == "ASYNC_MASTER":
-        return "brokerRole=SYNC_MASTER"
-    if not stays:
+@dataclass(frozen=True)
+class _PlannedCluster:
+    """The cluster of a plan's tables. Implements `lab.events.claimed_advice.Claiming`."""
+
+    tables: Mapping[str, Any]
+
+    @cached_property
+    def plan(self) -> Plan:
+        return build_plan(self.tables, "the proof's plan")
+
+    @cached_property
+    def values(self) -> Resolved:
+        return product_of(self.plan).resolved_settings(self.plan)
+
+    @cached_property
+    def claims(self) -> Claims:
+        return product_of(self.plan).stated_claims(self.plan, self.values)
+
+    def lacking(self, settings: Mapping[str, str]) -> dict[str, str]:
+        return lacking_changes(self.plan, self.values, settings)
+
+    def changed(self, changes: Mapping[str, str]) -> "_PlannedCluster":
+        changed = _PlannedCluster(with_changes(self.tables, changes))
+        _ = changed.claims  # raises PlanError for changes that cannot work
+        return changed
+
+
+def remedy_for(domain: FailureDomain, *, lost: bool, stays: bool, power: bool = True) -> str:
+    """Return what would have avoided the worst consequence; empty if the failure had none, or nothing is known.
+
+    `lost` says that acknowledged messages were lost, and `stays` that sends failed until the domain was back. `power`
+    is False if hosts were killed instead of losing power.
+    """
+    if not (lost or stays):
         return ""
-    brokers = [node for node in domain.nodes if not node.startswith("namesrv")]
-    shares = len({node.rpartition("-")[0] for node in brokers}) < len(brokers)
-    masters = sum(node.endswith("-0") for node in brokers)
-    if lab_cluster.mode == DLEDGER:
-        return f"members in three {domain.kind}s: a majority must be left"
-    if lab_cluster.mode == CONTROLLER and not shares:
+    cluster = _PlannedCluster(plan_tables_of(domain, power=power, system=ROCKETMQ, release=domain.release))
+    if not lost:
+        return _against_downtime(domain, cluster)
+    placement = _placement(domain) if _holds_several_replicas(domain) else ""
+    if domain.kind == "disk" and placement:
+        return placement  # no setting helps if all copies are destroyed
+    return _changes_text(_against_loss(domain, cluster), cluster) or placement
+
+
+def _against_loss(domain: FailureDomain, cluster: _PlannedCluster) -> dict[str, str]:
+    """Return the fewest changes with which the claims rule out the loss, or else those that make it rarer."""
+    if not domain.brokers_by_group:
+        return {}
+    event = _event_of(domain, cluster)
+    changes = fewest_promising(cluster, event, all_remedies(cluster, event)) or advice_for(cluster, event)
+    to_copy = cluster.lacking((cluster.claims.to_copy or Remedy()).changes)
+    return to_copy | changes if to_copy.keys() & changes.keys() else changes  # as a finding does, name all of a remedy
+
+
+def _event_of(domain: FailureDomain, cluster: _PlannedCluster) -> Event:
+    """Return the event whose promise covers the plan's fault. An operator promotes a slave only after a lost disk."""
+    fault = cluster.tables["fault"][0]["kind"]
+    if fault == "destroy":
+        return EVENT_BY_NAME["destroy-leader"]
+    if fault == "power":
+        rests_on_disks = _holds_several_replicas(domain) or not cluster.claims.fails_over
+        name = "power-all" if rests_on_disks else "power-leader"
+    else:
+        name = "isolate-leader" if fault == "blackhole" else "kill-leader"
+    return replace(EVENT_BY_NAME[name], operator=Operator.WAITS)
+
+
+def _against_downtime(domain: FailureDomain, cluster: _PlannedCluster) -> str:
+    """Return the placement, the number of brokers or the mode with which sends would have gone on."""
+    lab_cluster, claims = domain.lab_cluster, cluster.claims
+    if _holds_several_replicas(domain):
+        return _placement(domain)
+    if not domain.brokers_by_group:
+        has_all_name_servers = len(domain.nodes) >= lab_cluster.name_servers
+        return "another name server, on a host of its own" if has_all_name_servers else ""
+    if lab_cluster.mode != MASTER_SLAVE:
         return "three brokers in the group" if min(lab_cluster.sizes) < 3 else ""
-    if lab_cluster.mode == MASTER_SLAVE and brokers and not masters:
-        return "a second slave: the master waits for one of them"
-    if lab_cluster.mode == MASTER_SLAVE and len(domain.masters) == masters:
-        return "enableDLegerCommitLog=true with three members: another takes over by itself"
-    return (
-        f"replicas that do not share a {domain.kind}" if not without_replica else "a slave, or a DLedger group of three"
-    )
+    if not any(node.endswith("-0") for node in domain.nodes):
+        waits_for_slave = claims.needed_replicas > 1 and min(lab_cluster.sizes) < 3
+        return "a second slave: the master waits for one of them" if waits_for_slave else ""
+    other_modes = [_changes_text(remedy.changes, cluster) for remedy in claims.outlook.alternatives]
+    return f"{' or '.join(other_modes)}: another broker takes over by itself" if other_modes else ""
+
+
+def _holds_several_replicas(domain: FailureDomain) -> bool:
+    return any(count > 1 for count in domain.brokers_by_group.values())
+
+
+def _placement(domain: FailureDomain) -> str:
+    if domain.lab_cluster.mode == DLEDGER:
+        return f"members in three {domain.kind}s: a majority must be left"
+    return f"replicas that do not share a {domain.kind}"
+
+
+def _changes_text(changes: Mapping[str, str], cluster: _PlannedCluster) -> str:
+    """Return changes in the flat form of a `Remedy` for a cell, with the keys as a broker's file has them."""
+    remedy = Remedy.from_table(changes)
+    has_groups = len(cluster.plan.cluster.nodes) > 1 or GROUPS in remedy.topology
+    topology = [topology_phrase(key, value, has_groups=has_groups) for key, value in remedy.topology.items()]
+    return ", ".join([*topology, *(f"{role_and_key(key)[1]}={value}" for key, value in remedy.settings.items())])

@@ -9,8 +9,10 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, OWN_MONITOR, ROCKETMQ
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, NameServer, by_domain
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, NameServer, by_domain, release_numbers
 from lab.systems.rocketmq.deployment.lab_clusters import LabCluster
+from lab.systems.rocketmq.settings import DEFAULT_VERSION
+from nemesis.targets import LONGEST_LOG
 
 AT_S: Final = 5
 GONE_S: Final = 6
@@ -34,6 +36,13 @@ class FailureDomain:
     lab_cluster: LabCluster
     like: tuple[str, ...] = ()
     """The names of other domains with the same result, which this one represents."""
+    release: str = DEFAULT_VERSION
+    """The release of RocketMQ that its brokers run in the owner's cluster."""
+
+    @property
+    def brokers_by_group(self) -> Counter[str]:
+        """How many brokers of each of the lab's groups fail."""
+        return Counter(node.rpartition("-")[0] for node in self.nodes if not node.startswith("namesrv"))
 
     @property
     def title(self) -> str:
@@ -57,7 +66,8 @@ def failure_domains(cluster: Cluster, lab_cluster: LabCluster) -> Iterator[Failu
         fault = _fault(kind) if kept or kind == "line" else _fault("")
         if (fault, names) not in yielded:
             yielded.add((fault, names))
-            yield FailureDomain(kind, name, names, tuple(_orphaned(nodes, brokers, lab_cluster)), lab_cluster)
+            masters = tuple(_orphaned(nodes, brokers, lab_cluster))
+            yield FailureDomain(kind, name, names, masters, lab_cluster, release=_newest_release(nodes))
 
     for server in servers:
         yield from domain_of("name server", server.address, [server])
@@ -107,6 +117,13 @@ def _node(node: NameServer | Broker, lab_cluster: LabCluster) -> str:
     return lab_cluster.nodes[node.address if isinstance(node, NameServer) else node.address + node.name]
 
 
+def _newest_release(nodes: Sequence[NameServer | Broker]) -> str:
+    """Return the newest release of these brokers; the lab's default stands in for an unknown one."""
+    default = release_numbers(DEFAULT_VERSION)
+    releases = [node.release or default for node in nodes if isinstance(node, Broker)]
+    return ".".join(map(str, max(releases, default=default)))
+
+
 def _orphaned(
     nodes: Sequence[NameServer | Broker], brokers: Sequence[Broker], lab_cluster: LabCluster
 ) -> Iterator[str]:
@@ -145,7 +162,8 @@ def plan_tables_of(
             first["for"] = f"{GONE_S}s"
         for master in domain.masters:
             group = master.rpartition("-")[0]
-            promoted = {"id": f"promoted-{group}", "kind": "promote", "target": f"{group}/slave"}
+            slave = LONGEST_LOG if max(lab_cluster.sizes) > 2 else "slave"
+            promoted = {"id": f"promoted-{group}", "kind": "promote", "target": f"{group}/{slave}"}
             faults.append({**promoted, "at": f"{AT_S + 3}s"})
     if lab_cluster.mode == CONTROLLER:
         first["for"] = f"{APPOINTING_S}s"

@@ -64,8 +64,9 @@ class Row:
         return {name: getattr(self, name) for name in self.__slots__}
 
 
-def row_of(domain: FailureDomain, outcome: Outcome, command: str) -> Row:
-    """Return the row for the outcome of a run: what the failure of this domain cost."""
+def row_of(domain: FailureDomain, outcome: Outcome, command: str, *, power: bool = True) -> Row:
+    """Return the row for the outcome of a run: what the failure of this domain cost. `power` is False if hosts
+    were killed instead of losing power."""
     if not outcome.ran:
         return Row(
             domain.title, domain.nodes, "", 0, 0, "", None, 0, 0, "", "", command, outcome.reason.splitlines()[0]
@@ -83,7 +84,7 @@ def row_of(domain: FailureDomain, outcome: Outcome, command: str) -> Row:
         outcome.examined.get("affected", 0),
         outcome.examined.get("queues", 0),
         _noticed_text(outcome.examined.get("noticed")),
-        remedy_for(domain, lost=lost > 0, stays=outage_s is None),
+        remedy_for(domain, lost=lost > 0, stays=outage_s is None, power=power),
         command,
         report=outcome.report or "",
     )

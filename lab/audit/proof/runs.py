@@ -53,10 +53,11 @@ def prove(
         runs.carry_out(cells, plan_of_cell, describe=described)
     if runs.interrupted:
         raise InterruptedJudgingError("the proof was interrupted; run the same command again to continue from here")
-    return [
-        row_of(domain, worst_run(runs.of(cell)).outcome, shlex.join(lab_command("run", str(folder / cell.scenario))))
-        for domain, cell in zip(domains, cells, strict=True)
-    ]
+    rows = []
+    for domain, cell in zip(domains, cells, strict=True):
+        command = shlex.join(lab_command("run", str(folder / cell.scenario)))
+        rows.append(row_of(domain, worst_run(runs.of(cell)).outcome, command, power=plan_options["power"]))
+    return rows
 
 
 def _cell(domain: FailureDomain, tables: dict[str, Any]) -> Cell:

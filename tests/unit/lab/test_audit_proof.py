@@ -3,18 +3,19 @@
 from dataclasses import replace
 from pathlib import Path
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
 from lab.audit.proof import Row, outage_of, prove, remedy_for
-from lab.audit.proof.failure_domains import failure_domains, one_of_each_kind, plan_tables_of
+from lab.audit.proof.failure_domains import FailureDomain, failure_domains, one_of_each_kind, plan_tables_of
 from lab.batch.executors import LocalExecutor
 from lab.batch.suite import Execution
 from lab.commands.cli import main
 from lab.errors import InterruptedJudgingError
 from lab.show import Silent
 from lab.stored.outcome import NOT_RUN, Outcome
-from lab.systems.rocketmq.deployment.cluster import read_cluster
+from lab.systems.rocketmq.deployment.cluster import APPOINTED, Broker, Cluster, read_cluster
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
 AUDITED = Path(__file__).resolve().parents[3] / "docs" / "audited"
@@ -106,15 +107,69 @@ def test_an_interrupted_proof_goes_on_where_it_was(tmp_path: Path, monkeypatch) 
     assert len(ran) == len(domains) + 2, "another plan of the same thing has no row yet"
 
 
+def with_release(cluster: Cluster, version: str) -> Cluster:
+    brokers = tuple(msgspec.structs.replace(broker, version=version) for broker in cluster.broker)
+    return msgspec.structs.replace(cluster, broker=brokers)
+
+
 def test_what_would_have_helped_fits_what_was_lost() -> None:
     """A master that waits for its lost slave needs another slave, not another master."""
-    cluster = read_cluster(AUDITED / "one-room.toml")
+    cluster = with_release(read_cluster(AUDITED / "one-room.toml"), "4.9.7")
     (lab_cluster,), _ = lab_clusters(cluster)
     by_title = {domain.title: domain for domain in failure_domains(cluster, lab_cluster)}
     remedies = {title: remedy_for(one, lost=False, stays=True) for title, one in by_title.items()}
     assert remedies["broker broker-a/1"] == "a second slave: the master waits for one of them"
-    assert remedies["broker broker-a/0"].startswith("enableDLegerCommitLog=true")
+    assert remedies["broker broker-a/0"].startswith("the mode dledger, 3 broker nodes in each group")
     assert remedies["room a"] == "replicas that do not share a room"
+
+
+def domains_of(version: str, role: str = "ASYNC_MASTER", size: int = 2, **more) -> dict[str, FailureDomain]:
+    """The failure domains of one group in one room, by their titles."""
+    roles = [role, *[role if role == APPOINTED else "SLAVE"] * (size - 1)]
+    brokers = [
+        Broker(group="g", id=n, address=f"h{n}:1", host=f"h{n}", room="a", role=role, version=version, **more)
+        for n, role in enumerate(roles)
+    ]
+    cluster = Cluster(broker=tuple(brokers))
+    (lab_cluster,), _ = lab_clusters(cluster, "rocketmq" if role == APPOINTED else "")
+    return {domain.title: domain for domain in failure_domains(cluster, lab_cluster)}
+
+
+@pytest.mark.parametrize(
+    ("domains", "title", "advice"),
+    [
+        (domains_of("V5_3_3"), "disk of g/0", "brokerRole=SYNC_MASTER, inSyncReplicas=2"),
+        (domains_of("5.3.3", size=3), "disk of g/0", "brokerRole=SYNC_MASTER, inSyncReplicas=2"),
+        (domains_of(""), "disk of g/0", "brokerRole=SYNC_MASTER, inSyncReplicas=2"),
+        (domains_of("V4_9_7"), "disk of g/0", "brokerRole=SYNC_MASTER"),
+        (domains_of("4.9.7", size=3), "disk of g/0", "brokerRole=SYNC_MASTER"),
+        (domains_of("5.3.3", "SYNC_MASTER"), "disk of g/0", "inSyncReplicas=2"),
+        (domains_of("5.3.3", size=1), "disk of g/0", "2 broker nodes, brokerRole=SYNC_MASTER, inSyncReplicas=2"),
+        (domains_of("5.3.3", APPOINTED, 3), "broker g/0", "allAckInSyncStateSet=true, minInSyncReplicas=2"),
+        (domains_of("5.3.3"), "host h0", "flushDiskType=SYNC_FLUSH"),
+        (domains_of("5.3.3"), "room a", "flushDiskType=SYNC_FLUSH"),
+        (domains_of("5.3.3", disk="san"), "disk san", "replicas that do not share a disk"),
+        # Apache's DLedger ignores flushDiskType.
+        (domains_of("5.3.3", size=3, members=3), "room a", "members in three rooms: a majority must be left"),
+    ],
+)
+def test_the_advice_after_a_loss_is_that_for_the_audited_release(domains, title, advice) -> None:
+    assert remedy_for(domains[title], lost=True, stays=True) == advice
+    assert remedy_for(domains[title], lost=False, stays=False) == ""
+
+
+def test_a_host_that_was_only_killed_gets_no_advice_against_a_power_cut() -> None:
+    assert remedy_for(domains_of("5.3.3")["host h0"], lost=True, stays=False, power=False) == ""
+
+
+def test_a_release_with_controllers_is_advised_them_against_downtime() -> None:
+    assert remedy_for(domains_of("5.3.3")["broker g/0"], lost=False, stays=True).startswith("the mode controller, 3")
+
+
+def test_of_several_slaves_the_one_with_the_longest_log_is_promoted() -> None:
+    """Only then do two copies keep every message, as the advice says."""
+    _, promotion = plan_tables_of(domains_of("5.3.3", size=3)["disk of g/0"], power=False)["fault"]
+    assert promotion["target"] == "broker-a/longest-log"
 
 
 def test_a_lost_slave_is_missed_for_long_enough_to_be_noticed() -> None:
