@@ -20,6 +20,9 @@ from lab.patches.public_lines import is_public
 
 CONTEXT: Final = 3
 _LENGTH_LETTERS: Final = (string.ascii_uppercase + string.ascii_lowercase).encode()
+_ADDED: Final = b"+"
+_REMOVED: Final = b"-"
+_KEPT: Final = b" "
 _COPY_MAX: Final = 0xFFFF
 _INSERT_MAX: Final = 0x7F
 
@@ -38,7 +41,7 @@ def text_diff(name: str, revision: Revision) -> bytes | None:
     if re.search(rb"\0|\r(?!\n)", revision.old):
         return None
     rows = [*_rows(revision)]
-    if (shown := _shown(rows)) is None:
+    if (shown := _indexes_to_show(rows)) is None:
         return None
     lines = [_header(name), b"--- %s\n+++ %s\n" % (_quoted(f"a/{name}"), _quoted(f"b/{name}"))]
     for is_shown, indexes in itertools.groupby(range(len(rows)), shown.__contains__):
@@ -62,10 +65,10 @@ def _rows(revision: Revision) -> Iterator[_Row]:
     old, new = io.BytesIO(revision.old).readlines(), io.BytesIO(revision.new).readlines()
     at_old = at_new = 0
     for kept_old, kept_new in [*_kept_lines(revision, old, new), (len(old), len(new))]:
-        yield from (_Row(b"-", old[index], index, at_new) for index in range(at_old, kept_old))
-        yield from (_Row(b"+", new[index], kept_old, index) for index in range(at_new, kept_new))
+        yield from (_Row(_REMOVED, old[index], index, at_new) for index in range(at_old, kept_old))
+        yield from (_Row(_ADDED, new[index], kept_old, index) for index in range(at_new, kept_new))
         if kept_old < len(old):
-            yield _Row(b" ", old[kept_old], kept_old, kept_new)
+            yield _Row(_KEPT, old[kept_old], kept_old, kept_new)
         at_old, at_new = kept_old + 1, kept_new + 1
 
 
@@ -81,25 +84,38 @@ def _kept_lines(revision: Revision, old: Sequence[bytes], new: Sequence[bytes]) 
         position += len(line)
 
 
-def _shown(rows: Sequence[_Row]) -> set[int] | None:
-    """Return the indexes of the changed rows and of their public context; None if git needs a row that is not public.
-    An added line has only the lab's text and that of the line which it replaces."""
-    old = [row.line.decode(errors="replace") for row in rows if row.sign != b"+"]
+def _indexes_to_show(rows: Sequence[_Row]) -> set[int] | None:
+    """Return the indexes of the changed rows and of their public context; None if git needs a row that is not
+    public."""
+    old_lines = [row.line.decode(errors="replace") for row in rows if row.sign != _ADDED]
 
-    def may_show(index: int) -> bool:
-        return 0 <= index < len(rows) and (rows[index].sign == b"+" or is_public(old, rows[index].old))
+    def is_row_public(index: int) -> bool:
+        # An added line has only the lab's text and that of the line which it replaces.
+        return rows[index].sign == _ADDED or is_public(old_lines, rows[index].old)
 
     shown: set[int] = set()
-    for index in (index for index, row in enumerate(rows) if row.sign != b" "):
-        if not may_show(index) or not (index + 1 == len(rows) or may_show(index + 1)):
+    changed_indexes = [index for index, row in enumerate(rows) if row.sign != _KEPT]
+    for changed in changed_indexes:
+        before, after = _context_of(changed, len(rows))
+        needed_by_git = [changed, *after[:1]]
+        if not all(map(is_row_public, needed_by_git)):
             return None
-        shown.update(itertools.takewhile(may_show, range(index, index + CONTEXT + 1)))
-        shown.update(itertools.takewhile(may_show, range(index, index - CONTEXT - 1, -1)))
-    return None if len(old) == 1 and 0 not in shown else shown  # git takes "behind line 1" for the top of the file
+        shown.add(changed)
+        shown.update(itertools.takewhile(is_row_public, before))
+        shown.update(itertools.takewhile(is_row_public, after))
+    # Git takes "behind line 1" for the top of the file, so a file of one line needs that line as context.
+    hides_only_line = len(old_lines) == 1 and 0 not in shown
+    return None if hides_only_line else shown
+
+
+def _context_of(index: int, row_count: int) -> tuple[range, range]:
+    """Return the indexes of up to `CONTEXT` rows before a row, and of those after it, each with the nearest first."""
+    indexes = range(row_count)
+    return indexes[:index][::-1][:CONTEXT], indexes[index + 1 :][:CONTEXT]
 
 
 def _hunk(rows: Sequence[_Row]) -> Iterator[bytes]:
-    old, new = (sum(row.sign != other for row in rows) for other in (b"+", b"-"))
+    old, new = (sum(row.sign != other for row in rows) for other in (_ADDED, _REMOVED))
     yield b"@@ -%d,%d +%d,%d @@\n" % (rows[0].old + bool(old), old, rows[0].new + bool(new), new)
     for row in rows:
         yield row.sign + row.line + (b"" if row.line.endswith(b"\n") else b"\n\\ No newline at end of file\n")

@@ -245,15 +245,6 @@ def places(change: Change) -> list[str]:
     return list(dict.fromkeys(found))
 
 
-def helped_events(candidate: Candidate, change: Change) -> list[str]:
-    """Return the titles of the rows whose advice has this setting."""
-    return [
-        row.title
-        for row in candidate.rows
-        if row.advice is not None and any(each.setting == change.setting for each in row.advice.changes)
-    ]
-
-
 def worse_rows(candidate: Candidate) -> list[tuple[str, str]]:
     """Return the title of each row that got worse with the advice, and a sentence about it."""
     titles = {row.event: row.title for row in candidate.rows}

@@ -32,8 +32,13 @@ def load_settings(settings: Settings) -> dict[str, str]:
 
 
 def client_settings(settings: Settings) -> dict[str, Any]:
-    """Return the settings of librdkafka. It gets none beside the Java client, since it only reads then."""
-    return {} if settings.library == JAVA else load_settings(settings)
+    """Return the settings to give librdkafka.
+
+    If the load uses the Java client, the client settings are written for that library, and librdkafka only reads
+    messages back. It then keeps its defaults.
+    """
+    load_uses_java = settings.library == JAVA
+    return {} if load_uses_java else load_settings(settings)
 
 
 def java_client(nodes: Sequence[Node]) -> tuple[list[str], list[str], dict[str, str]]:

@@ -97,11 +97,6 @@ class ReplicaMachine:
         self._wants_changes = False
 
     @property
-    def epoch_number(self) -> int:
-        """The primary's epoch; 0 if it is not followed now."""
-        return self._number if self.phase is Phase.FOLLOWING else 0
-
-    @property
     def tables(self) -> dict[str, int]:
         """The sequence of each table that the primary has sent on this connection."""
         return {kind.name: version for kind, version in self._versions.items()}

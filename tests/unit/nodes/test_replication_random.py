@@ -14,6 +14,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from nodes.flaws import Flaw
+from nodes.replication.master_slave.replica import Phase
 from tests.examples import examples
 from tests.unit.nodes.replication_world import PowerCut, World
 
@@ -92,7 +93,7 @@ def bring_together(world: World, leader: str) -> None:
                 node.serve()
                 world.follow(name, leader)
         world.settle()
-        if all(node.replica is None or node.replica.epoch_number for node in world.nodes.values()):
+        if all(node.replica is None or node.replica.phase is Phase.FOLLOWING for node in world.nodes.values()):
             break
         world.crash(leader, power=False)
         world.nodes[leader].lead(promoted=True)
