@@ -170,13 +170,17 @@ def _is_weakened_by(meta: _OlderMeta, setting: str) -> bool:
 
 def _to_copy(meta: _OlderMeta, group: _OlderGroup) -> Remedy | None:
     replicas = len(group.nodes)
-    if group.copies >= replicas:
+    if replicas == 1 or (group.copies >= replicas and not group.unclean):
         return None
     if _is_weakened_by(meta, "WAIT=false"):
         return Remedy({}, " because every message was sent with WAIT=false, which is the client's to change", 1)
-    if group.role == "CONTROLLER" and group.partial and not group.unclean:
+    to_wait_for_all = {"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"} if group.partial else {}
+    if group.role == "CONTROLLER" and group.unclean:
+        because = " because enableElectUncleanMaster=true, and a replica may be appointed that is out of sync"
+        return Remedy(to_wait_for_all | {"enableElectUncleanMaster": "false"}, because)
+    if group.role == "CONTROLLER" and group.partial:
         because = " because allAckInSyncStateSet=false, and a replica may be appointed that lacks the message"
-        return Remedy({"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"}, because)
+        return Remedy(to_wait_for_all, because)
     if group.role == "CONTROLLER" or group.elects is not None or meta.mode != "master-slave":
         return None
     if group.role != "SYNC_MASTER":

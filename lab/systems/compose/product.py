@@ -124,7 +124,13 @@ class ComposeProduct(FileProduct):
         """Advice for the servers needs an edit of the compose file."""
         claims, file = super().claims(plan), self._compose_file(plan)
         promise = file.promise(plan)
-        advice = (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress)
+        advice = (
+            promise.to_sync,
+            promise.to_write,
+            promise.to_copy,
+            promise.to_acknowledge_late,
+            promise.to_keep_progress,
+        )
         caveats = [*claims.caveats, *file.caveats(plan)]
         return replace(claims, edits=file.edits(advice), caveats=caveats, differences=file.differences())
 

@@ -102,7 +102,13 @@ class SystemOfServices(SystemOfFile):
         if not has_effect(self._plan, Effect.LOSES_UNSYNCED) and not can_cut_power():
             need = "a loop device (see `lab doctor`)" if is_root() else "root (option --sudo)"
             caveats.append(f"Power was not tested, since that needs {need}: what is not synced may still be lost.")
-        advice = (promise.to_sync, promise.to_copy, promise.to_acknowledge_late, promise.to_keep_progress)
+        advice = (
+            promise.to_sync,
+            promise.to_write,
+            promise.to_copy,
+            promise.to_acknowledge_late,
+            promise.to_keep_progress,
+        )
         return msgspec.structs.replace(
             claims, edits=file.edits(advice), caveats=caveats, differences=file.differences()
         )

@@ -32,7 +32,8 @@ def description(
     if claims.all_in_sync and claims.copies < fewest:
         held = f"every replica in sync, at least {held}"
     meaning = f"synced to disk by {held}" if promise.synced else f"held by {held}, and not yet synced to disk"
-    deciding = [key for key in settings if key in {*promise.to_sync, *promise.to_copy, *settings.given}]
+    advised = {*promise.to_sync, *promise.to_write, *promise.to_copy}
+    deciding = [key for key in settings if key in advised or key in settings.given]
     shown = masked_tables(settings)
     shown_settings = ", ".join(f"{key}={shown[key]}" for key in deciding)
     library = "Java " if plan.load.client == "java" else ""

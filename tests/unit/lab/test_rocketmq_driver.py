@@ -170,7 +170,7 @@ ALL_ACK = {"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"}
         ("master-slave", [SYNC_5], 1, 1, False, TO_SYNC),
         ("master-slave", [SYNC_5 | {"inSyncReplicas": "2"} | TO_SYNC], 1, 2, True, {}),  # no slave has synced
         ("master-slave", [SYNC_5 | TO_SYNC, SYNC_5 | {"inSyncReplicas": "2"}], 1, 1, False, TO_SYNC),
-        ("master-slave", [TO_SYNC | {POOL: "true"}], 1, 1, False, {POOL: "false"}),
+        ("master-slave", [TO_SYNC | {POOL: "true"}], 1, 1, True, {}),  # SYNC_FLUSH waits despite the pool
         ("dledger", [TO_SYNC], 2, 2, False, {}),
         ("controller", [CONTROLLED], 1, 1, False, TO_SYNC | ALL_ACK),
         ("controller", [ALL_ACK | TO_SYNC], 2, 2, False, {}),

@@ -3,8 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from checkers.remedy import Remedy
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Cluster, Plan
-from lab.plans.topology import majority
 from lab.systems.files.api import REPLICA, Promise
 from lab.systems.rocketmq.description import (
     CONTROLLER_TIMERS,
@@ -12,20 +12,17 @@ from lab.systems.rocketmq.description import (
     LAG_TIMERS,
     RELEASE_SLACK_S,
     failover_s,
-    lag_s,
     weakened,
 )
-from lab.systems.rocketmq.in_sync_guarantee import InSyncGuarantee, in_sync_guarantee
-from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
+from lab.systems.rocketmq.promise import POOL_KEY, UNCLEAN_KEY, send_ok_promise
+from lab.systems.rocketmq.send_ok import send_ok_guarantee
 from lab.systems.rocketmq.setting_values import seconds_of, with_defaults
 
 REGISTER_KEY: Final = "registerNameServerPeriod"
 SCAN_KEY: Final = "scanNotActiveBrokerInterval"
-UNCLEAN_KEY: Final = "enableElectUncleanMaster"
 BROKER_KEYS: Final = (*GUARANTEE_KEYS, REGISTER_KEY, "slaveReadEnable")
-SYNC_FLUSH: Final = "SYNC_FLUSH"
 _BROKER_TIMERS: Final = (*(key for key in CONTROLLER_TIMERS if key != SCAN_KEY), *LAG_TIMERS)
-_UNSAFE_VALUES: Final = {"flushDiskType": "ASYNC_FLUSH", "transientStorePoolEnable": "true"}
+_UNSAFE_VALUES: Final = {"flushDiskType": "ASYNC_FLUSH", POOL_KEY: "true"}
 
 
 def mode_of(configuration: Mapping[str, str]) -> str:
@@ -62,33 +59,31 @@ def election_s(mode: str, settings: Mapping[str, str]) -> float | None:
 
 
 def promise_of(mode: str, settings: Mapping[str, str], replicas: int, needed_roles: Mapping[str, int]) -> Promise:
-    """Return the promise of groups with at least so many replicas."""
-    plan, settings = _plan(mode, replicas), _values(settings)
-    copies = majority(replicas) if mode == DLEDGER else min(replicas, send_ok_guarantee(plan, settings)[0])
-    to_sync = {} if mode == DLEDGER else {"flushDiskType": SYNC_FLUSH, "transientStorePoolEnable": "false"}
-    to_sync = {key: value for key, value in to_sync.items() if settings.get(key, value) != value}
-    to_copy = _to_copy(in_sync_guarantee(plan, settings)) if mode == CONTROLLER else {}
-    despite_lag = in_sync_guarantee(plan, settings).to_copy_despite_lag() if mode == CONTROLLER else {}
-    all_in_sync = mode == CONTROLLER and not to_copy.keys() & {"allAckInSyncStateSet", UNCLEAN_KEY}
-    # Only a master syncs before SEND_OK. That is the whole promise where no slave can take its place.
-    is_only_copy = mode == MASTER_SLAVE or replicas == 1 or (copies == 1 and not all_in_sync)
-    is_synced = flush_of(settings, plan.cluster) == SYNC_FLUSH and not to_sync and is_only_copy
+    """Return the promise of groups with at least so many replicas, in the form that a system file gives it."""
+    values = _values(settings)
+    promise = send_ok_promise(_plan(mode, replicas), values)
+    # The lab promotes no slave of a compose file, so a master's synced copy is the whole promise.
+    is_never_replaced = mode == MASTER_SLAVE
+    is_synced = promise.synced or (is_never_replaced and promise.leader_synced)
+    # For a system file, "in-sync" with several copies implies that the successor has every message.
+    successor = "any" if is_never_replaced or promise.successor_may_lack else promise.successor
     # A name server that was started again has no routes until the brokers register, which they do every 10 to 60 s.
-    register_s = min(max(seconds_of(settings, REGISTER_KEY), 10.0), 60.0)
+    register_s = min(max(seconds_of(values, REGISTER_KEY), 10.0), 60.0)
     return Promise(
-        copies=1 if is_synced else copies,
+        copies=1 if is_synced else promise.needed_replicas,
         synced=is_synced,
-        to_sync=to_sync,
-        to_copy=to_copy,
-        to_copy_despite_lag=despite_lag,
-        lag_s=lag_s(settings) if mode == CONTROLLER else 0.0,
-        needs={REPLICA: copies, **needed_roles},
-        stall_s=register_s + RELEASE_SLACK_S + (election_s(mode, settings) or 0.0),
-        successor={DLEDGER: "majority", CONTROLLER: "in-sync" if all_in_sync else "any"}.get(mode, "any"),
+        to_sync=_lacking(promise.to_sync, values),
+        to_write=_lacking(promise.to_write, values),
+        to_copy={} if is_never_replaced else _lacking(promise.to_copy, values),
+        to_copy_despite_lag=promise.to_copy_despite_lag.settings,
+        lag_s=promise.lag_s,
+        needs={REPLICA: promise.needed_replicas, **needed_roles},
+        stall_s=register_s + RELEASE_SLACK_S + (election_s(mode, values) or 0.0),
+        successor=successor,
         replicas=replicas,
-        all_in_sync=all_in_sync,
+        all_in_sync=promise.all_in_sync,
         resends=False,
-        written=settings.get("transientStorePoolEnable") != "true",
+        written=promise.written,
     )
 
 
@@ -104,16 +99,9 @@ def weakness_remarks(mode: str, settings: Mapping[str, str], replicas: int) -> l
     return remarks
 
 
-def _to_copy(guarantee: InSyncGuarantee) -> dict[str, str]:
-    """Return the settings with which controllers appoint a replica that has all acknowledged messages."""
-    if guarantee.replicas == 1:
-        return {}
-    changes = {"allAckInSyncStateSet": "true"} if guarantee.partial else {}
-    if guarantee.unclean:
-        changes[UNCLEAN_KEY] = "false"
-    if guarantee.least < 2 and (guarantee.partial or guarantee.every):
-        changes["minInSyncReplicas"] = "2"
-    return changes
+def _lacking(remedy: Remedy | None, values: Mapping[str, str]) -> dict[str, str]:
+    """Return those settings of a remedy that are not in force."""
+    return {key: value for key, value in (remedy or Remedy()).settings.items() if values.get(key) != value}
 
 
 def _values(reported: Mapping[str, str]) -> dict[str, str]:

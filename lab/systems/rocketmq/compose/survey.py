@@ -24,12 +24,12 @@ from lab.systems.rocketmq.compose.definitions import (
 )
 from lab.systems.rocketmq.compose.guarantee import (
     BROKER_KEYS,
-    UNCLEAN_KEY,
     mode_of,
     weakest_controller_settings,
     weakest_settings,
     weakness_remarks,
 )
+from lab.systems.rocketmq.promise import UNCLEAN_KEY
 from lab.systems.rocketmq.setting_values import with_defaults
 from nodes.client.node_admin import read_settings
 from nodes.client.results import CommandFailed
