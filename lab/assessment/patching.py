@@ -59,12 +59,12 @@ def patch_of_audit(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Pa
     remove_earlier(path)
     if os.path.lexists(path) and not (path.is_file() and path.stat().st_size == 0):
         raise PlanError(f"--patch: {path} exists, and is no patch of the lab; name another file")
-    if not audit.groups or audit.groups[0].judged.subject.configuration.form is None:
+    configuration = audit.groups[0].judged.subject.configuration if audit.groups else None
+    if configuration is None or configuration.form is None or configuration.named.source is None:
         text = "Make them yourself. A patch needs the files of one cluster, for which there is a forecast."
         return Patch(_OF_AUDIT, steps=(ManualStep(StepKind.EDIT, text),))
     wanted = [*_fixes(audit)]
-    named = audit.groups[0].judged.subject.configuration.named
-    draft = _draft(named, (one.setting for one in wanted))
+    draft = _draft(configuration.named, (one.setting for one in wanted))
     before, outcomes = draft.state.configuration, list[Outcome]()
     while wanted:
         outcomes += draft.change(wanted)

@@ -12,10 +12,11 @@ from lab.plans.plan_from_tables import plan_from_tables
 from lab.settings.assignments import assignments_in
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place
-from lab.sources.reading import SourceCluster, clusters_of, configuration_of
+from lab.sources.reading import SourceCluster, cluster_of_unwrapped, clusters_of, configuration_of
 from lab.systems.configuration import Configuration, Named
 from lab.systems.inventory import Inventory
 from lab.systems.registry import product_of
+from lab.systems.unwrapping import Unwrapped
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,13 +52,22 @@ def audits_of(source: Path | None, choices: Choices) -> Audits:
         picking = replace(choices, system=cluster.choice.system, cluster=cluster.choice.cluster)
         picking = picking if cluster.decides else replace(picking, version=None)
         arguments = [*([str(source)] if source else []), *picking.arguments()]
-        audit = audit_of_cluster(cluster, source, picking, arguments, is_alone=len(clusters) == 1)
+        audit = _audit_of_cluster(cluster, source, picking, arguments, is_alone=len(clusters) == 1)
         command = masked_command(["lab", "audit", *arguments])
         audits.append(replace(audit, title=cluster.title, command=command, decides=cluster.decides))
     return Audits(tuple(audits))
 
 
-def audit_of_cluster(
+def audits_of_unwrapped(system: str, unwrapped: Unwrapped, source: Path | None, choices: Choices) -> Audits:
+    """Return the audit of a cluster whose files were made of a saved topology or of its running nodes. Raises
+    PlanError."""
+    cluster = cluster_of_unwrapped(system, unwrapped, replace(choices.named(source), system=system), choices.zones)
+    if cluster.configuration is not None:  # no patch can edit its files
+        cluster = replace(cluster, configuration=replace(cluster.configuration, named=Named()))
+    return Audits((replace(_audit_of_cluster(cluster, source, choices), title=cluster.title),))
+
+
+def _audit_of_cluster(
     cluster: SourceCluster,
     source: Path | None,
     choices: Choices,

@@ -111,9 +111,18 @@ def _refuse_misuse(source: Path | None, baseline: str | None, asked: dict[str, A
 
 def _audits(source: Path | None, name_servers: str | None, choices: "Choices") -> "Audits":
     """Return the audits of a running cluster, of a topology that --save wrote, or of any other source."""
-    from lab.audit.sources import audits_of
+    from lab.audit.sources import audits_of, audits_of_unwrapped
+    from lab.plans.plan import ROCKETMQ
+    from lab.systems.rocketmq.deployment.cluster import is_topology, read_cluster
+    from lab.systems.rocketmq.deployment.described import unwrapped_cluster
 
-    return audits_of(source, choices)
+    if name_servers is not None:
+        cluster = _running_cluster(name_servers)
+    elif source is not None and is_topology(source):
+        cluster = read_cluster(source)
+    else:
+        return audits_of(source, choices)
+    return audits_of_unwrapped(ROCKETMQ, unwrapped_cluster(cluster, source, choices.version), source, choices)
 
 
 def _with_accepted(audits: "Audits", accepted: Sequence[str]) -> "Audits":

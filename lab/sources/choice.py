@@ -216,7 +216,7 @@ def _labels(found: Found) -> list[str]:
     """Return what --cluster takes for a cluster, the most telling first."""
     name, environment, file = found.unwrapped.name, found.environment, next(iter(found.names), "")
     folder = posixpath.commonpath([*map(posixpath.dirname, found.names)] or [""])
-    own = [file, name] if found.unwrapped.form is Form.COMPOSE else [name, folder, file]
+    own = [file, name] if found.unwrapped.form in (Form.COMPOSE, Form.SCRIPT) else [name, folder, file]
     qualified = [f"{place}:{name or folder}" for place in (environment, file) if place]
     return [*filter(None, [environment, *own, *qualified])]
 

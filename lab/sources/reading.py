@@ -22,7 +22,9 @@ from lab.settings.declared import Declarations
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import deviation_sentences
 from lab.sources.choice import Choice, NoSingleCluster, cluster_title
-from lab.sources.listing import is_stream
+from lab.sources.found import Found, Survey
+from lab.sources.listing import Listing, is_stream
+from lab.sources.omissions import SourceOmissions
 from lab.sources.preview import configuration_text as configuration_text
 from lab.sources.user_files import (
     UnappliedFiles,
@@ -42,6 +44,7 @@ from lab.systems.modes import mode_named
 from lab.systems.plan_settings import origins_in
 from lab.systems.registry import product_named
 from lab.systems.secret_settings import secret_keys
+from lab.systems.unwrapping import Unwrapped
 
 _OF_ONE_RUN: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
 """The keys of a plan that an assessment sets for each event."""
@@ -112,6 +115,14 @@ def clusters_of(named: Named, zones: str | None) -> list[SourceCluster]:
     if not any(cluster.decides for cluster in clusters):
         return [replace(cluster, decides=True) for cluster in clusters]
     return clusters
+
+
+def cluster_of_unwrapped(system: str, unwrapped: Unwrapped, named: Named, zones: str | None) -> SourceCluster:
+    """Return a cluster that does not come from a user's files, such as one that was asked while it runs."""
+    _check_replicas(named.replicas)
+    listing, found = Listing(named.source or Path(system)), Found(system, "", unwrapped, [*unwrapped.sources])
+    omissions = SourceOmissions(listing, Survey([found], (), {}), system)
+    return _source_cluster(UsersCluster(listing, found, False, {}, omissions), named, zones)
 
 
 def _source_cluster(users: UsersCluster, named: Named, zones: str | None) -> SourceCluster:

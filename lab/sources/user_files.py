@@ -4,7 +4,7 @@ import fnmatch
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Final
 
@@ -23,6 +23,7 @@ from lab.sources.listing import Listing, is_compose, is_stream, listing_of, moun
 from lab.sources.native_choice import cluster_of_native_files
 from lab.sources.omissions import SourceOmissions
 from lab.sources.storage import apply_storage
+from lab.sources.surroundings import surroundings_of
 from lab.sources.unread import named_systems, plain_text, quoted
 from lab.sources.unread_forms import SCRIPT
 from lab.sources.versions import current_release, version_in_names
@@ -123,7 +124,8 @@ class UsersCluster:
         )
         reading.tables["cluster"]["system"] = system
         reading.inventory.omissions += unwrapped.omissions
-        reading.containers = unwrapped.containers
+        reading.containers, reading.inventory.nodes = unwrapped.containers, unwrapped.nodes
+        reading.surroundings = cache(partial(surroundings_of, self.found, self.listing, self.omissions.survey))
         reading.assumed += unwrapped.assumed
         reading.conditions += unwrapped.conditions
         reading.conditions += [

@@ -10,6 +10,7 @@ from lab.settings.formats.compose_files import services_in
 from lab.settings.formats.compose_projects import MAIN_NAMES, Projects
 from lab.settings.formats.container_start import Start
 from lab.settings.formats.containers import Container, Workload
+from lab.settings.formats.docker_run import SCRIPTS, runs_in
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.kubernetes_files import workloads_in
 from lab.settings.formats.kubernetes_resources import Resource, Resources
@@ -32,6 +33,7 @@ def container_clusters(files: SourceFiles, images: Images) -> Iterator[Unwrapped
             yield Unwrapped(Form.COMPOSE, name, [name], mistakes=[f"{error.where}: {error}"])
     services = sorted(services_in(projects), key=lambda one: one.scope.rpartition("/")[2] not in MAIN_NAMES)
     workloads = [*workloads_in(files.parsed(Resources), images.mark), *services]
+    workloads += files.parsed(runs_in) if images.runs_in_scripts else []
     workloads = [one for one in workloads if any(_may_run(container, images) for container in one.containers)]
     if len(workloads) > WORKLOADS_MAX:
         words = f"{len(workloads):,} workloads run one kind of broker, and the lab reads {WORKLOADS_MAX} at most"
@@ -115,16 +117,22 @@ def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: 
             servers += _servers(workload, files, images)
         except FormatError as error:
             mistakes.append(f"{error.where}: {error}")
-    form = Form.MANIFEST if workloads[0].resource else Form.COMPOSE
+    form = _form_of(workloads[0])
     clusters = grouped(servers, lambda server: images.cluster_of(server, servers))
     if mistakes:
-        name = workloads[0].scope if form is Form.COMPOSE else _name(workloads)
+        name = workloads[0].scope if form is not Form.MANIFEST else _name(workloads)
         yield Unwrapped(form, name, [*dict.fromkeys(one.place.name for one in workloads)], mistakes=mistakes)
         return
     for members in clusters:
         if brokers := [server.start.workload for server in members if BROKER in server.roles]:
-            name = workloads[0].scope if form is Form.COMPOSE and len(clusters) == 1 else _name(brokers)
+            name = workloads[0].scope if form is not Form.MANIFEST and len(clusters) == 1 else _name(brokers)
             yield _cluster(form, name, sorted(members, key=lambda server: server.is_follower), images)
+
+
+def _form_of(workload: Workload) -> Form:
+    if workload.resource is not None:
+        return Form.MANIFEST
+    return Form.SCRIPT if workload.scope.lower().endswith(SCRIPTS) else Form.COMPOSE
 
 
 def _name(workloads: Sequence[Workload]) -> str:
@@ -158,6 +166,7 @@ def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -
         for name in (one.place.name, one.start.container.image_place.name, *sorted(one.start.workload.sources))
     ]
     sources += [word.place.name for server in servers for word in server.start.script_words]
+    sources += [name for server in servers for name in server.ignored_files]
     conditions = [text for server in servers for text in server.conditions]
     cluster = Unwrapped(
         form,
@@ -169,6 +178,7 @@ def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -
         assumed=[text for server in servers for text in server.assumed],
         conditions=[*dict.fromkeys([*conditions, *_doubts(brokers)])],
         left_out=[text for server in servers for text in server.left_out],
+        containers={name: one for server in servers for name, one in server.started_by.items()},
     )
     return with_sources(cluster)
 

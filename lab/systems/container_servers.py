@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from lab.settings.deployment import BROKER, Fact, Ready, Storage
+from lab.settings.formats import containers
 from lab.settings.formats.container_start import Start
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, common_length, native_file, whole_text
@@ -45,6 +46,8 @@ class Server:
     assumed: list[str] = field(default_factory=list)
     conditions: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
+    started_by: dict[str, containers.Container] = field(default_factory=dict)  # as `Unwrapped.containers`
+    ignored_files: list[str] = field(default_factory=list)  # the names of mounted files that it does not read
 
     @property
     def place(self) -> Place:
@@ -85,7 +88,9 @@ class Server:
 
     def file_name(self, name: str) -> str:
         """Return a name that no file of another container has."""
-        return f"{self.start.workload.name}/{self.start.container.name}/{name.lstrip('/')}"
+        workload = self.start.workload
+        scope = "" if workload.resource else f"{workload.scope}/"
+        return f"{scope}{workload.name}/{self.start.container.name}/{name.lstrip('/')}"
 
     def optional_file(self, path: str) -> list[Placed] | None:
         """Return a file that the server reads if it exists. Raises FormatError if it may be in a missing mount."""
@@ -152,6 +157,7 @@ class Images:
     """Returns the same for all servers of one cluster. It gets the servers of one namespace or compose file."""
     probes: Mapping[Ready, str] = field(default_factory=dict, hash=False)
     """Each is found in the readiness probes that wait for so much; the first that fits counts."""
+    runs_in_scripts: bool = False  # whether `docker run` in a script counts as a deployment
 
     def ready(self, start: Start) -> Fact[Ready] | None:
         """Return when the pod of a server is ready; None if it is no pod, or the lab does not know its probe."""

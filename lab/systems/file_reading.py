@@ -36,6 +36,7 @@ from lab.settings.resolved import Context, Resolved
 from lab.systems.inventory import Holder, Inventory, Location, TopicId, TopicReading
 from lab.systems.modes import Mode, mode_named, name_in_force
 from lab.systems.signs import Signs
+from lab.systems.unwrapping import Surroundings
 from lab.systems.versions import release_for, version_numbers
 
 ADDRESSES: Final = "Addresses and ports"
@@ -116,6 +117,7 @@ class Reading:
         self.inventory = Inventory(paths={place.name: place.path for place in places})
         self.deployment = deployment or Deployment()
         self.containers: Mapping[str, Container] = {}  # as in `Unwrapped`
+        self.surroundings: Callable[[], Surroundings] = Surroundings
         self.declared = declared
         self.source, self.files = source, files
         self.version, self.has_version = version or default_version, bool(version)

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 from importlib import import_module
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from lab.findings.omission import Omission
@@ -30,6 +31,7 @@ class Form(StrEnum):
     DUMP = "dumps"
     MANIFEST = "Kubernetes manifests"
     COMPOSE = "compose file"
+    SCRIPT = "script with docker run"
 
 
 class Lack(Enum):
@@ -79,11 +81,21 @@ class Unwrapped:
     gaps: Sequence[Gap] = ()
     omissions: Sequence[Omission] = ()
     containers: Mapping[str, Container] = field(default_factory=dict)  # by the name of the server's file
+    nodes: object = None  # as in `Inventory`, if they are known without a reader
 
     @property
     def has_servers(self) -> bool:
         """Whether it describes servers, and not only topics."""
         return bool(self.servers or self.deployment.nodes or (self.mistakes and not self.topics))
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """The files around a cluster, in which its applications may name it."""
+
+    files: Sequence[TextFile] = ()
+    unloaded: Mapping[str, Path] = field(default_factory=dict)  # by name; the sources of programs are among them
+    has_other_clusters: bool = False  # of the same system, which an application may mean instead
 
 
 class SourceFiles:

@@ -81,10 +81,11 @@ def _is_temporary(folder: str) -> bool:
 def _temporary_paths(subject: Subject) -> Iterator[Match]:
     """Yield the settings that name a temporary folder. In a container, the mounts decide and not the path."""
     configuration = subject.configuration
-    if any(nodes.storage is not None for nodes in configuration.deployment.with_role()):
+    brokers = configuration.deployment.with_role()
+    if brokers and all(nodes.storage is not None for nodes in brokers):
         return
     for store in (store for store in configuration.inventory.stores if _is_temporary(store.value)):
-        if store.place.line:
+        if store.place.line or store.place.key:
             problem, condition = f"{store.key}={store.value} puts the store into a temporary folder", ""
         elif configuration.form is Form.DUMP:  # a whole dump has the folder in use, even if that is the default
             continue

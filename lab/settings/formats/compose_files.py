@@ -1,8 +1,7 @@
-"""Reads containers from compose files and from `docker run` in shell scripts."""
+"""Reads containers from compose files."""
 
 import posixpath
 import re
-import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
@@ -10,13 +9,13 @@ from typing import Final
 
 from lab.settings.deployment import Fact, NodeSet, Spread, Storage
 from lab.settings.formats.compose_projects import Projects, environment_of, path_of, variables_in
-from lab.settings.formats.containers import NOWHERE, AnyContainer, Container, Mount, Workload
+from lab.settings.formats.containers import Container, Mount, Workload
 from lab.settings.formats.dockerfiles import built
 from lab.settings.formats.kubernetes_resources import count_at
 from lab.settings.formats.placed_texts import Placed, whole_text
 from lab.settings.formats.shell_commands import split_words
 from lab.settings.formats.text_files import Place, TextFile
-from lab.settings.formats.yaml_documents import count_of, line_of, words_of
+from lab.settings.formats.yaml_documents import line_of, words_of
 from lab.settings.formats.yaml_tables import Table, Text
 
 VOLUME: Final = re.compile(r"(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):(?P<target>/[^:]*)(?::[\w,]+)?")
@@ -24,24 +23,6 @@ VOLUME: Final = re.compile(r"(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):(?P<target>/[^
 _SECONDS: Final = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 SWARM: Final = ("placement", "endpoint_mode", "update_config", "rollback_config")
 """Keys of `deploy` that only `docker stack deploy` follows, which uses several machines."""
-FLAGS: Final = frozenset(
-    {"-d", "--detach", "-i", "-t", "-it", "-ti", "-itd", "-dit", "-id", "-td", "-P", "--init", "--privileged", "--rm"}
-)
-"""Options of `docker run` without a value."""
-
-
-def composed_containers(document: Table, file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
-    """Yield the containers of a compose file. ``file`` is its name in reports; paths in the result begin where its path
-    does."""
-    services = document.table("services") if "version" in document or document.table("services") else document
-    machine = "" if _is_swarm(services) else f"the machine that runs {file}"
-    for name, service in services.items():
-        if not isinstance(service, Table):
-            continue
-        replicas = count_of(service.text("deploy", "replicas") or service.text("scale"))
-        container = replace(_with_drivers(_container(name, service, file), document), machine=machine)
-        for number in range(replicas):
-            yield container.in_replica(container.name if replicas == 1 else f"{container.name}-{number + 1}", kind)
 
 
 def services_in(projects: Projects) -> Iterator[Workload]:
@@ -65,7 +46,7 @@ def services_in(projects: Projects) -> Iterator[Workload]:
                 place=place,
                 containers=[container],
                 count=partial(_count, service, place),
-                files_at=partial(_files_at, projects.files, document),
+                files_at=partial(files_at, projects.files, document),
                 scope=project,
                 names=container.names,
                 fixed_name=container.name,
@@ -104,7 +85,6 @@ def _container(name: str, service: Table, file: str) -> Container:
     environment = environment_of(service)
     return Container(
         host_name,
-        f"{file}:{line_of(service)}",
         " ".join(map(words_of, (service.get("entrypoint"), service.get("command")))),
         str(service.text("image")),
         str(service.text("user")),
@@ -162,7 +142,8 @@ def _with_dockerfile(container: Container, service: Table, files: Mapping[str, T
     return built(container, files[name], context, files, has_entrypoint="entrypoint" in service)
 
 
-def _files_at(files: Mapping[str, TextFile], document: Table, mount: Mount) -> dict[str, Placed] | None:
+def files_at(files: Mapping[str, TextFile], document: Table, mount: Mount) -> dict[str, Placed] | None:
+    """Return `Workload.files_at` for a mount of a service in this compose document."""
     source = mount.source
     if mount.storage is None:
         definition = document.table(*source.split("/", 1))
@@ -178,53 +159,9 @@ def _files_at(files: Mapping[str, TextFile], document: Table, mount: Mount) -> d
     return below or None
 
 
-def run_containers(text: str, file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
-    """Yield the containers that a shell script starts with `docker run`."""
-    joined = re.sub(r"\\\r?\n", lambda match: " " * 2 + "\0", text)  # keeps the number of lines
-    line = 1
-    for command in joined.split("\n"):
-        match = re.match(r"\s*(?:sudo\s+)?(?:docker|podman|nerdctl)\s+run\s+(?P<rest>.*)", command)
-        if match is not None:
-            try:
-                words = shlex.split(match["rest"].replace("\0", ""), comments=True)
-            except ValueError:
-                words = []
-            yield from _run_container(words, f"{file}:{line}", kind)
-        line += 1 + command.count("\0")
-
-
-def _run_container(words: list[str], where: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
-    options: dict[str, list[str]] = {}
-    rest = iter(words)
-    image = ""
-    for word in rest:
-        if not word.startswith("-"):
-            image = word
-            break
-        key, has_value, value = word.partition("=")
-        if word not in FLAGS:
-            options.setdefault(key, []).append(value if has_value else next(rest, ""))
-    entrypoint = options.get("--entrypoint", [])
-    name = (options.get("--hostname") or options.get("-h") or options.get("--name") or [""])[0]
-    volumes = [*options.get("-v", []), *options.get("--volume", [])]
-    variables = [*options.get("-e", []), *options.get("--env", [])]
-    if image:
-        yield kind(
-            name or where,
-            where,
-            " ".join([*entrypoint, *rest]),
-            image,
-            (options.get("-u") or options.get("--user") or [""])[0],
-            {key: value for key, _, value in (one.partition("=") for one in variables)},
-            tuple(mount for volume in volumes for mount in _short_mount(volume, "", NOWHERE)),
-            names=tuple(options.get("--name", [])),
-            own_network="host" not in (*options.get("--network", []), *options.get("--net", [])),
-        )
-
-
 def _mounts(service: Table, file: str) -> Iterator[Mount]:
     for text in service.texts("volumes"):
-        yield from _short_mount(text, text.file.name or file, text.placed.place)
+        yield from short_mounts(text, text.file.name or file, text.placed.place)
     for volume in (volume for volume in service.tables("volumes") if volume.text("target")):
         if volume.text("type") == "tmpfs":
             yield Mount(str(volume.text("target")), "", Fact(Storage.MEMORY, volume.place))
@@ -238,7 +175,8 @@ def _mounts(service: Table, file: str) -> Iterator[Mount]:
             yield Mount(posixpath.join(folder, str(target or source)), f"{kind}/{source}")
 
 
-def _short_mount(volume: str, file: str, place: Place) -> Iterator[Mount]:
+def short_mounts(volume: str, file: str, place: Place) -> Iterator[Mount]:
+    """Yield the mount that `source:target` means in a file, unless it has another form."""
     if match := VOLUME.fullmatch(volume):
         yield _mount(match["target"], match["source"], file, place)
     elif volume.startswith("/"):

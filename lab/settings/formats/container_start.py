@@ -8,7 +8,7 @@ import fnmatch
 import posixpath
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from lab.settings.formats.containers import CONFIGURATION, HOST_NAME, ORDINAL, Container, Mount, Workload
@@ -28,6 +28,7 @@ HARMLESS: Final = frozenset({"chmod", "chown", "mkdir", "ls", "touch", "rm", "gr
 ASSIGNMENT: Final = re.compile(r"([A-Za-z_]\w*)=(.*)", re.DOTALL)
 REFERENCE: Final = re.compile(r"\$\((\w+)\)")
 VARIABLE: Final = re.compile(r"\$(\w+)|\$\{(\w+)(?:(:?[-=]|##\*)([^{}]*))?\}|\$\(hostname(?: -s)?\)|`hostname`")
+ARGUMENT: Final = re.compile(r"\$\{?[1-9]")
 ARRAY: Final = re.compile(r'"?\$\{(\w+)\[[@*]\]\}"?')
 REPLACEMENT: Final = re.compile(r"s([/|#@])(\^?)((?:[\w =:%${}<>-]|\\[.$]|\.(?!\*))+)(\.\*\$?)?\1([^&\\]*)\1g?")
 """An expression of sed that replaces a fixed text, perhaps with the rest of its line."""
@@ -64,6 +65,7 @@ class Start:
         self.mounted = self._mounted_files()
         self._written: dict[str, list[Placed]] = {}
         self._arrays: dict[str, list[Placed]] = {}
+        self._functions: dict[str, list[Command]] = {}  # those that write their arguments to a file
         self._output: list[Placed] | None = None  # of the last command, if it is known
         self._call([word.with_text(self._with_references(word.text)) for word in container.words], Command(), 0)
 
@@ -168,8 +170,27 @@ class Start:
 
     def _follow(self, script: Sequence[Placed], caller: Command, depth: int) -> None:
         self._spend(script)
-        for command in commands_of(script):
-            command.is_conditional |= caller.is_conditional
+        commands = commands_of(script)
+        with_arguments = {one.function for one in commands if _prints_argument(one)} - {""}
+        for command in commands:
+            if command.function in with_arguments:
+                body_command = replace(command, is_conditional=command.is_branch_of_function)
+                self._functions.setdefault(command.function, []).append(body_command)
+        outside = [command for command in commands if command.function not in with_arguments]
+        self._run(outside, caller, depth)
+
+    def _call_function(self, words: Sequence[Placed], caller: Command, depth: int) -> None:
+        """Follow the body of a function with these arguments. Without arguments, the words are its definition."""
+        outer = {str(number): self.variables.pop(str(number), None) for number in range(1, 10)}
+        self.variables |= dict(zip(outer, words[1:], strict=False))
+        self._run(self._functions[words[0].text] if words[1:] else (), caller, depth)
+        for name, value in outer.items():
+            self.variables.pop(name, None)
+            self.variables |= {name: value} if value else {}
+
+    def _run(self, commands: Sequence[Command], caller: Command, depth: int) -> None:
+        for written in commands:
+            command = replace(written, is_conditional=written.is_conditional or caller.is_conditional)
             words = [one for word in command.words for one in self._arguments(word)]
             self._spend(words)
             if words:
@@ -196,6 +217,8 @@ class Start:
         piped, self._output = self._output if command.is_piped else None, None
         if depth > DEPTH_MAX:
             self._pod.doubts.append(words[0].place)
+        elif words[0].text in self._functions:
+            self._call_function(words, command, depth)
         elif program in SHELLS and operands:
             self._call_shell(arguments, command, depth)
         elif program in ("cp", "mv", "ln", "install") and operands[1:]:
@@ -298,6 +321,11 @@ class Start:
         if is_certain or (is_copy or key in self._pod.generated if appends else present is None):
             self._spend(self._output)
             files[key] = [*(present or () if appends else ()), *self._output]
+
+
+def _prints_argument(command: Command) -> bool:
+    """Return whether a command writes an argument of its function or script to a file."""
+    return bool(command.redirections.keys() & {">", ">>"}) and ARGUMENT.search(text_of(command.words)) is not None
 
 
 def _printed(program: str, operands: Sequence[Placed]) -> list[Placed]:

@@ -18,7 +18,6 @@ ORDINAL: Final = "POD_INDEX"
 CONFIGURATION: Final = re.compile(r"\.(conf|config|properties)\b|conf_|_conf|config set|set_policy", re.IGNORECASE)
 """Is found in a command that may change settings."""
 NOWHERE: Final = Place("", Path())
-POD_NAMES: Final = ("HOSTNAME", "MY_POD_NAME", "POD_NAME")
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,25 +34,18 @@ class Mount:
 class Container:
     """A container as a compose file, a manifest of Kubernetes or a `docker run` describes it.
 
-    ``where`` is the place of the description. ``machine`` names the machine if several containers are known to share
-    it. ``names`` are the names by which other containers reach it. Replicas have a container each.
+    ``names`` are the names by which other containers reach it. Replicas have a container each.
     """
 
     name: str
-    where: str
     command: str = ""
     image: str = ""
     user: str = ""
     environment: Mapping[str, str] = field(default_factory=dict)
     mounts: tuple[Mount, ...] = ()
-    machine: str = ""
     names: tuple[str, ...] = ()
     own_network: bool = True
     """Whether the container has ports of its own."""
-    has_scripts: bool = False
-    """Whether something else may write files before the program starts, as init containers do."""
-    resource: str = ""
-    """The resource from which an operator makes such containers, in words."""
     place: Place = NOWHERE
     image_place: Place = NOWHERE
     words: tuple[Placed, ...] = ()  # of the command
@@ -105,10 +97,9 @@ class Container:
         rest = posixpath.normpath(path).removeprefix(posixpath.normpath(mount.target)).lstrip("/")
         return f"{mount.source}/{rest}".rstrip("/") if mount.source else ""
 
-    def filled_in(self, path: str) -> str:
-        """Return a path with variables of the environment replaced. In a replica the name of its pod is known."""
-        values = {**dict.fromkeys(POD_NAMES, self.name), **self.environment}
-        return re.sub(r"\$\((\w+)\)|\$\{(\w+)\}|\$(\w+)", lambda match: _value(match, values), path)
+    def durable_source_of(self, path: str) -> str:
+        """Return where a path outlives the container; empty if it does not."""
+        return (self.source_of(path) or "") if self.storage_at(path).value.outlives_pod else ""
 
 
 AnyContainer = TypeVar("AnyContainer", bound=Container)
@@ -151,8 +142,3 @@ class Workload:
     def host_name(self, ordinal: int) -> str:
         """Return the host name of a replica."""
         return self.fixed_name or f"{self.name}-{ordinal}"
-
-
-def _value(match: re.Match[str], values: Mapping[str, str]) -> str:
-    name = next(filter(None, match.groups()))
-    return values.get(name, match[0])

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.settings.formats.entries import FormatError
-from lab.settings.formats.kubernetes_resources import CONFIG_MAP as CONFIG_MAP
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table, Text, values_in
 
@@ -14,14 +13,12 @@ from lab.settings.formats.yaml_tables import Table, Text, values_in
 class EmbeddedFile:
     """A text inside of another file. ``line`` is the line of the outer file in which it begins.
 
-    ``config_map`` is the name of the ConfigMap that has it. With ``in_one_line`` the text is quoted and stands in that
-    line as a whole.
+    With ``in_one_line`` the text is quoted and stands in that line as a whole.
     """
 
     name: str
     text: str
     line: int
-    config_map: str = ""
     in_one_line: bool = False
 
 
@@ -31,20 +28,18 @@ def embedded_files(text: str) -> Iterator[EmbeddedFile]:
         documents = [*values_in(TextFile("", text))]
     except FormatError:
         return
-    yield from _files_of(documents, "")
+    yield from _files_of(documents)
 
 
-def _files_of(value: Any, config_map: str) -> Iterator[EmbeddedFile]:
+def _files_of(value: Any) -> Iterator[EmbeddedFile]:
     """Yield the texts below a value that have a name and several lines."""
     if isinstance(value, list):
         for item in value:
-            yield from _files_of(item, config_map)
+            yield from _files_of(item)
     if not isinstance(value, Table):
         return
-    if value.text("kind") == CONFIG_MAP:
-        config_map = str(value.text("metadata", "name"))
     for name, member in value.items():
         if not isinstance(member, Text):
-            yield from _files_of(member, config_map)
+            yield from _files_of(member)
         elif (is_block := member.style in ("|", ">")) or "\n" in member.strip():
-            yield EmbeddedFile(name, str(member), member.placed.place.line, config_map, in_one_line=not is_block)
+            yield EmbeddedFile(name, str(member), member.placed.place.line, in_one_line=not is_block)

@@ -1,17 +1,16 @@
 """Reads workloads from manifests of Kubernetes: their containers, with variables and volumes."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from lab.settings.deployment import Fact, NodeSet, Spread, Storage
-from lab.settings.formats.containers import CONFIGURATION, HOST_NAME, ORDINAL, AnyContainer, Container, Mount, Workload
-from lab.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at, resources_in
+from lab.settings.formats.containers import CONFIGURATION, HOST_NAME, ORDINAL, Container, Mount, Workload
+from lab.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at
 from lab.settings.formats.placed_texts import Placed
 from lab.settings.formats.pod_facts import KUBERNETES, pins_of, probe_of, readiness_of, with_pod_facts, with_rollout
-from lab.settings.formats.yaml_documents import count_of
 from lab.settings.formats.yaml_tables import Table
 
 WORKLOADS: Final = ("StatefulSet", "Deployment", "DeploymentConfig", "DaemonSet", "ReplicaSet",
@@ -24,28 +23,6 @@ FIELDS: Final = {
 }
 NO_PASSWORD: Final = re.compile(r"-?\d+|true|false|yes|no|(broker|controller)(,broker|,controller)?")
 """A variable from a Secret is read only if it has such a value."""
-
-
-def resources_of(document: Mapping[Any, Any]) -> Iterator[Table]:
-    """Yield the resource of a document, or those of a list."""
-    return (resource.body for resource in resources_in(document))
-
-
-def is_manifest(document: Mapping[Any, Any]) -> bool:
-    """Return whether a document is one of Kubernetes."""
-    return "kind" in document and "apiVersion" in document
-
-
-def pod_containers(resource: Table, file: str, kind: type[AnyContainer]) -> Iterator[AnyContainer]:
-    """Yield the containers of a workload, for each of its replicas."""
-    if resource.get("kind") not in WORKLOADS:
-        return
-    workload = _workload(Resource(resource), Resources(()))
-    for number in range(count_of(resource.at("spec", "replicas"))):
-        name = workload.host_name(number)
-        for container in workload.containers:
-            own = container.in_replica(name, kind)
-            yield replace(own, where=f"{file}:{container.place.line}", names=(name,))
 
 
 def workloads_in(resources: Resources, mark: str) -> Iterator[Workload]:
@@ -105,13 +82,11 @@ def _container(container: Table, pod: Table, resource: Resource, resources: Reso
     script = " ".join(hook.texts("command"))
     return Container(
         str(container.text("name")),
-        str(container.place),
         " ".join(word.text for word in words),
         str(container.text("image")),
         str(container.text("securityContext", "runAsUser") or pod.text("securityContext", "runAsUser")),
         {name: value.text for name, value in variables.items()},
         tuple(mount for one in container.tables("volumeMounts") for mount in _mounts(one, pod, resource)),
-        has_scripts=bool(pod.get("initContainers")),
         place=container.place,
         image_place=container.text("image").placed.place,
         words=words,

@@ -15,6 +15,8 @@ TOKEN: Final = re.compile(
     rf"|(?P<array>\w++\+?=\()|(?P<word>(?:{_PIECE})++)",
     re.DOTALL,
 )
+FUNCTION: Final = re.compile(r"(?:([\w-]+) \( \)|\bfunction ([\w-]+))\s*$")
+"""The tokens in front of the body of a function, with blanks between them."""
 OPENING: Final = frozenset({"if", "case", "for", "while", "until", "{"})
 CLOSING: Final = frozenset({"fi", "esac", "done", "}"})
 JOINING: Final = frozenset({"then", "else", "elif", "do", "!"})
@@ -30,14 +32,20 @@ class Command:
     document: list[Placed] = field(default_factory=list)  # the lines behind <<
     array: str = ""  # NAME= or NAME+= if the words are assigned to an array
     is_conditional: bool = False  # it is in a branch, a loop or a function
+    function: str = ""  # the name of the function whose body it is in
+    is_branch_of_function: bool = False  # it is in a branch or a loop of that body
     is_piped: bool = False  # it reads the output of the command before
 
 
 def commands_of(lines: Sequence[Placed]) -> list[Command]:
     """Return the commands of a script in the order in which they are written."""
     commands, depth = [Command()], 0
+    function, function_depth, previous = "", 0, ""
     for kind, token, document in _tokens(lines):
         command, text = commands[-1], token.text
+        if text == "{" and not function and (defined := FUNCTION.search(previous)):
+            function, function_depth = defined[1] or defined[2], depth + 1
+        previous = f"{previous[-200:]} {text}"
         if kind == "array":
             command.array, command.words = text.removesuffix("("), []
         elif kind == "end":
@@ -50,8 +58,12 @@ def commands_of(lines: Sequence[Placed]) -> list[Command]:
             command.document += document
         elif text == "{" or (not command.words and text in OPENING | CLOSING | JOINING):
             depth = max(0, depth + (text in OPENING) - (text in CLOSING))
+            function = function if depth >= function_depth else ""
         else:
             command.words.append(token)
+            if function and len(command.words) == 1:
+                command.function = function
+                command.is_branch_of_function = command.is_conditional or depth > function_depth
             command.is_conditional |= depth > 0
     return [command for command in commands if command.words or command.array or command.redirections]
 

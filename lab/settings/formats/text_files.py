@@ -2,7 +2,7 @@
 
 import codecs
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -11,7 +11,6 @@ from lab.errors import PlanError
 from nodes.config.properties import decode_properties
 from nodes.config.settings_parser import FILE_MAX
 
-FILES_MAX: Final = 2000
 JSON_MAX: Final = 16 * FILE_MAX
 """In bytes. Exported definitions of thousands of queues are larger than any file that people write."""
 PLACES_MAX: Final = 4
@@ -73,39 +72,6 @@ def unwrapped_file(name: str, origin: Place, lines: Iterable[tuple[str, Place]])
     text, places = "\n".join(line for line, _ in placed), tuple(place for _, place in placed)
     name = name.lstrip("/")
     return TextFile(name, text, path=UNWRAPPED / name, origin=origin, places=places)
-
-
-def paths_below(folder: Path) -> list[Path]:
-    """Return a file, or all files below a folder without hidden ones and backups. Raises PlanError."""
-    try:
-        paths = [folder] if folder.is_file() else sorted(path for path in folder.rglob("*") if path.is_file())
-    except OSError as error:
-        raise PlanError(f"cannot read {folder}: {error.strerror}") from None
-    if folder not in paths:
-        paths = [
-            path
-            for path in paths
-            if (path.name == ".env" or not path.name.startswith("."))
-            and not path.name.lower().endswith(BACKUPS)
-            and ".git" not in path.relative_to(folder).parts
-        ]
-    if len(paths) > FILES_MAX:
-        raise PlanError(
-            f"{folder} holds {len(paths):,} files, and {FILES_MAX:,} are read at most: name the one with conf/"
-        )
-    return paths
-
-
-def text_files(folder: Path, paths: Iterable[Path]) -> Iterator[TextFile]:
-    """Yield the text files among the `paths_below` a folder. Raises PlanError."""
-    for path in paths:
-        if (file := text_file(path, name_below(folder, path))) is not None:
-            yield file
-
-
-def name_below(folder: Path, path: Path) -> str:
-    """Return what reports call one of the `paths_below` a folder."""
-    return path.name if path == folder else str(path.relative_to(folder))
 
 
 def text_file(path: Path, name: str) -> TextFile | None:

@@ -1,13 +1,15 @@
-"""Builds a user's RocketMQ cluster on Apache's release, from the files as `lab audit` reads them."""
+"""Builds a user's RocketMQ cluster on Apache's release, and tells the audit its single nodes."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Final
 
 from checkers.explanation.formatting import many
 from lab.errors import PlanError, SetupError
-from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.plan import Cluster as PlannedCluster
 from lab.settings.assignments import Layer, Origin
 from lab.settings.deployment import Fact
@@ -30,11 +32,14 @@ from lab.systems.file_reading import (
 from lab.systems.inventory import node_values
 from lab.systems.rocketmq.apache.property_keys import keys_of
 from lab.systems.rocketmq.apache.release import release_of
-from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, TRIMS_SINCE
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers
-from lab.systems.rocketmq.deployment.configuration_files import broker_texts, cluster_of_files, refuse_examples
+from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, RELEVANT_KEYS, TRIMS_SINCE
+from lab.systems.rocketmq.deployment.brokers import STORE_KEYS, controller_addresses, looks_up_controllers
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers, stored_place
+from lab.systems.rocketmq.deployment.configuration_files import broker_files, nodes_of
 from lab.systems.rocketmq.deployment.lab_clusters import NAME_SERVERS_MAX, LabCluster, lab_clusters, unbuildable_groups
-from lab.systems.rocketmq.deployment.overview import overview
+from lab.systems.rocketmq.deployment.options import with_settings, with_shape
+from lab.systems.rocketmq.deployment.overview import omissions_of, overview
+from lab.systems.rocketmq.deployment.unread_files import is_document
 from lab.systems.rocketmq.migration import (
     NO_SHARED_STORE,
     OF_CONTROLLERS_SAMPLES,
@@ -48,6 +53,7 @@ from nodes.config.rocketmq_keys import ROCKETMQ_TYPES, value_in_rocketmq
 
 GROUPS_MAX: Final = 2
 """Groups do not depend on each other. A second one shows whether clients turn to it, and a third adds only JVMs."""
+MODE_KEYS: Final = "enable(DLegerCommitLog|ControllerMode)"
 RULES: Final = Rules(
     replaced={
         ADDRESSES: r"brokerIP\d|.*(Addr|Address|Port|Peers)|fetch\w+AddrBy\w+",
@@ -55,7 +61,7 @@ RULES: Final = Rules(
         r"|controllerDLeger(Group|SelfId)|jRaft(GroupId|ServerId|InitConf)",
         PATHS: r"storePath\w+|\w+Path|abortFile|storeCheckpoint|rocketmqHome",
         SECURITY: r"aclEnable|(authentication|authorization|initAuth|innerClientAuth|migrateAuth|tls|useTLS)\w*",
-        "The keys of the mode, which stays yours": r"enable(DLegerCommitLog|ControllerMode|ControllerInNamesrv)",
+        "The keys of the mode, which stays yours": f"{MODE_KEYS}|enableControllerInNamesrv",
     },
     left_out={
         RUNS_CODE: r"messageStorePlugIn|\w+(Provider|Strategy|ClassName)|filterServerNums",
@@ -73,34 +79,65 @@ MODE_NAMES: Final = {MASTER_SLAVE: "master and slave", DLEDGER: "DLedger", CONTR
 
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
-    return [file for file in candidates(files) if any(broker_texts(file))]
+    return [file for file in candidates(files) if any(broker_files(file)) and not is_document(file)]
 
 
 def _read(reading: Reading) -> None:
+    if reading.builds:
+        _convert_utf_16(reading)
+    cluster, broker_texts = nodes_of(reading)
+    _note_unread(reading, cluster)
+    if not cluster.broker:
+        return
+    _take_version(reading, cluster)
+    reading.files = [*dict.fromkeys((*reading.files, *broker_texts))]
+    reading.used |= {file.place().name for file in broker_texts}
+    parts = {id(broker): _part(reading, file) for broker, file in zip(cluster.broker, broker_texts, strict=True)}
+    _note_nodes(reading, cluster, [parts[id(broker)] for broker in cluster.broker if not broker.container])
+    built = _built(reading, cluster)
+    if built is None:
+        _apply_stand_in(reading, [*parts.values()])
+        return
+    moved = _in_wanted_mode(reading, built)
+    _set_shape(reading, cluster, moved, is_moved=moved is not built)
+    _apply_brokers(reading, [(one, parts[id(one)]) for name in built.groups for one in cluster.groups[name]], built)
+    _apply_name_servers(reading, moved)
+    if moved is not built and moved.mode == CONTROLLER:
+        _add_settings_of_samples(reading)
+    if reading.topic not in cluster.groups:
+        _note_other_groups(reading, cluster, built, parts)
+
+
+def _convert_utf_16(reading: Reading) -> None:
     for file in _recognized(reading.files):
         if file.encoding == "utf-16":
-            reading.assumed.append(f"The broker gets {file.name} as UTF-8; as UTF-16, RocketMQ would ignore all of it.")
+            reading.assumed.append(
+                f"The broker gets {file.where()} as UTF-8; as UTF-16, RocketMQ would ignore all of it."
+            )
     reading.files = [replace(file, encoding="utf-8") if file.encoding == "utf-16" else file for file in reading.files]
-    refuse_examples(file.path for file in reading.files)
-    cluster = cluster_of_files(reading.source, reading.files, release_numbers(reading.version))
-    versions = {".".join(map(str, broker.release)) for broker in cluster.broker if len(broker.release) == 3}
-    if len(versions) > 1 and not reading.has_version:
-        reading.refuse(str(reading.source), f"the brokers run {' and '.join(sorted(versions))}; choose with --version")
-    elif versions and not reading.has_version:
-        (version,) = versions
-        reading.take_version(Fact(version, Place("the image of the brokers", reading.source)), SIGNS.releases)
-        cluster = cluster_of_files(reading.source, reading.files, release_numbers(reading.version))
-    reading.inventory.nodes = cluster
-    reading.inventory.overview = [*overview(cluster)]
-    _note_unread(reading, cluster)
-    built = _built(reading, cluster)
-    if built is not None:
-        moved = _in_wanted_mode(reading, built)
-        _set_shape(reading, cluster, moved, is_moved=moved is not built)
-        _apply_brokers(reading, [broker for name in built.groups for broker in cluster.groups[name]], built)
-        _apply_name_servers(reading, moved)
-        if moved is not built and moved.mode == CONTROLLER:
-            _add_settings_of_samples(reading)
+
+
+def _take_version(reading: Reading, cluster: Cluster) -> None:
+    """Take the version from the images of the brokers, if the deployment has not told it."""
+    versions = sorted({".".join(map(str, broker.release)) for broker in cluster.broker if len(broker.release) == 3})
+    if versions and not reading.has_version:
+        reading.take_version(Fact(versions[0], Place("the image of the brokers", reading.source)), SIGNS.releases)
+
+
+def _note_nodes(reading: Reading, cluster: Cluster, outside_containers: Sequence[Part]) -> None:
+    """Give the audit the single nodes, with the options applied, and their stores."""
+    inventory = reading.inventory
+    inventory.nodes = judged = with_settings(
+        with_shape(cluster, reading.wanted_mode, reading.replicas), reading.overruled
+    )
+    inventory.overview = [*overview(judged)]
+    around = reading.surroundings()
+    known = {file.name: file.path for file in around.files} | {**around.unloaded}
+    naming = {stored_place(node.where).file for node in (*cluster.client, *cluster.name_server)}
+    naming |= {stored_place(broker.container).file for broker in cluster.broker}
+    inventory.paths |= {name: known[name] for name in naming if name in known}
+    for key in STORE_KEYS:
+        inventory.stores += () if reading.is_overruled(key) else node_values(outside_containers, key)
 
 
 def _in_wanted_mode(reading: Reading, built: LabCluster) -> LabCluster:
@@ -126,47 +163,83 @@ def _add_settings_of_samples(reading: Reading) -> None:
 
 
 def _note_unread(reading: Reading, cluster: Cluster) -> None:
-    """A broker whose settings are unknown may differ from the others, so it is a mistake."""
-    for remark in cluster.unread:
-        if remark.advice:
-            reading.refuse(remark.where, f"{remark.what}; name a folder with the file that each broker starts with")
-    reading.mistakes += map(str, cluster.silent)
-    reading.used |= {broker.container.partition(":")[0] for broker in cluster.broker}
+    """Note the brokers whose settings are unknown. They may differ from the others, so only an audit goes on."""
+    files = {file.name: file for file in (*reading.surroundings().files, *reading.files)}
+    for omission in omissions_of(cluster, files):
+        if cluster.broker:
+            reading.cannot_judge(omission)
+        else:
+            reading.refuse(str(omission.place), "; ".join(filter(None, (omission.what, omission.next_step))))
+    if not cluster.broker and not reading.mistakes:
+        reading.refuse(str(reading.source), "it has no file of a broker: none sets brokerName, brokerId or brokerRole")
     containers = {broker.container for broker in cluster.broker}
-    reading.assumed += [f"{doubt}." for doubt in cluster.doubts if doubt.where in containers]
+    reading.conditions += [f"{doubt}." for doubt in cluster.doubts if doubt.where in containers and reading.builds]
 
 
 def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:
-    """Return the lab's cluster for the groups, or for the one that --topic names. All must replicate alike."""
-    if reading.topic in cluster.groups:
-        cluster = Cluster(name_server=cluster.name_server, broker=tuple(cluster.groups[reading.topic]))
-    clusters, _ = lab_clusters(cluster, ROCKETMQ)
-    refused = unbuildable_groups(cluster, ROCKETMQ)
+    """Return the lab's cluster for the groups, or for the one that --topic names; None if it cannot build one of them.
+
+    An assessment needs groups that replicate alike. An audit takes those with the fewest brokers.
+    """
+    groups = {reading.topic: cluster.groups[reading.topic]} if reading.topic in cluster.groups else cluster.groups
+    refused = unbuildable_groups(_of_groups(cluster, groups), ROCKETMQ)
+    refused |= {
+        name: "its settings are unknown" for name in groups if not all(one.settings_known for one in groups[name])
+    }
     for name, reason in refused.items():
-        files = places_text(broker.file for broker in cluster.groups[name])
-        reading.refuse(files, f"the group {name} is not built: {reason}")
-    shapes = {(_mode(members), members[0].members or len(members)): name for name, members in cluster.groups.items()}
-    if len(shapes) > 1 and not refused:
-        told = ", ".join(f"{name}: {mode}, {many(size, 'node')}" for (mode, size), name in shapes.items())
-        reading.refuse(str(reading.source), f"the groups differ ({told}); --topic GROUP assesses one of them")
-    if len(shapes) > 1 or not clusters:
+        files = places_text(broker.file or broker.address for broker in groups[name])
+        reading.cannot_build(files, f"the group {name} is not built: {reason}")
+        _note_no_forecast(reading, groups[name][0], f"the lab cannot build {name}: {reason}", Weight.MINOR)
+    if refused:
         return None
-    return replace(clusters[0], groups=tuple(cluster.groups))
+    shapes = {name: (first.members or 1 + len(others), first.mode) for name, (first, *others) in groups.items()}
+    if len({*shapes.values()}) > 1:
+        examples = {shape: name for name, shape in shapes.items()}
+        told = ", ".join(f"{name}: {MODE_NAMES[mode]}, {many(size, 'node')}" for (size, mode), name in examples.items())
+        reading.cannot_build(str(reading.source), f"the groups differ ({told}); --topic GROUP assesses one of them")
+    smallest = [name for name, shape in shapes.items() if shape == min(shapes.values())]
+    clusters, _ = lab_clusters(_of_groups(cluster, smallest), ROCKETMQ)
+    return replace(clusters[0], groups=tuple(smallest))
 
 
-def _mode(members: Sequence[Broker]) -> str:
-    return MODE_NAMES[CONTROLLER if members[0].appointed else DLEDGER if members[0].members else MASTER_SLAVE]
+def _of_groups(cluster: Cluster, names: Collection[str]) -> Cluster:
+    return Cluster(name_server=cluster.name_server, broker=tuple(one for one in cluster.broker if one.group in names))
+
+
+def _note_other_groups(reading: Reading, cluster: Cluster, built: LabCluster, parts: Mapping[int, Part]) -> None:
+    """Note the groups that the forecast leaves out. The rules about nodes cover them, apart from their retention."""
+    retention = "fileReservedTime"
+    judged = {parts[id(broker)].value(retention) for broker in cluster.broker if broker.group in built.groups}
+    for name, members in cluster.groups.items():
+        if name not in built.groups:
+            is_covered = all(parts[id(broker)].value(retention) in ("", *judged) for broker in members)
+            what = f"{name} replicates otherwise than {built.groups[0]}, for which the forecast is"
+            _note_no_forecast(reading, members[0], what, Weight.MINOR if is_covered else Weight.DECIDING)
+
+
+def _note_no_forecast(reading: Reading, broker: Broker, what: str, weight: Weight) -> None:
+    place = Place(broker.file or broker.address, reading.inventory.paths.get(broker.file, Path()))
+    next_step, cost = "--topic GROUP forecasts one group", "its nodes are judged, and it has no forecast"
+    omission = Omission(Omitted.TOPIC_OR_CLUSTER, place, what, weight, next_step, digest=digest_of(what), cost=cost)
+    reading.inventory.omissions.append(omission)
+
+
+def _apply_stand_in(reading: Reading, parts: Sequence[Part]) -> None:
+    """Give the plan one broker with the settings that do not depend on the topology, so that an audit judges these."""
+    reading.inventory.has_stand_in = True
+    reading.tables["cluster"] |= {"groups": 1, "replicas": 1}
+    rules = _rules(reading, "broker")
+    reading.apply("broker", [reading.applicable(without(part, RELEVANT_KEYS), rules) for part in parts], rules)
 
 
 def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster, *, is_moved: bool) -> None:
     groups, size = min(len(built.groups), GROUPS_MAX), reading.replicas or built.sizes[0]
-    deployed = reading.deployment.count("namesrv")
-    name_servers = min(deployed.value, NAME_SERVERS_MAX) if deployed else built.name_servers
+    name_servers = min(cluster.name_server_pods, NAME_SERVERS_MAX) or built.name_servers
     brokers = [broker for name in built.groups for broker in cluster.groups[name]]
     if built.mode == CONTROLLER:
-        addresses = {one for broker in brokers for one in broker.settings.get("controllerAddr", "").split(";") if one}
-        controllers = reading.deployment.count("controller")
-        of_files = controllers.value if controllers else len(addresses) or built.name_servers
+        addresses = {address for broker in brokers for address in controller_addresses(broker.settings)}
+        named = CONTROLLERS if looks_up_controllers(brokers[0].settings) else len(addresses)
+        of_files = cluster.controllers or named or built.name_servers
         name_servers = controllers_after_move(name_servers) if is_moved else of_files
         reading.assumed.append("The lab runs each controller in a name server, so there are as many of both.")
     reading.tables["cluster"] |= {"mode": built.mode, "groups": groups, "namesrvs": name_servers}
@@ -195,15 +268,10 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster, *, is_move
     )
 
 
-def _apply_brokers(reading: Reading, brokers: Sequence[Broker], built: LabCluster) -> None:
+def _apply_brokers(reading: Reading, brokers: Sequence[tuple[Broker, Part]], built: LabCluster) -> None:
     """Put what masters and slaves have in common into [broker], and the rest into [master] and [slave]."""
     rules = _rules(reading, "broker")
-    whole = [_part(reading, broker) for broker in brokers]
-    reading.inventory.stores += [*node_values(whole, "storePathRootDir"), *node_values(whole, "storePathCommitLog")]
-    parts = [(broker, reading.applicable(part, rules)) for broker, part in zip(brokers, whole, strict=True)]
-    for _, part in parts:
-        if part.value("storeType", "default") != "default":
-            reading.refuse(part.where("storeType"), "the lab cannot build a store with RocksDB")
+    parts = [(broker, reading.applicable(part, rules)) for broker, part in brokers]
     if (built.mode, reading.mode) != (MASTER_SLAVE, MASTER_SLAVE):
         if built.mode == MASTER_SLAVE:
             reading.used |= {part.file.name for _, part in parts}
@@ -236,19 +304,13 @@ def _move_common_settings(reading: Reading, *, has_slaves: bool) -> None:
             reading.value_origins.pop(("slave", name), None)
 
 
-def _part(reading: Reading, broker: Broker) -> Part:
+def _part(reading: Reading, file: TextFile) -> Part:
     """Return the settings of a broker's file that are in force in RocketMQ, and note those that it cannot read."""
-    file = next((file for file in reading.files if file.name == broker.file), None)
-    if file is None:  # a container that starts without a file
-        name = broker.container.partition(":")[0]
-        return Part(next(file for file in reading.files if file.name == name), {})
-    first_line = min(broker.lines.values(), default=1)
-    texts = [*broker_texts(file)]
-    text = next((text for text in reversed(texts) if text.line <= first_line), texts[0])
     entries: dict[str, Entry] = {}
-    for number, (key, value, line) in enumerate(parse_properties(text.text, inline_comments=False)):
-        entry = Entry(key, value.strip(), file, text.line + (0 if text.in_one_line else line - 1))
-        if text.encoding == "utf-8-sig" and (number, line) == (0, 1) and key != "brokerClusterName":
+    text = "" if file.encoding == "utf-16" else file.text
+    for number, (key, value, line) in enumerate(parse_properties(text, inline_comments=False)):
+        entry = Entry(key, value.strip(), file, line)
+        if file.encoding == "utf-8-sig" and (number, line) == (0, 1) and key != "brokerClusterName":
             reading.leave_out(key, entry.where, "RocketMQ ignores a key behind a byte-order mark")
             continue
         if key in ROCKETMQ_TYPES and not PLACEHOLDER.search(value):
@@ -261,10 +323,21 @@ def _part(reading: Reading, broker: Broker) -> Part:
                 entries.pop(key, None)
                 continue
             entry = entry._replace(value=in_force.strip())
-        elif re.fullmatch(r"enable(DLegerCommitLog|ControllerMode)", key):
-            reading.refuse(entry.where, f"{key}: its value is a placeholder, so the mode of replication is unknown")
+        elif PLACEHOLDER.search(value) and re.fullmatch(f"{MODE_KEYS}|{RULES.matters}", key):
+            if not reading.is_overruled(key):
+                _cannot_judge(reading, entry, f"{key}: its value is a placeholder that something fills in later")
+            continue
+        if key == "storeType" and entry.value != "default":
+            _cannot_judge(reading, entry, "the lab cannot build a store with RocksDB", Weight.MINOR)
+            continue
         entries[key] = entry
     return Part(file, entries)
+
+
+def _cannot_judge(reading: Reading, entry: Entry, what: str, weight: Weight = Weight.DECIDING) -> None:
+    place = entry.file.place(entry.line)
+    next_step = "correct it, or overrule it with --set" if weight is Weight.DECIDING else ""
+    reading.cannot_judge(Omission(Omitted.SETTING, place, what, weight, next_step, digest=digest_of(what, entry.value)))
 
 
 def _apply_name_servers(reading: Reading, built: LabCluster) -> None:
@@ -279,7 +352,9 @@ def _apply_name_servers(reading: Reading, built: LabCluster) -> None:
             continue
         part = Part(file, {key: Entry(key, value.strip(), file, line) for key, value, line in settings})
         if part.value("controllerType", "DLedger") != "DLedger":
-            reading.refuse(part.where("controllerType"), "the lab cannot build controllers with jRaft")
+            _cannot_judge(
+                reading, part.entries["controllerType"], "the lab cannot build controllers with jRaft", Weight.MINOR
+            )
         parts.append(reading.applicable(without(part, ("controllerType",)), rules))
     reading.apply("namesrv", parts, rules)
     if built.mode == CONTROLLER:

@@ -13,9 +13,9 @@ from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.planfile import build_plan
 from lab.systems.rocketmq.deployment.cluster import Cluster, read_cluster, write_cluster
-from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 from lab.systems.rocketmq.rules import findings
+from tests.unit.lab.audit.clusters import nodes_in
 
 AUDITED = Path(__file__).resolve().parents[3] / "docs" / "audited"
 HOSTILE = "<script>alert(1)</script>|`x`"
@@ -24,7 +24,7 @@ HOSTILE = "<script>alert(1)</script>|`x`"
 def written(folder: Path, **files: str) -> Cluster:
     for name, text in files.items():
         (folder / f"{name}.conf").write_text(text.replace(";;", "\n"), encoding="utf-8")
-    return read_configurations(folder)
+    return nodes_in(folder)
 
 
 def kinds(cluster: Cluster) -> set[str]:
@@ -41,7 +41,7 @@ def kinds(cluster: Cluster) -> set[str]:
 )
 def test_the_examples_of_the_page(name: str, expected: set[str]) -> None:
     """The configuration files, and the topologies made from them, to which zones were added."""
-    assert kinds(read_configurations(AUDITED / name)) == expected
+    assert kinds(nodes_in(AUDITED / name)) == expected
     completed = read_cluster(AUDITED / f"{name}.toml")
     rooms = {"one-room", "name-servers-one-room"} if name == "one-room" else set()
     assert kinds(completed) == expected | rooms
@@ -108,7 +108,7 @@ def test_localhost_is_another_machine_to_each_host(tmp_path: Path) -> None:
     places = {finding.kind: finding.where for finding in findings(cluster)}
     assert places["name-server-of-its-own"] == "a.conf:3, b.conf:5"
     assert places["announces-loopback"] == "c.conf:2"
-    assert kinds(read_configurations(tmp_path / "a.conf")) == {"master-alone", "async-flush", "one-name-server"}
+    assert kinds(nodes_in(tmp_path / "a.conf")) == {"master-alone", "async-flush", "one-name-server"}
 
 
 def test_what_rocketmq_cannot_read_is_no_promise(tmp_path: Path) -> None:
@@ -186,7 +186,7 @@ def test_files_as_they_are_shipped_need_no_address(tmp_path: Path) -> None:
     cluster = written(tmp_path, a="brokerName=x;;brokerId=0", b="brokerName=x;;brokerId=0")
     assert [broker.address for broker in cluster.broker] == ["a.conf:10911", "b.conf:10911"]
     assert "two-masters" in kinds(cluster)
-    assert len(read_configurations(tmp_path / "a.conf").broker) == 1
+    assert len(nodes_in(tmp_path / "a.conf").broker) == 1
 
 
 @pytest.mark.parametrize("name", ["CLUSTER.TOML", "cluster", "cluster.txt"])
@@ -215,7 +215,7 @@ def test_a_slip_in_a_topology_is_told_with_its_line(right: str, wrong: str, word
 
 def test_what_cannot_be_audited_is_refused(tmp_path: Path) -> None:
     with pytest.raises(PlanError, match="has no file of a broker"):
-        read_configurations(tmp_path)
+        nodes_in(tmp_path)
     (tmp_path / "plan.toml").write_text('name = "x"\n', encoding="utf-8")
     for arguments in ([], [str(tmp_path / "none")], [str(tmp_path / "plan.toml")], [str(tmp_path), "-n", "a:1"]):
         assert CliRunner().invoke(main, ["audit", *arguments]).exit_code == 2

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.rocketmq.rules import findings
+from tests.unit.lab.audit.clusters import nodes_in
 
 NAMES = {"namesrvAddr": "10.0.1.1:9876;10.0.1.2:9876"}
 PAIR = {
@@ -43,7 +43,7 @@ def kinds_after(files: dict[str, dict[str, str]], changes: str, folder: Path, re
     for name, keys in settings.items():
         text = "".join(f"{key}={value}\n" for key, value in keys.items())
         (folder / f"{name}.conf").write_text(text, encoding="utf-8")
-    return " ".join(sorted(finding.kind for finding in findings(read_configurations(folder, release))))
+    return " ".join(sorted(finding.kind for finding in findings(nodes_in(folder, release))))
 
 
 @pytest.mark.parametrize(

@@ -13,10 +13,10 @@ from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import ROCKETMQ
 from lab.plans.planfile import build_plan
 from lab.systems.rocketmq.deployment.cluster import Cluster, read_cluster, write_cluster
-from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 from lab.systems.rocketmq.rules import findings
 from lab.systems.rocketmq.running_cluster import running_cluster
+from tests.unit.lab.audit.clusters import nodes_in
 from tests.unit.ports import refusing_port
 
 CONTROLLED = """\
@@ -39,7 +39,7 @@ SURE = "allAckInSyncStateSet=true\nminInSyncReplicas=2"
 def folder(path: Path, *, encoding: str = "utf-8", **files: str) -> Cluster:
     for name, text in files.items():
         (path / f"{name}.conf").write_text(text.replace(";;", "\n"), encoding=encoding, newline="\r\n")
-    return read_configurations(path)
+    return nodes_in(path)
 
 
 def kinds(cluster: Cluster) -> set[str]:
@@ -121,7 +121,7 @@ def test_rocketmq_separates_name_servers_by_semicolons_only(tmp_path: Path) -> N
     )
     unreadable = [finding for finding in findings(cluster) if finding.kind == "unreadable-name-server"]
     assert [finding.where for finding in unreadable] == ["a.conf:2"]
-    cluster = read_configurations(tmp_path, (4, 9, 7))
+    cluster = nodes_in(tmp_path, (4, 9, 7))
     unreadable = [finding for finding in findings(cluster) if finding.kind == "unreadable-name-server"]
     assert [finding.where for finding in unreadable] == ["a.conf:2", "b.conf:2"]
     assert all(finding.change == "namesrvAddr=n1:9876;n2:9876" for finding in unreadable)
@@ -177,8 +177,8 @@ def test_the_examples_of_a_release_are_no_cluster(tmp_path: Path) -> None:
         (tmp_path / name).mkdir()
         folder(tmp_path / name, a="brokerName=broker-a")
     with pytest.raises(PlanError, match="RocketMQ's own examples"):
-        read_configurations(tmp_path)
-    assert len(read_configurations(tmp_path / "dledger").broker) == 1
+        nodes_in(tmp_path)
+    assert len(nodes_in(tmp_path / "dledger").broker) == 1
 
 
 CONFIGMAP = """\
@@ -204,7 +204,7 @@ spec:
 def test_files_inside_a_configmap_are_brokers_of_their_own(tmp_path: Path) -> None:
     """They were once read as a single file that sets every key several times."""
     (tmp_path / "all.yaml").write_text(CONFIGMAP, encoding="utf-8")
-    cluster = read_configurations(tmp_path)
+    cluster = nodes_in(tmp_path)
     assert [(broker.role, broker.address) for broker in cluster.broker] == [
         ("SYNC_MASTER", "all.yaml/broker-a.conf:10911"),
         ("SLAVE", "all.yaml/broker-a-s.conf:10911"),

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from lab.systems.rocketmq.deployment.cluster import Cluster
-from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.rocketmq.rules import findings
+from tests.unit.lab.audit.clusters import nodes_in
 
 SAFE = "flushDiskType=SYNC_FLUSH\nnamesrvAddr=n1:9876;n2:9876\n"
 MASTER = f"--- conf/a.conf\nbrokerName=a\nbrokerRole=SYNC_MASTER\ninSyncReplicas=2\n{SAFE}"
@@ -29,7 +29,7 @@ def cluster_of(folder: Path, text: str) -> Cluster:
         name, _, content = part.partition("\n")
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(content, encoding="utf-8")
-    return read_configurations(folder)
+    return nodes_in(folder)
 
 
 def kinds(cluster: Cluster) -> str:
@@ -72,7 +72,7 @@ def test_what_is_lost_with_a_container(
     )
     text = f"{MASTER}{more}{SLAVE}{more}--- docker-compose.yml\nservices:\n{services}"
     assert kinds(cluster_of(tmp_path, text)) == " ".join(sorted([*expected.split(), "one-host"]))
-    assert {broker.version for broker in read_configurations(tmp_path).broker} <= {"V5_3_3", ""}
+    assert {broker.version for broker in nodes_in(tmp_path).broker} <= {"V5_3_3", ""}
 
 
 def test_a_swarm_has_several_machines(tmp_path: Path) -> None:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.rocketmq.rules import findings
 from tests.input_files import INPUTS
+from tests.unit.lab.audit.clusters import nodes_in
 
 
 @pytest.mark.parametrize(
@@ -18,5 +18,5 @@ from tests.input_files import INPUTS
     ],
 )
 def test_the_first_finding_is_the_real_problem(folder, first_problem):
-    first, *_ = findings(read_configurations(INPUTS / "audit" / folder, ()))
+    first, *_ = findings(nodes_in(INPUTS / "audit" / folder, ()))
     assert first_problem in first.problem

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.systems.rocketmq.deployment.configuration_files import read_configurations
 from lab.systems.rocketmq.rules import findings
+from tests.unit.lab.audit.clusters import nodes_in
 
 BROKER = "brokerName=x\nnamesrvAddr=10.0.0.1:9876;10.0.0.2:9876\n"
 BOTH = "10.0.0.1:9876;10.0.0.2:9876"
@@ -49,5 +49,5 @@ def test_name_servers_of_a_program(name: str, text: str, expected: str, tmp_path
     (tmp_path / "broker.conf").write_text(BROKER, encoding="utf-8")
     (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
     (tmp_path / name).write_text(text, encoding="utf-8")
-    found = [finding for finding in findings(read_configurations(tmp_path)) if finding.kind.startswith("client")]
+    found = [finding for finding in findings(nodes_in(tmp_path)) if finding.kind.startswith("client")]
     assert " ".join(f"{finding.kind} {finding.where}" for finding in found) == expected

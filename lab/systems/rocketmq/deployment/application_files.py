@@ -1,12 +1,18 @@
 """Finds the name servers that applications, and what starts programs, are configured with."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
+from lab.settings.formats.text_files import TextFile
+from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, keys_in
 from lab.systems.rocketmq.deployment.cluster import Client
+from lab.systems.rocketmq.deployment.source_files import clients_in_programs
+from lab.systems.unwrapping import Surroundings
 from nodes.client.config import ClientConfigError, parse_name_servers
 
+_MENTION: Final = re.compile(r"name-?_?s(?:erve|rv)|mqbroker|mqproxy", re.IGNORECASE)
+_DOCUMENT: Final = re.compile(r"^(?:readme|notes|changelog|howto)\b|\.(?:example|sample|log)$", re.IGNORECASE)
 _ADDRESS: Final = r"""(?:https?://)?[^"'\s#;,;,{}]+:\d+/?"""
 _SEVERAL: Final = rf"{_ADDRESS}(?:\s*[;,;,]\s*{_ADDRESS})*"
 APPLICATION: Final = re.compile(
@@ -25,6 +31,31 @@ command or `mqbroker -n`."""
 VARIABLE: Final = re.compile(r"""\bname:\s*["']?NAMESRV_ADDR["']?\s*$""")
 VALUE: Final = re.compile(rf"""\bvalue:\s*["']?(?P<value>{_SEVERAL})""")
 """In Kubernetes an environment variable takes two lines: its name and its value."""
+
+
+def clients_around(surroundings: Surroundings, of_brokers: Sequence[Client]) -> list[tuple[Client, bool]]:
+    """Return `clients_of` for the files and programs around a cluster, apart from the lines ``of_brokers``.
+
+    Beside other clusters, a client counts only if it shares a name server with these brokers.
+    """
+    files = [file for file in surroundings.files if _may_name_servers(file)]
+    clients = [client for file in files for client in clients_of(file.text, file.name)]
+    clients += [(client, False) for client in clients_in_programs(surroundings.unloaded)]
+    broker_lines = {client.where for client in of_brokers}
+    own_servers = {address for client in of_brokers for address in client.name_servers}
+    return [
+        (client, is_program)
+        for client, is_program in clients
+        if client.where not in broker_lines
+        and not (surroundings.has_other_clusters and own_servers and own_servers.isdisjoint(client.name_servers))
+    ]
+
+
+def _may_name_servers(file: TextFile) -> bool:
+    """Return whether a file is neither a document nor that of a broker, and has a word for name servers."""
+    if not _MENTION.search(file.text) or _DOCUMENT.search(file.path.name):
+        return False
+    return file.name.lower().endswith((".yml", ".yaml", ".json", ".sh")) or not keys_in(file.text) & BROKER_KEYS
 
 
 def clients_of(text: str, name: str) -> Iterator[tuple[Client, bool]]:

@@ -10,11 +10,25 @@ import msgspec
 from lab.systems.rocketmq.deployment.cluster import APPOINTED, SLAVE, Broker, Remark, host_of, loopback
 from lab.systems.rocketmq.setting_values import with_defaults
 from nodes.client.config import ClientConfigError, parse_name_servers
+from nodes.config.properties import parse_properties
 
 CONTROLLED: Final = "enableControllerMode"
 ELECTS: Final = "enableDLegerCommitLog"
+BROKER_KEYS: Final = frozenset(
+    {"brokerName", "brokerId", "brokerRole", "brokerClusterName", "brokerIP1", "dLegerSelfId", "flushDiskType",
+     "storePathRootDir", "storePathCommitLog"}
+)  # fmt: skip
+"""Keys that only the files of brokers have."""
 DEFAULT_PORT: Final = 10911
 STORE_KEYS: Final = ("storePathRootDir", "storePathCommitLog")
+
+
+def keys_in(text: str) -> set[str]:
+    """Return the keys that a text sets as properties; none if it cannot be read so."""
+    try:
+        return {setting.key for setting in parse_properties(text)}
+    except ValueError:
+        return set()
 
 
 def is_on(settings: Mapping[str, str], key: str) -> bool:

@@ -14,6 +14,7 @@ from msgspec import Struct
 from lab.errors import PlanError
 from lab.findings.finding import Where
 from lab.plans.mistakes import Mistake, refusal
+from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE
 from lab.plans.planfile import tables_text
 from lab.plans.synonyms import nearest
 from lab.plans.toml_reader import BYTES_MAX, read_source
@@ -26,6 +27,7 @@ SHARED: Final = ("host", "disk", "line", "room")
 SLAVE: Final = "SLAVE"
 APPOINTED: Final = "APPOINTED"
 """The role of a broker whose master is appointed by controllers, whatever its configuration file says."""
+_PLAN_MARK: Final = re.compile(rb"(?m)^\s*(\[(cluster|load|broker|master)\]|cluster\s*(=\s*\{|\.))")
 HEAD: Final = """\
 # The cluster as `lab audit` understood it. Complete what no configuration file says, then audit this file:
 #   host  the machine. Nodes on the same machine have the same name here.
@@ -131,6 +133,11 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         return not self.members and self.role not in (SLAVE, APPOINTED)
 
     @property
+    def mode(self) -> str:
+        """The name of the mode in which its group replicates."""
+        return CONTROLLER if self.appointed else DLEDGER if self.members else MASTER_SLAVE
+
+    @property
     def appointed(self) -> bool:
         """Whether controllers appoint the master of this broker's group."""
         return self.role == APPOINTED
@@ -219,14 +226,15 @@ def write_cluster(cluster: Cluster) -> str:
 
 def is_topology(path: Path) -> bool:
     """Return whether a file was written by `write_cluster`, whatever its name is. Its settings look like those of a
-    broker's own file."""
+    broker's own file, and its ending may be that of a plan."""
     if not path.is_file():
         return False
     try:
         with path.open("rb") as file:
-            return path.suffix.lower() == ".toml" or b"\n[[broker]]" in file.read(BYTES_MAX)
+            content = file.read(BYTES_MAX)
     except OSError as error:
         raise PlanError(f"cannot read {path}: {error.strerror}") from None
+    return (path.suffix.lower() == ".toml" or b"\n[[broker]]" in content) and not _PLAN_MARK.search(content)
 
 
 def read_cluster(path: Path) -> Cluster:

@@ -1,18 +1,16 @@
-"""A container that starts a program of RocketMQ: which file it reads, and which of its folders outlive it.
+"""A container that starts a program of RocketMQ: which broker it is, and which of its folders outlive it.
 
 Sources: Apache's images (apache/rocketmq-docker), whose programs run as the user rocketmq and take Java options from
 JAVA_OPT and JAVA_OPT_EXT, and RocketMQ class MessageStoreConfig.
 """
 
 import re
+from dataclasses import dataclass
 from typing import Final
 
 from lab.settings.formats import containers
 
-BROKER: Final = re.compile(r"\bmqbroker\b(?P<options>.*)", re.DOTALL)
-CONFIGURATION: Final = re.compile(r"(?<!\S)(?:-c|--configFile)[\s=]+[\"']?(?P<path>[^\s\"';&]+)")
-EDITS: Final = re.compile(r"\b(?:awk|cat|cp|echo|envsubst|perl|printf|python3?|sed|tee)\b")
-"""Programs by which a start script writes the file that the broker then reads."""
+BROKER: Final = re.compile(r"\bmqbroker\b")
 HOME: Final = re.compile(r"-Duser\.home=(\S+)")
 JAVA_OPTIONS: Final = ("JAVA_OPT", "JAVA_OPT_EXT")
 RELEASE: Final = re.compile(r"rocketmq[^:@]*:[^@]*?(\d+\.\d+(?:\.\d+)?)")
@@ -24,10 +22,14 @@ IDENTITY_VARIABLE: Final = re.compile(r"(?:broker[_.]?(?:name|id|role)|dled?ger[
 OTHER_PROGRAMS: Final = re.compile(r"namesrv|nameserv|proxy|controller|console|dashboard|exporter|mqadmin|kafka")
 
 
+@dataclass(frozen=True, slots=True)
 class Container(containers.Container):
     """A container, with what its image, command and variables mean for RocketMQ."""
 
-    __slots__ = ()
+    machine: str = ""  # if several containers are known to share one
+    doubts: tuple[str, ...] = ()  # clauses about variables and files that RocketMQ does not read
+    unknown: str = ""  # why the settings of its broker are unknown, if they are
+    may_edit_file: bool = False  # a script may change the broker's file in a way that the lab has not followed
 
     @property
     def runs_broker(self) -> bool:
@@ -36,9 +38,7 @@ class Container(containers.Container):
 
     @property
     def hides_broker(self) -> bool:
-        """Whether the container is a broker that a script or an operator starts, with a command that is unknown."""
-        if self.resource:
-            return True
+        """Whether the container is a broker that a script starts, with a command that is unknown."""
         if self.runs_broker or OTHER_PROGRAMS.search(f"{self.image} {self.command}".lower()):
             return False
         is_rocketmq = re.search(r"rocketmq|\brmq", f"{self.image} {self.name}".lower()) is not None
@@ -63,18 +63,6 @@ class Container(containers.Container):
         return match[1] if match else ""
 
     @property
-    def configuration(self) -> str:
-        """The path of the broker's configuration file in the container. Empty if it starts without a file."""
-        broker_match = BROKER.search(self.command)
-        match = CONFIGURATION.search(broker_match["options"]) if broker_match else None
-        return self.filled_in(match["path"]) if match else ""
-
-    @property
-    def edits_files(self) -> bool:
-        """Whether a script may change the configuration before the broker reads it."""
-        return self.has_scripts or EDITS.search(self.command) is not None
-
-    @property
     def homes(self) -> tuple[str, ...]:
         """The home folder of the broker's user, below which a broker keeps its store by default, or several candidates
         if it is unknown."""
@@ -88,12 +76,3 @@ class Container(containers.Container):
             return (USER,)
         other = HOME.search(self.environment.get("JAVA_OPTS", ""))  # images of other makers may pass it on
         return (ROOT, USER, *((other[1],) if other else ()))
-
-    def source_of_configuration(self) -> str | None:
-        """Return where the broker's configuration file really is, as `source_of` does. A relative path begins in the
-        program's folder, so the end of a mount's path is enough."""
-        path = self.configuration
-        if path.startswith("/"):
-            return self.source_of(path)
-        end = re.sub(r"^(?:\.{1,2}/)+", "", path)
-        return next((mount.source for mount in self.mounts if mount.target.endswith(f"/{end}")), None)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from string import ascii_lowercase
 from typing import Any, Final
 
-from lab.plans.plan import CONTROLLER, DLEDGER, DLEDGER_SIZES, MASTER_SLAVE, ROCKETMQ
+from lab.plans.plan import CONTROLLER, DLEDGER_SIZES, ROCKETMQ
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
 from lab.systems.rocketmq.settings import DEFAULT_VERSION
 
@@ -55,7 +55,7 @@ def lab_clusters(cluster: Cluster, system: str = "") -> tuple[list[LabCluster], 
             continue
         first = members[0]
         promise = tuple(sorted((table, *pair) for table, keys in _settings(members).items() for pair in keys.items()))
-        mode = CONTROLLER if first.appointed else DLEDGER if first.members else MASTER_SLAVE
+        mode = first.mode
         alike.setdefault((mode, first.members or (len(members) if first.appointed else 0), promise), []).append(members)
     clusters = []
     servers = min(len(cluster.name_server) or 1, NAME_SERVERS_MAX)

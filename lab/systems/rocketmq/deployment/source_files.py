@@ -1,10 +1,13 @@
 """Finds the name servers that programs have in their sources, in Java and the other languages of RocketMQ's clients."""
 
+import contextlib
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
+from lab.settings.formats.text_files import decoded_file
 from lab.systems.rocketmq.deployment.cluster import Client
 from nodes.client.config import ClientConfigError, parse_name_servers
 
@@ -26,6 +29,9 @@ SETTER: Final = re.compile(
     re.IGNORECASE | re.VERBOSE,
 )
 """A call that sets the name servers of a client: to texts, or to a constant."""
+_SETTER_WORD: Final = re.compile(rb"[nN]ame_?[sS](?:rv|erver)|PassthroughResolver")
+SOURCE_MAX: Final = 1 << 20
+"""In bytes. Larger programs are generated."""
 CONSTANT: Final = re.compile(rf"(?P<constant>\w+)\s*(?::\s*\w+\s*)?:?=\s*{STRINGS}")
 
 
@@ -37,11 +43,25 @@ class Source:
     text: str
 
 
-def source_of(text: str, name: str) -> Source | None:
-    """Return a program's source without its comments, or None for other files and for tests."""
-    if not name.lower().endswith(SOURCES) or TESTS.search(name):
-        return None
-    return Source(name, COMMENT.sub(lambda match: match[1] or "\n" * match[0].count("\n"), text))
+def clients_in_programs(paths: Mapping[str, Path]) -> Iterator[Client]:
+    """Yield `clients_in` the programs among these files, without tests. Only files that can matter are parsed."""
+    programs = {name: path for name, path in paths.items() if name.lower().endswith(SOURCES) and not TESTS.search(name)}
+    setting = _sources_with(_SETTER_WORD, programs)
+    constants = {match["constant"] for source in setting for match in SETTER.finditer(source.text) if match["constant"]}
+    names = "|".join(re.escape(constant.rpartition(".")[2]) for constant in constants)
+    defining = _sources_with(re.compile(rf"\b(?:{names})\b[^\n]*=".encode()), programs) if names else []
+    return clients_in(dict.fromkeys((*setting, *defining)))
+
+
+def _sources_with(mark: re.Pattern[bytes], programs: Mapping[str, Path]) -> list[Source]:
+    """Return the programs in which a pattern is found, without their comments."""
+    sources = []
+    for name, path in programs.items():
+        with contextlib.suppress(OSError):
+            if path.is_file() and path.stat().st_size <= SOURCE_MAX and mark.search(content := path.read_bytes()):
+                text = decoded_file(content, name, path).text
+                sources.append(Source(name, COMMENT.sub(lambda match: match[1] or "\n" * match[0].count("\n"), text)))
+    return sources
 
 
 def clients_in(sources: Iterable[Source]) -> Iterator[Client]:

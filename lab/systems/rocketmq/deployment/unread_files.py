@@ -1,104 +1,70 @@
-"""Recognises files that mention a broker's settings and are no broker's file: templates, scripts and prose. Pure.
+"""Recognizes files that mention a broker's settings and are no broker's file: templates, fragments and prose. Pure.
 
 Read as properties, each of them would make a broker that does not exist.
 """
 
 import posixpath
 import re
-from collections.abc import Collection
 from typing import Final
 
-from lab.settings.formats.yaml_documents import is_yaml
+from lab.settings.formats.text_files import TextFile
+from lab.systems.rocketmq.deployment.brokers import CONTROLLED, ELECTS, is_on, keys_in
 from lab.systems.rocketmq.deployment.cluster import Unread
-from lab.systems.rocketmq.deployment.source_files import SOURCES
+from lab.systems.rocketmq.deployment.started_brokers import settings_in
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES
 
-DOCUMENTS: Final = (".md", ".markdown", ".mdx", ".rst", ".adoc", ".html", ".log")
-"""Endings of texts about a cluster, whose addresses may be examples."""
-DOCUMENT_NAMES: Final = re.compile(r"(?:readme|notes|changelog|howto)\b|.*\.(?:example|sample)$")
-PROPERTIES: Final = (".conf", ".properties", ".cfg", ".config", ".ini")
-CONTAINERS: Final = (".yaml", ".yml", ".json")
-"""Endings of files that may contain other files, as a ConfigMap does."""
-TEMPLATES: Final = (".j2", ".jinja", ".jinja2", ".tpl", ".tmpl", ".gotmpl", ".erb")
-SCRIPT_NAMES: Final = re.compile(r"(?:dockerfile|makefile)\b|.*\.(?:sh|bash|bat|cmd|ps1|env)$")
-SCRIPT_LINE: Final = re.compile(r"\A#! ?/|^[^#\n]*(?:<<-? ?['\"]?[A-Z]{3}|\bmqbroker\b)", re.MULTILINE)
-TEMPLATE_MARK: Final = re.compile(r"\{\{(?:-|[^{}\n]*\}\})|\{%[^%\n]*%\}|<%[^%\n]*%>")
+ASK_THE_CLUSTER: Final = "ask the running cluster (lab audit -n ADDR), or audit the files that its brokers start with"
+_PROPERTIES: Final = (".conf", ".properties", ".cfg", ".config", ".ini")
+_DOCUMENT_NAME: Final = re.compile(r"(?:readme|notes|changelog|howto)\b")
+_SHARED_NAME: Final = re.compile(r"(?<![a-z])(?:common|shared|base|defaults?)(?![a-z])")
+_OWN_KEYS: Final = frozenset({"brokerId", "brokerIP1", "brokerName", "dLegerSelfId"})
+"""Settings that show that a file is meant for one broker."""
+_SCRIPT_LINE: Final = re.compile(r"\A#! ?/|^[^#\n]*(?:<<-? ?['\"]?[A-Z]{3}|\bmqbroker\b)", re.MULTILINE)
+_TEMPLATE_MARK: Final = re.compile(r"\{\{(?:-|[^{}\n]*\}\})|\{%[^%\n]*%\}|<%[^%\n]*%>")
 """An expression or a statement of Helm, Jinja or ERB."""
-ABOUT_BROKERS: Final = re.compile(
-    r"mqbroker|broker(?:Name|Role|ClusterName|IP1)|BROKER_ROLE|flushDiskType|dLegerSelfId|rocketmq\.apache\.org/v"
-)
-SETTING: Final = re.compile(r"[\w.-]+\s*=")
+_SETTING: Final = re.compile(r"[\w.-]+\s*=")
 
 
-def template(where: str) -> Unread:
-    """Return the remark about a template at this place."""
-    return Unread(
-        where=where,
-        what="a template is not read",
-        advice="render it first (helm template, or Ansible's template module), and audit a folder with the output",
-    )
+def is_document(file: TextFile) -> bool:
+    """Return whether a file with a broker's keys is a text for people."""
+    name = file.path.name.lower()
+    if file.origin is not None or name.endswith(_PROPERTIES):
+        return False
+    is_prose = _is_prose(file.text) and (name.endswith(".txt") or not _SCRIPT_LINE.search(file.text))
+    return is_prose or _DOCUMENT_NAME.match(name) is not None
 
 
-def script(where: str) -> Unread:
-    """Return the remark about a script or a file of variables at this place."""
-    what = "the settings of a broker in a script or an environment are not read"
-    return Unread(where=where, what=what, advice="audit the file that is made of them")
+def unread_file(file: TextFile, *, is_started: bool, is_alone: bool) -> Unread | None:
+    """Return why a file with a broker's keys makes no broker, or None if it makes one. Raises PlanError.
 
-
-def is_script(name: str, text: str) -> bool:
-    """Return whether a file is a script, or holds variables for one."""
-    base = posixpath.basename(name).lower()
-    return bool(SCRIPT_NAMES.match(base) or (not base.endswith(PROPERTIES) and SCRIPT_LINE.search(text)))
-
-
-def has_template_marks(text: str) -> bool:
-    """Return whether a text has expressions of a template outside of its comments."""
-    return any(map(TEMPLATE_MARK.search, _lines(text)))
-
-
-def is_document(name: str) -> bool:
-    """Return whether a file's name is that of a text for people, or of an example."""
-    base = posixpath.basename(name).lower()
-    return base.endswith(DOCUMENTS) or (not base.endswith(PROPERTIES) and DOCUMENT_NAMES.match(base) is not None)
-
-
-def unread_file(name: str, text: str, names: Collection[str], *, has_broker_keys: bool) -> Unread | None:
-    """Return why a file is not read although it is about brokers, or None for every other file.
-
-    ``names`` are all files of the audit. ``has_broker_keys`` says that the file, read as properties, configures a
-    broker.
+    ``is_started`` says that a container starts with it, and ``is_alone`` that the cluster has no other such file.
     """
-    folder, base = posixpath.split(name)
-    base = base.lower()
-    if is_document(name) and len(names) > 1:
-        return Unread(where=name, what="a document is not read") if has_broker_keys else None
-    if base.endswith(SOURCES):
-        return Unread(where=name, what="a program is read for its name servers only") if has_broker_keys else None
-    if not has_broker_keys and not ABOUT_BROKERS.search(text):
-        return None
-    if base.endswith(CONTAINERS):
-        if base.startswith("values") and posixpath.join(folder, "Chart.yaml") in names:
-            return template(name)
-        if is_yaml(text) or base.endswith(".json"):  # JSON with tabs or comments is not valid YAML
-            return None
-        if has_template_marks(text):
-            return template(name)
-        return Unread(where=name, what="a file that is not valid YAML is not read", advice="correct it")
-    if has_broker_keys and base.endswith(".txt") and _is_prose(text):  # notes may quote a command
-        return Unread(where=name, what="a document is not read")
-    if is_script(name, text) and not base.endswith(TEMPLATES):
-        return script(name) if has_broker_keys else None
-    if has_template_marks(text):
-        return template(name) if has_broker_keys or base.endswith(TEMPLATES) else None
-    if has_broker_keys and not base.endswith(PROPERTIES) and _is_prose(text):
-        return Unread(where=name, what="a document is not read")
+    where, name = file.where(), posixpath.basename(file.name).lower()
+    if any(map(_TEMPLATE_MARK.search, _lines(file.text))):
+        advice = "render it first (helm template, or Ansible's template module), and audit a folder with the output"
+        return Unread(where=where, what="a template is not read", advice=advice)
+    if not name.endswith(_PROPERTIES) and _SCRIPT_LINE.search(file.text):
+        what = "the settings of a broker in a script or an environment are not read"
+        return Unread(where=where, what=what, advice="audit the file that is made of them")
+    read, keys = settings_in(file, ()), keys_in(file.text)
+    has_fixed_role = not is_on(read.settings, ELECTS) and not is_on(read.settings, CONTROLLED)
+    if "brokerName" in read.placeholders or ("brokerRole" in read.placeholders and has_fixed_role):
+        what = "a file in which a placeholder stands for the broker's name or role is not read"
+        return Unread(where=where, what=what, advice=f"fill it in for each broker first, or {ASK_THE_CLUSTER}")
+    if _SHARED_NAME.search(name):
+        is_fragment = not {"brokerName", "brokerId"} <= keys and not (is_alone and "brokerName" in keys)
+    else:
+        is_fragment = not keys & _OWN_KEYS and not (is_alone and file.origin is None)
+    if is_fragment and not is_started:
+        what = "a fragment that brokers may share is not read: it does not say which broker it is for"
+        return Unread(where=where, what=what, advice="audit the whole file of each broker, without the fragment")
     return None
 
 
 def _is_prose(text: str) -> bool:
     """Return whether at least a third of a text's lines are no settings."""
     lines = _lines(text)
-    others = [line for line in lines if not SETTING.match(line) and re.split(r"[\s:]", line)[0] not in ROCKETMQ_TYPES]
+    others = [line for line in lines if not _SETTING.match(line) and re.split(r"[\s:]", line)[0] not in ROCKETMQ_TYPES]
     return 3 * len(others) >= len(lines)
 
 

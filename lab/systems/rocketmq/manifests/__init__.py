@@ -1,9 +1,10 @@
-"""Finds RocketMQ in manifests of Kubernetes and in compose files."""
+"""Finds RocketMQ in manifests of Kubernetes, in compose files and in scripts with `docker run`."""
 
 from collections.abc import Iterator
 
 from lab.settings.formats.kubernetes_resources import Resources
 from lab.systems.container_clusters import container_clusters
+from lab.systems.rocketmq.manifests.hosts import with_hosts_joined
 from lab.systems.rocketmq.manifests.images import IMAGES
 from lab.systems.rocketmq.manifests.operator import operated_clusters
 from lab.systems.unwrapping import SourceFiles, Unwrapped
@@ -11,5 +12,5 @@ from lab.systems.unwrapping import SourceFiles, Unwrapped
 
 def unwrap(files: SourceFiles) -> Iterator[Unwrapped]:
     """Yield the clusters of containers, and those of RocketMQ's operator."""
-    yield from container_clusters(files, IMAGES)
+    yield from with_hosts_joined([*container_clusters(files, IMAGES)], files.files)
     yield from operated_clusters(files.parsed(Resources))

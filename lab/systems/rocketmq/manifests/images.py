@@ -1,20 +1,21 @@
 """Makes the file of each broker that a workload runs, and finds the name servers and controllers beside it."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
-from lab.settings.deployment import BROKER, Ready
+from lab.settings.deployment import BROKER, Ready, Spread
 from lab.settings.formats.container_start import Start
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, text_of
 from lab.settings.formats.yaml_documents import REPLICAS_MAX
+from lab.settings.formats.yaml_tables import LimitError
 from lab.systems.container_servers import Images, Server, option_of, property_of
-from lab.systems.rocketmq.deployment.brokers import CONTROLLED, ELECTS, dledger_members
-from lab.systems.rocketmq.deployment.configuration_files import BROKER_KEYS
+from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, CONTROLLED, ELECTS, dledger_members
 from lab.systems.rocketmq.deployment.containers import Container
-from lab.systems.rocketmq.deployment.started_brokers import WITH_PROXY
 
+WITH_PROXY: Final = "--enable-proxy"
 MAJORS: Final = (4, 5)
 NAMESRV: Final = "namesrv"
 CONTROLLER: Final = "controller"
@@ -31,14 +32,32 @@ ASK: Final = "assess a dump of the running cluster (`mqadmin getBrokerConfig -n 
 
 def _read(server: Server) -> None:
     start = server.start
-    container = start.container.in_replica(start.workload.name, Container)
+    container = _container(start)
     role = _role(start, container)
     server.roles, server.link = (role,) if role else (), "rocketmq"
     server.take_version(MAJORS)
     if role == BROKER:
-        _read_brokers(server, container)
+        try:
+            _read_brokers(server)
+        except LimitError:
+            raise
+        except FormatError as error:  # an audit still judges the other brokers
+            server.started_by[server.file_name(role)] = replace(container, unknown=str(error))
     elif role:
+        server.started_by[server.file_name(role)] = container
         _read_name_server(server, role)
+
+
+def _container(start: Start) -> Container:
+    """Return the container of one replica, with all its variables and the machine that it shares with others."""
+    workload = start.workload
+    container = start.container.in_replica(workload.host_name(start.ordinal), Container)
+    is_together = workload.resource is None and workload.nodes.hosts and workload.nodes.hosts.value is Spread.TOGETHER
+    return replace(
+        container,
+        environment={name: value.text for name, value in start.container.variables.items()},
+        machine=f"the machine that runs {workload.scope}" if is_together else "",
+    )
 
 
 def _role(start: Start, container: Container) -> str:
@@ -68,16 +87,22 @@ def _read_name_server(server: Server, role: str) -> None:
         server.roles = (NAMESRV, CONTROLLER)
 
 
-def _read_brokers(server: Server, container: Container) -> None:
+def _read_brokers(server: Server) -> None:
     first, count = server.start, min(server.count.value if server.count else 1, REPLICAS_MAX)
     starts = [first, *(Start(first.workload, first.container, ordinal) for ordinal in range(1, count))]
-    files = [_file(server, start, container) for start in starts]
-    is_edited = first.doubts(IMAGES.program) or not server.has_vendors_image
-    if is_edited and files[1:] and text_of(files[0]) == text_of(files[1]):
-        files = [*_members(server, files[0], count)]
-    for ordinal, lines in enumerate(files):
+    doubts: list[str] = []
+    files = [_file(server, start, doubts) for start in starts]
+    has_script = bool(first.doubts(IMAGES.program))
+    if (has_script or not server.has_vendors_image) and files[1:] and text_of(files[0]) == text_of(files[1]):
+        files, has_script = [*_members(server, files[0], count)], False
+    encodings = {file.name: file.encoding for file in server.user_files}
+    for ordinal, (start, lines) in enumerate(zip(starts, files, strict=True)):
         server.add_file(f"broker-{ordinal}.conf", lines)
-    lines = files[0]
+        file = server.files[-1] = replace(server.files[-1], encoding=_encoding(lines, encodings))
+        server.started_by[file.name] = replace(
+            _container(start), doubts=tuple(dict.fromkeys(doubts)), may_edit_file=has_script
+        )
+    lines, container = files[0], _container(first)
     server.is_follower = property_of(lines, "brokerRole") == "SLAVE"
     server.peers = len(property_of(lines, "dLegerPeers").split(";"))
     homes = [f"{home}/store" for home in container.homes]
@@ -86,6 +111,12 @@ def _read_brokers(server: Server, container: Container) -> None:
         server.stores = [property_of(lines, "storePathDLedgerCommitLog") or root]
     else:
         server.stores = [property_of(lines, "storePathCommitLog") or f"{root}/commitlog"]
+
+
+def _encoding(lines: Sequence[Placed], encodings: Mapping[str, str]) -> str:
+    """Return the encoding of the user's file with which these lines begin, unless they stand inside of another."""
+    begins_file = lines[0].place.line == 1 and not lines[0].place.name.endswith((".yml", ".yaml"))
+    return encodings.get(lines[0].place.name, "utf-8") if begins_file else "utf-8"
 
 
 def _members(server: Server, lines: list[Placed], count: int) -> Iterator[list[Placed]]:
@@ -99,8 +130,9 @@ def _members(server: Server, lines: list[Placed], count: int) -> Iterator[list[P
         raise FormatError(str(server.place), f"a script gives these {count} brokers their names and roles; {ASK}")
 
 
-def _file(server: Server, start: Start, container: Container) -> list[Placed]:
-    lines = _given_file(server, start)
+def _file(server: Server, start: Start, doubts: list[str]) -> list[Placed]:
+    """Return the lines with which one replica starts. What it is given and does not read is added to ``doubts``."""
+    lines, container = _given_file(server, start, doubts), _container(start)
     name = start.workload.host_name(start.ordinal)
     if start.value(CHART_ROLE) and (start.script_words or not container.has_apache_image):
         own = {key: value for key, value in start.variables.items() if key.startswith(CHART_PREFIX)}
@@ -109,7 +141,7 @@ def _file(server: Server, start: Start, container: Container) -> list[Placed]:
     elif unused := _unused_variables(start, container, lines):
         if not container.has_apache_image or start.doubts(IMAGES.program):
             raise FormatError(str(server.place), f"a script takes this broker's name or role from {unused}; {ASK}")
-        server.conditions.append(f"RocketMQ does not read {unused} from the environment.")
+        doubts.append(f"RocketMQ does not read {unused} from the environment")
     if not property_of(lines, "brokerName"):
         lines = [*lines, Placed(f"brokerName={name}", server.place)]
     variable = None if property_of(lines, "namesrvAddr") else start.variables.get("NAMESRV_ADDR")
@@ -124,7 +156,7 @@ def _unused_variables(start: Start, container: Container, lines: Sequence[Placed
     return ", ".join(name for name in unused if name not in container.command)
 
 
-def _given_file(server: Server, start: Start) -> list[Placed]:
+def _given_file(server: Server, start: Start, doubts: list[str]) -> list[Placed]:
     if path := _option(start, BROKER, "c", "configFile"):
         return server.required_file(path.text, start)
     paths = [*start.paths("*.conf"), *start.paths("*.properties")]
@@ -137,7 +169,8 @@ def _given_file(server: Server, start: Start) -> list[Placed]:
     for unread in mounted:
         if WITH_PROXY in start.container.command and unread.endswith("/conf/broker.conf"):
             return server.required_file(unread, start)
-        server.conditions.append(f"{server.place}: mqbroker starts without -c, so RocketMQ reads no file at {unread}.")
+        doubts.append(f"mqbroker starts without -c, so RocketMQ reads no file at {unread}")
+        server.ignored_files += [line.place.name for line in (start.file(unread) or ())[:1]]
     return []
 
 
@@ -148,4 +181,5 @@ IMAGES: Final[Images] = Images(
     variables=CHART_ROLE,
     read=_read,
     probes={Ready.PORT: r"^tcp 10911$"},
+    runs_in_scripts=True,
 )

@@ -24,8 +24,8 @@ _SOURCE: Final = "RocketMQ, MessageStoreConfig.java: storePathRootDir"
     harmed_by=WITH_CONTAINER,
 )
 def messages_outside_volume(cluster: Cluster) -> Iterator[Match]:
-    for broker in cluster.broker:
-        if broker.container and not broker.folders.get(_LOG):
+    for broker in _in_containers(cluster):
+        if not broker.folders.get(_LOG):
             yield _lost_with_container(broker, "all messages", _LOG if _LOG in broker.settings else _ROOT)
 
 
@@ -38,9 +38,14 @@ def messages_outside_volume(cluster: Cluster) -> Iterator[Match]:
     harmed_by=WITH_CONTAINER,
 )
 def progress_outside_volume(cluster: Cluster) -> Iterator[Match]:
-    for broker in cluster.broker:
-        if broker.container and broker.folders.get(_LOG) and not broker.folders.get(_ROOT):
+    for broker in _in_containers(cluster):
+        if broker.folders.get(_LOG) and not broker.folders.get(_ROOT):
             yield _lost_with_container(broker, "consumer progress and topics", _ROOT)
+
+
+def _in_containers(cluster: Cluster) -> Iterator[Broker]:
+    """Yield the brokers that have a container, and whose folders are known."""
+    return (broker for broker in cluster.broker if broker.container and not {*broker.placeholders} & {*STORE_KEYS})
 
 
 def _lost_with_container(broker: Broker, content: str, key: str) -> Match:

@@ -7,7 +7,10 @@ from typing import Any
 
 from click.testing import CliRunner
 
+from lab.audit.result import Audit
+from lab.audit.sources import Choices, audits_of
 from lab.commands.cli import main
+from lab.systems.rocketmq.deployment.cluster import Cluster
 
 EXAMPLES = Path(__file__).resolve().parents[4] / "examples" / "audit"
 SYSTEMS = ("kafka", "nats", "rabbitmq", "valkey", "rocketmq")
@@ -40,3 +43,13 @@ def consumer(members: str) -> Edit:
 
 def queue(arguments: str) -> Edit:
     return ("definitions.json", '"x-queue-type"', f'{arguments}, "x-queue-type"')
+
+
+def audit_of_folder(folder: Path, version: str | None = None) -> Audit:
+    (audit,) = audits_of(folder, Choices(version=version)).clusters
+    return audit
+
+
+def nodes_in(folder: Path, release: tuple[int, ...] = ()) -> Cluster:
+    """Return the single nodes of the one RocketMQ cluster in a folder, as the audit reads them."""
+    return audit_of_folder(folder, ".".join(map(str, release)) or None).nodes
