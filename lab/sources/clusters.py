@@ -6,6 +6,7 @@ import re
 
 from lab.sources.found import Found, Survey
 from lab.sources.helm import is_rendered
+from lab.sources.joining import with_scripted_topics
 from lab.sources.layout import environments_of, is_development
 from lab.sources.listing import Listing
 from lab.sources.native_files import SystemFiles
@@ -40,13 +41,16 @@ def survey_of(listing: Listing, *, as_one: bool = False) -> Survey:
         if own_pieces or system in native:
             clusters += SystemFiles(system, native.get(system, []), free, environments).clusters(own_pieces, as_one)
     rendered = {file.name for file in files if file.name in taken and is_rendered(file)}
-    forms = [
+    superseded = [
         form
         for form in forms
-        if not any(_stands_for(cluster, form, environments[form.names[0]], rendered) for cluster in clusters)
+        if any(_stands_for(cluster, form, environments[form.names[0]], rendered) for cluster in clusters)
     ]
+    forms = [form for form in forms if form not in superseded]
     whole = [one for one in clusters if not any(_is_part_of(one, form, environments[form.names[0]]) for form in forms)]
-    return Survey(whole, forms, environments, unread.withheld)
+    native_names = {system: [file.name for file in its_files] for system, its_files in native.items()}
+    whole = with_scripted_topics(whole, files, environments)
+    return Survey(whole, forms, environments, unread.withheld, superseded, native_names, unread.charts)
 
 
 def _is_same_system(found: Found, form: Unread) -> bool:

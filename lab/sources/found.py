@@ -2,10 +2,10 @@
 
 import posixpath
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from lab.settings.formats.text_files import TextFile
-from lab.sources.layout import is_development, nearness
+from lab.sources.layout import environment_of_topics, is_development, is_named_for_development, nearness
 from lab.sources.listing import YAML
 from lab.sources.unread import Unread
 from lab.systems.registry import readers
@@ -21,6 +21,18 @@ class Found:
     unwrapped: Unwrapped
     names: Sequence[str]
     beside: Sequence[TextFile] = ()
+    scripted: Sequence[TextFile] = ()  # the topics that plain commands create, as native files
+
+    @property
+    def all_names(self) -> set[str]:
+        """The names of all files that were read for it, or that its reader gets."""
+        files = (*self.unwrapped.servers, *self.unwrapped.topics, *self.beside)
+        return {*self.names, *self.unwrapped.sources, *(file.name for file in files)}
+
+    def is_same(self, other: "Found") -> bool:
+        """Return whether two are the same cluster, apart from the sentences that a choice adds."""
+        keys = [(found.system, found.environment, found.unwrapped.name, found.names) for found in (self, other)]
+        return keys[0] == keys[1] and self.unwrapped.deployment is other.unwrapped.deployment
 
     @property
     def is_for_development(self) -> bool:
@@ -37,6 +49,9 @@ class Survey:
     unread: Sequence[Unread]
     environments: Mapping[str, str]  # by the name of each file
     withheld: Collection[str] = ()  # the names of the files that would be misread as they stand
+    superseded: Sequence[Unread] = ()  # the forms whose output or dump is there, or that only may describe servers
+    native: Mapping[str, Sequence[str]] = field(default_factory=dict)  # by system, the names of its native files
+    charts: Mapping[str, Sequence[str]] = field(default_factory=dict)  # as in `UnreadFiles`
 
     @property
     def sole_decider(self) -> Found | None:
@@ -59,3 +74,24 @@ def nearest_clusters(part: Found, clusters: Sequence[Found]) -> list[Found]:
     distances = {cluster: nearness(part.names[0], cluster.names) for cluster in fitting}
     best = max(distances.values())
     return [cluster for cluster in fitting if distances[cluster] == best or best[0] == 0]
+
+
+def clusters_concerned(system: str, name: str, environment: str, clusters: Sequence[Found]) -> list[Found]:
+    """Return the clusters that a script or a resource in a file is meant for: those of that file, or the nearest."""
+    if defined := [cluster for cluster in clusters if name in cluster.names]:
+        return defined
+    if not any(cluster.environment == environment for cluster in clusters):
+        environment = environment_of_topics(name, environment, readers()[system].signs.words)
+    part = Found(system, environment, Unwrapped(Form.NATIVE, "", ()), [name])
+    if environment and not is_development(environment) and not nearest_clusters(part, clusters):
+        return [cluster for cluster in clusters if not cluster.environment]
+    deployed = [cluster for cluster in clusters if environment or not cluster.is_for_development]
+    return nearest_clusters(part, deployed or clusters)
+
+
+def is_for_development(system: str, name: str, environment: str, cluster: Found) -> bool:
+    """Return whether a file is meant for tests or development, unlike a cluster."""
+    if cluster.is_for_development or name in cluster.names:
+        return False
+    environment = environment_of_topics(name, environment, readers()[system].signs.words)
+    return is_development(environment) or is_named_for_development(name)

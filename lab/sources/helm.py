@@ -32,6 +32,11 @@ _KEY_OF_VALUES: Final = re.compile(
     r"|persistence|configurationOverrides|podTemplate):|^config:\s+(?:cluster|jetstream):"
 )
 _NO_VALUES: Final = ("templates", "tests", "ci")
+_TOOL: Final = re.compile(
+    r"(?<![a-z])(?:operator|ui|akhq|kafdrop|kowl|console|dashboard|commander|insight|ingress|nginx|traefik|exporter"
+    r"|prometheus|grafana|monitoring|connect|registry|cert-manager|nack|surveyor)(?![a-z])"
+)
+_KEY_OF_OPERATOR: Final = re.compile(r"(?m)^(?:watch(?:any)?namespaces?|installcrds):")
 _RELEASE: Final = re.compile(r"(?m)^kind: *(?:HelmRelease|HelmChart|Application|ApplicationSet)\b")
 
 
@@ -43,6 +48,8 @@ def find_helm(files: Sequence[TextFile], unread: UnreadFiles) -> None:
             prefix = chart.name.removesuffix(CHART)
             own = [file for file in files if file.name.startswith(prefix) and _is_of_chart(file, prefix)]
             unread.withheld |= {file.name for file in own}
+            names = [*dict.fromkeys([chart.name, *(file.name for file in own)])]
+            unread.charts |= dict.fromkeys(names, names)
             unread.found += _of_chart(chart, own)
     for file in files:
         name = file.path.name.lower()
@@ -96,10 +103,11 @@ def _of_chart(chart: TextFile, files: Sequence[TextFile]) -> Iterator[Unread]:
     beside = [file for file in files if folder in file.path.parents[:2] and file.path.parent.name not in _NO_VALUES]
     values = [file for file in beside if file.name.endswith(YAML) and _is_values(file)]
     defaults = [file.name for file in values if file.path == folder / "values.yaml"]
-    commands = [_template_command(folder, file.path) for file in values if file.name not in defaults]
-    commands.append(_template_command(folder))
+    commands = [template_command(folder, file.path) for file in values if file.name not in defaults]
+    commands.append(template_command(folder))
+    parts = [file.name for file in files]
     for system in systems:
-        yield Unread(UnreadForm.CHART, system, [chart.name, *defaults], commands, _preparation(folder))
+        yield Unread(UnreadForm.CHART, system, [chart.name, *defaults], commands, _preparation(folder), parts=parts)
 
 
 def _of_values(file: TextFile) -> Iterator[Unread]:
@@ -107,13 +115,15 @@ def _of_values(file: TextFile) -> Iterator[Unread]:
     deployed = deployed_systems(file) or systems_where(lambda signs: re.search(signs.keys, text))
     steps = [re.sub(r"[._-]?values[._-]?", ".", step).strip(".") for step in file.path.resolve().parts[-3:]]
     named = systems_where(lambda signs: any(re.match(rf"(?:{signs.servers})(?:-\d+)?(?:\.|$)", one) for one in steps))
+    if _is_for_tool(file, text):
+        named = []
     nested = systems_where(lambda signs: any(re.fullmatch(signs.servers, key) for key in keys))
     systems = dict.fromkeys([*deployed, *named, *nested]) or named_systems(file.path, 1)
     if not systems:
         return
     preparation = ""
     if chart := _above(file.path, (CHART,)):
-        command, preparation = _template_command(chart.parent, file.path), _preparation(chart.parent)
+        command, preparation = template_command(chart.parent, file.path), _preparation(chart.parent)
     elif helmfile := _above(file.path, HELMFILES):
         environment = re.search(r"/env(?:ironment)?s?/([^/]+)/", str(file.path.resolve()))
         command = _helmfile_command(helmfile, environment[1] if environment else "")
@@ -126,6 +136,11 @@ def _of_values(file: TextFile) -> Iterator[Unread]:
     for system in systems:
         unbuilt, is_certain = unbuilt_in(system, [file]), system in (*deployed, *named)
         yield Unread(UnreadForm.VALUES, system, [file.name], [command], preparation, "", unbuilt, is_certain)
+
+
+def _is_for_tool(file: TextFile, text: str) -> bool:
+    """Return whether values are those of an operator or a tool, whatever the folder above them is called."""
+    return bool(_TOOL.search("/".join(file.path.resolve().parts[-2:]).lower()) or _KEY_OF_OPERATOR.search(text))
 
 
 def _of_releases(file: TextFile) -> Iterator[Unread]:
@@ -141,15 +156,31 @@ def _of_releases(file: TextFile) -> Iterator[Unread]:
             release = _word(spec.get("releaseName"), f"{target}-{name}".lstrip("-"))
             namespace = _word(spec.get("storageNamespace") or metadata.get("namespace"), "NAMESPACE")
             form, command = UnreadForm.FLUX, f"helm get manifest {release} -n {namespace}"
+            origin = table_of(table_of(spec.get("chart")).get("spec")) or spec
+            chart = _chart_arguments(origin.get("chart"), origin.get("repo"), origin.get("version"))
         elif document.get("kind") in ("Application", "ApplicationSet"):
             if template := table_of(spec.get("template")):
                 spec, name = table_of(template.get("spec")), "NAME"
-            charts = [table_of(source).get("chart") for source in (spec.get("source"), *list_of(spec.get("sources")))]
+            sources = [table_of(source) for source in (spec.get("source"), *list_of(spec.get("sources")))]
+            charts = [source.get("chart") for source in sources]
+            origin = next((source for source in sources if _systems_of_charts([source.get("chart")])), {})
+            release = _word(table_of(origin.get("helm")).get("releaseName"), name)
+            chart = _chart_arguments(origin.get("chart"), origin.get("repoURL"), origin.get("targetRevision"))
             form, command = UnreadForm.ARGO, f"argocd app manifests {name}"
         else:
             continue
-        commands = [command, "helm template RELEASE CHART -f VALUES"]
+        commands = [command, f"helm template {release} {chart} -f VALUES"]
         yield from (Unread(form, system, [file.name], commands) for system in _systems_of_charts(charts))
+
+
+def _chart_arguments(chart: object, repository: object, version: object) -> str:
+    """Return the arguments of Helm that name a chart. An address with a user or a query may hold a secret."""
+    name, address = _word(chart, "CHART"), str(repository)
+    if re.fullmatch(r"https?://[\w.-]+(?::\d+)?[\w./-]*", address):
+        name = f"{name} --repo {address}"
+    elif re.fullmatch(r"(?:oci://)?[\w-]+\.[\w./-]+", address):
+        name = f"oci://{address.removeprefix('oci://').rstrip('/')}/{name}"
+    return f"{name} --version {version}" if _word(version, "") else name
 
 
 def _systems_of_charts(charts: Sequence[object]) -> list[str]:
@@ -162,7 +193,8 @@ def _word(value: object, otherwise: str) -> str:
     return value if isinstance(value, str) and re.fullmatch(r"\w[\w.-]*", value) else otherwise
 
 
-def _template_command(chart: Path, values: Path | None = None) -> str:
+def template_command(chart: Path, values: Path | None = None) -> str:
+    """Return the command that renders the chart in a folder."""
     folder = chart if chart.is_absolute() or str(chart).startswith(".") else f"./{chart}"
     return f"helm template {quoted(folder)}" + (f" -f {quoted(values)}" if values else "")
 

@@ -1,11 +1,13 @@
 """Joins the parts of one cluster: a dump with its deployment, and servers with their topics."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from lab.settings.formats.text_files import TextFile
-from lab.sources.found import Found, nearest_clusters
+from lab.sources.found import Found, clusters_concerned, is_for_development, nearest_clusters
+from lab.sources.layout import is_document
+from lab.systems.registry import readers
 from lab.systems.unwrapping import Form, Unwrapped
 
 
@@ -38,6 +40,24 @@ def _dump_of_deployment(dump: Found, deployment: Found) -> Found:
         sentence = f"The settings are those of the dump, and not those of {deployment.names[0]}."
         deployed = replace(deployed, mistakes=(), left_out=(), assumed=[sentence])
     return replace(deployment, unwrapped=joined(dump.unwrapped, deployed), names=[*dump.names, *deployment.names])
+
+
+def with_scripted_topics(
+    clusters: Sequence[Found], files: Sequence[TextFile], environments: Mapping[str, str]
+) -> list[Found]:
+    """Return the clusters with the topics that plain commands create on them. A dump has those already."""
+    scripted: dict[Found, list[TextFile]] = {cluster: [] for cluster in clusters}
+    for system in dict.fromkeys(cluster.system for cluster in clusters):
+        of_system = [cluster for cluster in clusters if cluster.system == system]
+        for file in files:
+            if not (topics := [*readers()[system].signs.scripted_topics(file)]) or is_document(file.name):
+                continue
+            environment = environments[file.name]
+            for cluster in clusters_concerned(system, file.name, environment, of_system):
+                is_meant = not is_for_development(system, file.name, environment, cluster)
+                if is_meant and cluster.unwrapped.form is not Form.DUMP:
+                    scripted[cluster] += topics
+    return [replace(cluster, scripted=topics) for cluster, topics in scripted.items()]
 
 
 def _filling(dump: Unwrapped, deployed: Unwrapped) -> list[TextFile]:

@@ -47,12 +47,14 @@ def find_kustomizations(files: Sequence[TextFile], unread: UnreadFiles) -> None:
         systems |= dict.fromkeys(_with_patched_topics(build))
         if (not build.changes and changed.isdisjoint(build.files)) or file.path.resolve() in inner:
             continue
+        names = [known[path].name for path in build.files if path in known]
         if systems:
-            unread.withheld |= {known[path].name for path in build.files if path in known}
+            unread.withheld.update(names)
         option = " --enable-helm" if any("helmCharts:" in one.text for one in build.files.values()) else ""
         command = f"kustomize build{option} {quoted(file.path.parent)}"
         for system in systems or named_systems(file.path, 3):
-            unread.found.append(Unread(UnreadForm.KUSTOMIZE, system, [file.name], [command], is_certain=bool(systems)))
+            form = Unread(UnreadForm.KUSTOMIZE, system, [file.name], [command], is_certain=bool(systems), parts=names)
+            unread.found.append(form)
 
 
 def _systems_in(file: TextFile) -> list[str]:

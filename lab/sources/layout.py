@@ -18,6 +18,7 @@ _GENERAL: Final = re.compile(
 )
 _HOLD_ENVIRONMENTS: Final = frozenset({"environments", "envs", "env", "overlays", "clusters", "inventories", "regions"})
 _SHARED: Final = frozenset({"base", "common", "shared", "all"})
+_DOCUMENT: Final = re.compile(r"(?:^|/)(?:readme|notes|changelog|howto)[^/]*$|\.(?:txt|log|out|example|sample)$")
 _OF_A_NODE: Final = re.compile(
     r"(?:node|server|srv|host|vm|broker|controller|namesrv|nameserver|master|primary|slave|replica|secondary|leader"
     r"|follower|sentinel|conf|config|configuration|etc|opt|usr|local|data|kraft|r?mq|one|two|three|[a-z])s?"
@@ -48,6 +49,24 @@ def is_development(environment: str) -> bool:
         any(map(_DEVELOPMENT.fullmatch, _words(step))) and not any(map(_DEPLOYED.fullmatch, _words(step)))
         for step in environment.split("/")
     )
+
+
+def is_document(name: str) -> bool:
+    """Return whether a file is a text for people, a log or a sample, whose commands nothing runs."""
+    return _DOCUMENT.search(name.lower()) is not None
+
+
+def is_named_for_development(name: str) -> bool:
+    """Return whether the name of a script or a compose file says that it is for tests or development."""
+    base = posixpath.basename(name)
+    if "compose" in base:
+        return is_development(base)
+    return is_development(base) and any(map(_AS_SUFFIX.fullmatch, _words(base)))
+
+
+def is_stage(environment: str) -> bool:
+    """Return whether an environment is a stage on the way to production, such as dev, and no folder such as docs."""
+    return any(map(_AS_SUFFIX.fullmatch, _words(environment)))
 
 
 def environment_of_topics(name: str, environment: str, system_words: Collection[str]) -> str:

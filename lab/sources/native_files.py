@@ -10,7 +10,7 @@ from lab.settings.formats import spring
 from lab.settings.formats.text_files import TextFile
 from lab.sources.found import Found, nearest_clusters
 from lab.sources.joining import joined, with_dumps_joined
-from lab.sources.layout import environment_of_topics, is_development, nearness
+from lab.sources.layout import environment_of_topics, is_development, is_stage, nearness
 from lab.sources.server_groups import server_groups
 from lab.sources.unread import plain_text
 from lab.systems.registry import readers
@@ -42,14 +42,15 @@ class SystemFiles:
         clusters = with_dumps_joined(clusters)
         parts = [part for piece in pieces if not piece.unwrapped.has_servers for part in _by_folder(piece)]
         parts += [replace(self._native([file]), beside=[file]) for file in self._topics]
-        parts = [self._of_application(part, clusters) for part in parts]
+        has_stages = any(found.environment and not found.is_for_development for found in (*clusters, *parts))
+        parts = [_of_named_cluster(self._of_application(part, clusters), clusters, has_stages) for part in parts]
         clusters = self._for_each_environment(clusters, parts)
         parts += [
             self._of_application(replace(self._native([file]), beside=[file]), clusters) for file in self._applications
         ]
         own: dict[Found, list[Found]] = {cluster: [] for cluster in clusters}
         for part in parts:
-            for cluster in nearest_clusters(part, clusters):
+            for cluster in nearest_clusters(part, _named_by(part, clusters)) or nearest_clusters(part, clusters):
                 own[cluster].append(part)
         return [self._completed(cluster, own[cluster], clusters) for cluster in clusters]
 
@@ -123,6 +124,24 @@ class SystemFiles:
                 and not spring.FILE_NAME.fullmatch(file.path.name)
             ]
         return replace(cluster, unwrapped=whole, beside=beside)
+
+
+def _named_by(part: Found, clusters: Sequence[Found]) -> list[Found]:
+    """Return the clusters that have the name which the resources of topics give as theirs."""
+    owner = part.unwrapped.owner
+    return [cluster for cluster in clusters if owner and cluster.unwrapped.name == owner]
+
+
+def _of_named_cluster(part: Found, clusters: Sequence[Found], has_stages: bool) -> Found:
+    """Return topics that name a deployed cluster as a part of it, even in a folder such as docs/. Beside prod/,
+    though, dev/ is another stage, whose cluster may have the same name."""
+    if not (named := _named_by(part, clusters)):
+        return part
+    part = replace(part, unwrapped=replace(part.unwrapped, conditions=()))  # they say that the cluster is missing
+    is_other_stage = has_stages and is_stage(part.environment)
+    if is_development(part.environment) and not is_other_stage and not nearest_clusters(part, named):
+        return replace(part, environment="") if any(not found.is_for_development for found in named) else part
+    return part
 
 
 def _by_folder(piece: Found) -> list[Found]:

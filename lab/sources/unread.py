@@ -49,6 +49,7 @@ class Unread:
     service: str = ""  # the managed one, or the operator
     unbuilt: Sequence[str] = ()  # the topologies that the files hint at, and that the lab cannot build
     is_certain: bool = True  # False if the files may as well belong to a cluster that others describe
+    parts: Sequence[str] = ()  # the other files that go into its output
 
 
 @dataclass(slots=True)
@@ -57,6 +58,7 @@ class UnreadFiles:
 
     found: list[Unread] = field(default_factory=list)
     withheld: set[str] = field(default_factory=set)
+    charts: dict[str, Sequence[str]] = field(default_factory=dict)  # for each file of a chart all, Chart.yaml first
 
 
 def systems_where(holds: Callable[[Signs], object]) -> list[str]:

@@ -20,17 +20,18 @@ from lab.sources.unread import (
     systems_where,
     unbuilt_in,
 )
+from lab.systems.mentions import NOTHING
 from lab.systems.registry import readers
-from lab.systems.signs import NOTHING
 
 TEMPLATE_ENDING: Final = re.compile(r"\.(?:j2|jinja2?|tpl|tmpl|gotmpl|ctmpl|tftpl|template|erb|epp|mustache|hbs)$")
 SCRIPT: Final = re.compile(r"(?:^|/)(?:dockerfile|containerfile)[^/]*$|\.(?:sh|bash|env|service)$|-env\.conf$", re.I)
+TERRAFORM: Final = (".tf", ".tfvars", ".tf.json", "terragrunt.hcl")
 
 _EXPRESSION: Final = re.compile(r"\{\{-? *[.$a-z_][^{},\n]*\}\}")  # the terms of Erlang have commas
 _STATEMENT: Final = re.compile(r"\{%[-+ ]|<%[-= ]|\{\{-? *(?:if|range|end|with)\b")
 _ANSIBLE: Final = re.compile(r"/(?:(?:group|host)_vars/.+|(?:defaults|vars|tasks)/[^/]+\.ya?ml)$")
 _BY_ENDING: Final = {
-    UnreadForm.TERRAFORM: (".tf", ".tfvars", ".tf.json", "terragrunt.hcl"),
+    UnreadForm.TERRAFORM: TERRAFORM,
     UnreadForm.PUPPET: (".pp",),
     UnreadForm.PROGRAM: (".sls", ".nomad", ".hcl", ".jsonnet", ".libsonnet", ".cue", ".nix", ".bicep"),
 }

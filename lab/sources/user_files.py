@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
+from lab.findings.omission import Omission
 from lab.plan_checks.options import RunOptions, parse_properties, version_named
 from lab.plans.mistakes import Mistake, Source, refusal, without_tokens
 from lab.plans.planfile import stands_for_default_plan
@@ -106,6 +107,8 @@ class UsersCluster:
     def _read(self, options: RunOptions, topic: str | None, scaled_to: int | None = None) -> Reading:
         system, unwrapped = self.found.system, self.found.unwrapped
         reader, files = readers()[system], [*dict.fromkeys((*unwrapped.servers, *unwrapped.topics, *self.found.beside))]
+        if topic or not self.builds or unwrapped.form is not Form.NATIVE:  # native files name the topic to assess
+            files += self.found.scripted
         reading = Reading(
             self.listing.source,
             sorted(files, key=lambda file: file.path.parts) if unwrapped.form is Form.NATIVE else files,
@@ -195,7 +198,8 @@ class UsersCluster:
     def _names_read(self, reading: Reading) -> list[str]:
         """An included file may lie outside of the source."""
         made = {file.name for file in reading.files if file.origin is not None}
-        return sorted({*self.found.unwrapped.sources, *(reading.used - made)} - {""})
+        scripts = {file.place().name for file in self.found.scripted if file.name in made}
+        return sorted({*self.found.unwrapped.sources, *scripts, *(reading.used - made)} - {""})
 
     def _unread_sentences(self, read: Sequence[str]) -> list[str]:
         """Name the files in the folders of the cluster first, since those are the ones that a user may miss."""
@@ -221,6 +225,8 @@ def users_cluster(
             raise
     _refuse_unloaded(listing, survey, [found] if found else [])
     omissions = SourceOmissions(listing, survey, wanted.system)
+    if found is None and not (builds and any(map(is_compose, listing.files))):  # its containers may still run
+        _refuse_unknown_brokers(omissions.unknown_brokers)
     return None if found is None else UsersCluster(listing, found, builds, wrong_spaces, omissions)
 
 
@@ -230,6 +236,8 @@ def users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster, Cho
     choices = audited_clusters(survey, source, wanted)
     _refuse_unloaded(listing, survey, [*choices])
     omissions = SourceOmissions(listing, survey, wanted.system)
+    if not choices:
+        _refuse_unknown_brokers(omissions.unknown_brokers)
     return [(UsersCluster(listing, found, False, wrong_spaces, omissions), choice) for found, choice in choices.items()]
 
 
@@ -249,6 +257,12 @@ def _surveyed(
         return listing, survey_of(listing, as_one=wanted.cluster == ALL), wrong_spaces
     except FormatError as error:
         raise PlanError(printable(f"{error.where}: {error}")) from None
+
+
+def _refuse_unknown_brokers(brokers: Sequence[Omission]) -> None:
+    if brokers:
+        lines = [f"{broker.place}: {broker.what}" for broker in brokers[:UNREAD_MAX]]
+        raise NoSingleCluster("\n  ".join(map(printable, [*lines, f"To test it, {brokers[0].next_step}."])))
 
 
 def _refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[Found]) -> None:

@@ -32,6 +32,7 @@ def container_clusters(files: SourceFiles, images: Images) -> Iterator[Unwrapped
             yield Unwrapped(Form.COMPOSE, name, [name], mistakes=[f"{error.where}: {error}"])
     services = sorted(services_in(projects), key=lambda one: one.scope.rpartition("/")[2] not in MAIN_NAMES)
     workloads = [*workloads_in(files.parsed(Resources), images.mark), *services]
+    images = _with_unset_variables(images, workloads)
     workloads = [one for one in workloads if any(_may_run(container, images) for container in one.containers)]
     if len(workloads) > WORKLOADS_MAX:
         words = f"{len(workloads):,} workloads run one kind of broker, and the lab reads {WORKLOADS_MAX} at most"
@@ -56,13 +57,13 @@ def operator_clusters(resources: Iterable[Resource], read: Callable[[Resource], 
             )
 
 
-def topics_alone(first: Resource, files: Sequence[TextFile], kind: str) -> Unwrapped:
-    """Return the topics of an operator whose cluster, a resource of this kind, is not among the files."""
+def topics_alone(first: Resource, files: Sequence[TextFile], kind: str, owner: str) -> Unwrapped:
+    """Return the topics of an operator whose cluster, a resource of this kind and name, is not among the files."""
     sentence = (
         f"{first.body.place} belongs to a {kind} that is not among the files. Unless other files describe the servers, "
         f"they are assumed; `kubectl get {kind.lower()} -o yaml` prints it."
     )
-    return with_sources(Unwrapped(Form.MANIFEST, first.name, (), topics=files, conditions=[sentence]))
+    return with_sources(Unwrapped(Form.MANIFEST, first.name, (), topics=files, conditions=[sentence], owner=owner))
 
 
 def with_strays(cluster: Unwrapped, strays: Sequence[Resource]) -> Unwrapped:
@@ -87,6 +88,20 @@ def grouped(items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
     for item in items:
         groups.setdefault(key(item), []).append(item)
     return [*groups.values()]
+
+
+def _with_unset_variables(images: Images, workloads: Sequence[Workload]) -> Images:
+    """Return images that include each variable without a value from which a server is known to start, such as
+    ${BROKER_IMAGE}. All containers with that expression have the same program."""
+    expressions = {
+        container.image: container.image_name
+        for workload in workloads
+        for container in workload.containers
+        if "${" in container.image_name and _may_run(container, images) and images.runs_in(Start(workload, container))
+    }
+    marks = [f"image: {re.escape(image)}\n" for image in expressions]
+    names = map(re.escape, expressions.values())
+    return replace(images, mark="|".join([images.mark, *marks]), names="|".join([images.names, *names]))
 
 
 def _may_run(container: Container, images: Images) -> bool:

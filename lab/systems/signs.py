@@ -1,11 +1,12 @@
 """How a system shows in files that its reader does not parse, such as charts, templates and Terraform."""
 
 import re
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-NOTHING: Final = "(?!)"
+from lab.settings.formats.text_files import TextFile
+from lab.systems.mentions import NOTHING, Mention
 
 
 class Member(NamedTuple):
@@ -30,6 +31,12 @@ class Signs:
     identity: str = NOTHING  # its group is the same in the files of all nodes of one cluster
     member: Callable[[str], Member | None] = lambda text: None  # tells more than `identity`, where a file has it
     options: str = NOTHING  # a command line or a variable that overrules the server's file
+    mentions: tuple[Mention, ...] = ()  # what concerns a cluster wherever it stands; the first that fits counts
+    hints: tuple[str, ...] = ()  # a file with a mention has one of these or of the words, as plain text
+    client_keys: str = NOTHING  # the ends of the names of clients' deciding settings, as Spring spells them
+    scripted_topics: Callable[[TextFile], Iterable[TextFile]] = lambda script: ()  # those that its commands create
+    judged_commands: Callable[[Sequence[TextFile], Sequence[TextFile]], Iterable[TextFile]] = lambda files, topics: ()
+    """Returns what the reader itself makes of the commands in these files, beside these files of topics."""
     archive: str = NOTHING  # the name of a release's archive, folder or image; its group is the version
     managed: Mapping[str, str] = field(default_factory=dict)  # by service, its resources in Terraform or CloudFormation
     managed_note: str = ""  # a sentence about dumps of such services

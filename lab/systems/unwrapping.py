@@ -79,6 +79,7 @@ class Unwrapped:
     gaps: Sequence[Gap] = ()
     omissions: Sequence[Omission] = ()
     containers: Mapping[str, Container] = field(default_factory=dict)  # by the name of the server's file
+    owner: str = ""  # of topics alone: the name of the cluster that their resources give
 
     @property
     def has_servers(self) -> bool:

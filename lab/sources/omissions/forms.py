@@ -14,8 +14,12 @@ def form_omission(form: Unread, files: Sequence[TextFile], source: Path, weight:
     """Return the omission of a form. ``files`` are all that it consists of, the main one first."""
     step, command = next_step_for(form, source, "lab audit")
     what = f"{form_clause(form)} is not read"
-    digest = digest_of(*sorted(digest_of(file.text) for file in files))
-    return Omission(Omitted.FILE, files[0].place(), what, weight, step, command, digest)
+    return Omission(Omitted.FILE, files[0].place(), what, weight, step, command, files_digest(files))
+
+
+def files_digest(files: Sequence[TextFile]) -> str:
+    """Return a checksum of files that depends neither on their names nor on their order."""
+    return digest_of(*sorted(digest_of(file.text) for file in files))
 
 
 def form_clause(form: Unread) -> str:

@@ -2,7 +2,38 @@
 
 from typing import Final
 
+from lab.systems.kafka.scripted_topics import scripted_topics
+from lab.systems.mentions import (
+    GAP,
+    Extent,
+    Mention,
+    client_settings,
+    command,
+    declaration,
+    resources,
+    start_options,
+)
 from lab.systems.signs import Signs
+
+_CLIENT_KEYS: Final = (
+    r"(?<!commit[._]required[._])acks|(?:(?<=producer[._])|(?<=\s))retries|enable[._-]?(?:idempotence|auto[._-]?commit)"
+    r"|auto[._-]?offset[._-]?reset"
+)
+_DECIDING: Final = r"insync|unclean|flush|retention|cleanup|replica|\$|config-file"
+_MENTIONS: Final = (
+    resources(r"kafka\.strimzi\.io", r"kafka(?:user|connect|connector|bridge|mirrormaker2?|rebalance)|kafka(?=\s)"),
+    Mention(r"""^[ \t-]*kind: *["']?kafkatopic\b""", Extent.RESOURCE, "the resource of a topic is not read", r"^spec:"),
+    Mention(r"apiversion: *\S*kafka\S*/", Extent.RESOURCE, "the resource of a topic is not read", r"^kind: *topic\b"),
+    command(
+        rf"kafka-topics{GAP}--(?:create|alter)|\b(?:rpk|kafkactl|kaf|confluent kafka) (?:topic create|create topic)",
+        "creates or changes a topic",
+    ),
+    command(rf"kafka-configs{GAP}--alter", "changes settings", _DECIDING),
+    command(rf"kafka-reassign-partitions{GAP}--execute", "moves replicas"),
+    declaration(r'resource +"\w*(?:kafka|msk)_topic"|aws::msk::topic|^[ \t-]*(?:[\w.]+\.)?kafka_topics?:', "a topic"),
+    start_options(r"--override\s+(?:min\.insync|default\.replication|log\.(?:flush|retention|dirs)|unclean|offsets\.)"),
+    *client_settings(r"kafka|producer|consumer|mp\.messaging", _CLIENT_KEYS),
+)
 
 SIGNS: Final = Signs(
     title="Kafka",
@@ -15,6 +46,10 @@ SIGNS: Final = Signs(
     coordinators=r"^[ \t]*process\.roles\s*[=:]\s*controller[ \t]*$",
     identity=r"^[ \t]*(?:controller\.quorum\.(?:voters|bootstrap\.servers)|zookeeper\.connect)\s*[=:]\s*(\S+)",
     options=r"--override\s+\w+\.|kafka_(?:cfg_)?(?:min_insync|default_replication|log_flush|unclean|offsets_topic)",
+    mentions=_MENTIONS,
+    hints=("acks", "bootstrap", "rpk ", "auto_commit", "offset_reset"),
+    client_keys=_CLIENT_KEYS,
+    scripted_topics=scripted_topics,
     archive=r"kafka_2\.1\d-(\d\.\d+\.\d+)|/kafka:(\d\.\d+(?:\.\d+)?)",
     managed={
         "Amazon MSK": r"aws_msk_(?:serverless_)?cluster|aws_msk_configuration|aws::msk::|msk-(?:apache-)?kafka-cluster",

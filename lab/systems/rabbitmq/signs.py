@@ -2,7 +2,40 @@
 
 from typing import Final
 
+from lab.systems.mentions import (
+    GAP,
+    Extent,
+    Mention,
+    client_settings,
+    command,
+    declaration,
+    resources,
+    start_options,
+)
+from lab.systems.rabbitmq.scripted_policies import scripted_definitions
 from lab.systems.signs import Signs
+
+_CLIENT_KEYS: Final = r"publisher[._-]?confirm(?:s|[._-]?type)|acknowledge[._-]?mode|auto[._-]?ack|delivery[._-]?mode"
+_MENTIONS: Final = (
+    resources(
+        r"rabbitmq\.com",
+        "rabbitmqcluster|user|permission|topicpermission|schemareplication",
+        minor="exchange|binding|shovel|federation",
+    ),
+    command(rf"rabbitmqctl{GAP}\b(?:set|clear)_(?:operator_)?policy", "sets a policy"),
+    command(
+        rf"rabbitmqadmin{GAP}\b(?:declare\W+(?:queue|stream|(?:operator_)?policy)|(?:queues|streams|policies)\W+declare"
+        rf"|import)\b|rabbitmqctl{GAP}\b(?:import_definitions|default-queue-type)|\bcurl\b{GAP}put{GAP}/api/(?:queues|policies)/",
+        "creates a queue or a policy",
+    ),
+    declaration(
+        r'resource +"rabbitmq_(?:queue|(?:operator_)?policy)"|^[ \t-]*(?:[\w.]+\.)?rabbitmq_(?:queue|policy):',
+        "a queue or a policy",
+    ),
+    start_options(r"server_(?:additional_erl|start)_args.*(?:partition_handling|net_ticktime|consumer_timeout)"),
+    *client_settings("rabbit(?:mq)?", _CLIENT_KEYS),
+    Mention(r"cloud(?::\s+|\.)stream[:.]", Extent.VALUE, "the clients of Spring Cloud Stream are not read", "rabbit"),
+)
 
 SIGNS: Final = Signs(
     title="RabbitMQ",
@@ -13,6 +46,10 @@ SIGNS: Final = Signs(
     keys=r"cluster_partition_handling|cluster_formation\.|loopback_users|vm_memory_high_watermark|listeners\.tcp",
     identity=r"^[ \t]*cluster_formation\.(?:classic_config\.nodes\.\w+|dns\.hostname)\s*=\s*(\S+)",
     options=r"server_(?:additional_erl|start)_args.*-(?:rabbit|kernel|ra) |rabbitmqctl.* (?:set_policy|join_cluster)",
+    mentions=_MENTIONS,
+    hints=("/api/queues/", "/api/policies/"),
+    client_keys=_CLIENT_KEYS,
+    judged_commands=scripted_definitions,
     archive=r"rabbitmq(?:[-_]server[-_](?:generic-unix-)?|:)([34]\.\d+(?:\.\d+)?)",
     managed={
         "Amazon MQ": r"aws_mq_broker|aws::amazonmq::broker|/mq-broker/",

@@ -7,6 +7,7 @@ from typing import Final
 from lab.settings.formats.spring import FILE_NAME, Properties, filled_value
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import ADDRESSES, SECURITY, Entry, Part, Reading, Rules
+from lab.systems.rabbitmq.signs import SIGNS
 from lab.systems.spring_applications import application_properties
 
 PREFIX: Final = "spring.rabbitmq."
@@ -33,7 +34,7 @@ def read_clients(reading: Reading, files: Sequence[TextFile]) -> None:
     own = [file for file in files if FILE_NAME.fullmatch(file.path.name)]
     parts = []
     for folder in dict.fromkeys(file.path.parent for file in own if "rabbitmq" in file.text.lower()):
-        properties = application_properties(reading, [one for one in own if one.path.parent == folder], "RabbitMQ")
+        properties = application_properties(reading, [one for one in own if one.path.parent == folder], SIGNS)
         if first := next((entry for key, entry in properties.items() if key.startswith(PREFIX)), None):
             parts.append(reading.applicable(Part(first.file, _settings(reading, properties)), RULES))
     if parts and not any("confirms" in part.entries for part in parts) and not reading.is_overruled("client.confirms"):

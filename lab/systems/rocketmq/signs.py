@@ -3,6 +3,14 @@
 import re
 from typing import Final
 
+from lab.systems.mentions import (
+    GAP,
+    NOTHING,
+    Extent,
+    Mention,
+    command,
+    declaration,
+)
 from lab.systems.signs import Member, Signs
 
 
@@ -19,6 +27,27 @@ def _member(text: str) -> Member | None:
     return Member((group, settings.get("brokerid", "0")), ties)
 
 
+_DECIDING: Final = r"brokerrole|flush|insync|transientstore|unclean|actingmaster|reservedtime|\$"
+_MENTIONS: Final = (
+    command(rf"mqadmin{GAP}\bupdate(?:static)?topic(?:list|perm)?\b", "creates or changes a topic"),
+    command(rf"mqadmin{GAP}\bupdate(?:broker|controller|namesrv)config\b", "changes settings", _DECIDING),
+    command(rf"mqadmin{GAP}\bupdatesubgroup\b", "changes a consumer group", deciding=NOTHING),
+    declaration(r'resource +"alicloud_(?:ons|rocketmq)_topic"', "a topic"),
+    Mention(
+        r"apiversion: *rocketmq\.apache\.org/",
+        Extent.RESOURCE,
+        "the resource of a topic is not read",
+        r"^kind: *topic\b",
+    ),
+    Mention(
+        r"^[ \t]*rocketmq:|rocketmq[._](?:producer|(?:pull-|push-)?consumer|bindings)[._]",
+        Extent.VALUE,
+        "the settings of RocketMQ's clients are not read",
+        requires=r"retry|timeout|send[_-]?type|reconsume|consume[_-]?from|message[_-]?model|wait[_-]?store",
+        deciding=r"one_?way|wait[_-]?store[\w-]*\W+(?:value\W+)?false|retry[\w-]*\W+(?:value\W+)?0\b",
+    ),
+)
+
 SIGNS: Final = Signs(
     title="RocketMQ",
     words=("rocketmq",),
@@ -27,6 +56,8 @@ SIGNS: Final = Signs(
     identity=r"^[ \t]*namesrvaddr\s*[=:]\s*(\S+)",
     member=_member,
     options=r"mqadmin\s+updatebrokerconfig",
+    mentions=_MENTIONS,
+    hints=("mqadmin",),
     archive=r"rocketmq(?:-all-|-|:)([45]\.\d+\.\d+)",
     managed={"ApsaraMQ for RocketMQ": r"alicloud_(?:ons|rocketmq)_instance"},
     copies=r"(?:min)?insyncreplicas|totalreplicas",

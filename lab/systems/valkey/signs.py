@@ -2,7 +2,23 @@
 
 from typing import Final
 
+from lab.systems.mentions import (
+    GAP,
+    NOTHING,
+    command,
+    start_options,
+)
 from lab.systems.signs import Signs
+
+_DECIDING: Final = (
+    r"appendonly|appendfsync|no-appendfsync|save\b|maxmemory|min-(?:replicas|slaves)|(?:replica|slave)(?:of|-priority)"
+)
+_MENTIONS: Final = (
+    command(rf"""-cli\b{GAP}\bconfig["',\s-]+set\W+(?:{_DECIDING}|\$)""", "changes settings"),
+    command(rf"-cli\b{GAP}\bsentinel\W+set\b{GAP}(?:quorum|down-after|failover-timeout)", "changes a Sentinel"),
+    command(rf"-cli\b{GAP}\bxgroup\W+create\b", "creates a consumer group", deciding=NOTHING),
+    start_options(rf"(?:redis|valkey)-server\b{GAP}--(?:{_DECIDING})"),
+)
 
 SIGNS: Final = Signs(
     title="Valkey or Redis",
@@ -14,6 +30,7 @@ SIGNS: Final = Signs(
     coordinators=r"^[ \t]*sentinel[ \t]",
     identity=r"^[ \t]*(?:sentinel\s+monitor\s+\S+|replicaof|slaveof)\s+(\S+\s+\d+)",
     options=r"--(?:appendonly|appendfsync|replicaof|slaveof|min-(?:replicas|slaves)|maxmemory)|-cli.* config set ",
+    mentions=_MENTIONS,
     archive=r"(redis[-:]\d\.\d+\.\d+)(?=\.tar\.gz|/|-alpine|\s)|valkey[-:](\d+\.\d+\.\d+)(?!\.tgz)",
     managed={
         "Amazon ElastiCache": r"aws_elasticache_(?:replication_group|cluster|serverless)|aws::elasticache::"

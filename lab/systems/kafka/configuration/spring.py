@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Final
 
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.spring import (
     PLACEHOLDER,
     filled_value,
@@ -12,6 +13,7 @@ from lab.settings.formats.spring import (
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import NAMES, Entry, Part, Reading
 from lab.systems.kafka.configuration.kinds import plain_value
+from lab.systems.kafka.signs import SIGNS
 from lab.systems.spring_applications import application_properties
 
 PREFIX: Final = "spring.kafka."
@@ -45,7 +47,7 @@ def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collectio
     """
     applications = []
     for folder in dict.fromkeys(file.path.parent for file in files):
-        entries = application_properties(reading, [file for file in files if file.path.parent == folder], "Kafka")
+        entries = application_properties(reading, [file for file in files if file.path.parent == folder], SIGNS)
         _note_others(reading, entries)
         applications += [(entry.file, entries) for key, entry in entries.items() if key.startswith(PREFIX)][:1]
     clients: dict[str, list[Part]] = {}
@@ -90,8 +92,10 @@ def _note_others(reading: Reading, entries: dict[str, Entry]) -> None:
     """Say what becomes of the properties for Kafka that are no settings of the Java clients."""
     binders = [entry for key, entry in entries.items() if key.startswith("spring.cloud.stream.kafka.")]
     if binders:
-        words = "the lab cannot build the clients of Spring Cloud Stream; give their settings as Java properties"
-        reading.refuse(binders[0].where, words)
+        streams = (f"{key}={entry.value}" for key, entry in entries.items() if key.startswith("spring.cloud.stream."))
+        place, digest = binders[0].file.place(binders[0].line), digest_of(*sorted(streams))
+        what, step = "the clients of Spring Cloud Stream are not read", "give their settings as Java properties"
+        reading.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest))
     for key, entry in entries.items():
         name = re.sub(r"^spring\.kafka\.((producer|consumer)\.)?", "", key)
         if name == key or name in JAVA_NAMES or name.startswith(("properties.", "ssl.", "security.")):

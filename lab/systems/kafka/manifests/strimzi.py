@@ -57,8 +57,9 @@ def strimzi_clusters(resources: Resources) -> Iterator[Unwrapped]:
     if pools and not kafkas:
         mistake = f"{pools[0].body.place}: the resource Kafka of this pool is missing; {ALL_RESOURCES}"
         yield Unwrapped(Form.MANIFEST, pools[0].name, [pools[0].body.file.name], mistakes=[mistake])
-    elif topics and not kafkas:
-        yield topics_alone(topics[0], _topic_files(topics), "Kafka")
+    elif not kafkas:
+        for same in grouped(topics, lambda topic: topic.label(CLUSTER_LABEL)):
+            yield topics_alone(same[0], _topic_files(same), "Kafka", str(same[0].label(CLUSTER_LABEL)))
 
 
 def _cluster(resource: Resource, pools: Sequence[Resource], topics: Sequence[Resource]) -> Unwrapped:
@@ -137,7 +138,10 @@ def _setting(config: Table, key: str) -> Placed:
 
 
 def _topic_files(topics: Sequence[Resource]) -> list[TextFile]:
-    return [native_file(f"topics/{at}.topic.properties", one.spec.place, _topic(one)) for at, one in enumerate(topics)]
+    return [
+        native_file(f"topics/{topic.body.place}/{at}.topic.properties", topic.spec.place, _topic(topic))
+        for at, topic in enumerate(topics)
+    ]
 
 
 def _topic(topic: Resource) -> Iterator[Placed]:

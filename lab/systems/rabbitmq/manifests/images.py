@@ -2,14 +2,15 @@
 
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
+from enum import Enum, auto
 from typing import Final
 
 from lab.settings.deployment import Fact, Ready
-from lab.settings.formats.container_start import REFERENCE
+from lab.settings.formats.container_start import REFERENCE, Start
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
-from lab.systems.container_servers import Images, Server, property_of
+from lab.systems.container_servers import Images, Server, by_link, property_of
 from lab.systems.rabbitmq.scripted_policies import assumption, scripted_definitions
 
 MAJORS: Final = (3, 4, 5)
@@ -18,7 +19,17 @@ DEFINITION_KEYS: Final = ("load_definitions", "management.load_definitions", "de
 ERLANG_OPTION: Final = re.compile(r"-(rabbit|kernel|ra)\s+(\w+)\s+(\S+)")
 SAME_KEYS: Final = ("net_ticktime", "cluster_partition_handling", "consumer_timeout", "heartbeat")
 """These are spelled alike as options of Erlang and in rabbitmq.conf."""
+JOINED_HOST: Final = re.compile(r"join_cluster\s+(?:--\w+\s+)?\S+@([\w-]+)")
 JOINS: Final = re.compile(r"cluster_formation\.|cluster_nodes|join_cluster|CLUSTER(?!_NAME)|RABBITMQ_NODE_TYPE")
+
+
+class _Joining(Enum):
+    """How the files show that a server joins others."""
+
+    STATED = auto()  # by a setting, a variable or a command
+    COOKIE = auto()  # it has the secret that joining needs
+    HOOK = auto()  # something runs after its start
+    NONE = auto()
 
 
 def _read(server: Server) -> None:
@@ -39,7 +50,7 @@ def _read(server: Server) -> None:
     scripted = scripted_definitions(server.user_files, server.topics)
     server.topics += scripted
     server.conditions += map(assumption, scripted)
-    _link(server, [*lines, *terms])
+    _note_membership(server, [*lines, *terms])
     _note_node_name(server)
     usual = "/bitnami/rabbitmq/mnesia" if _is_bitnami(server) else "/var/lib/rabbitmq/mnesia"
     server.stores = [start.value("RABBITMQ_MNESIA_DIR") or start.value("RABBITMQ_MNESIA_BASE") or usual]
@@ -118,20 +129,40 @@ def _add_definitions(server: Server, lines: Sequence[Placed]) -> None:
         server.topics.append(native_file(name, content[0].place if content else server.place, content))
 
 
-def _link(server: Server, lines: Sequence[Placed]) -> None:
-    """The replicas of a workload are a cluster of their own. Single nodes need the same cookie to be one."""
-    start = server.start
+def _note_membership(server: Server, lines: Sequence[Placed]) -> None:
+    """Tell a server how many peers its settings name, and with which others it forms a cluster.
+
+    The replicas of one workload are a cluster of their own, and single nodes join the other single nodes. A server that
+    cannot find others runs alone.
+    """
     settings = text_of(line for line in lines if not line.text.lstrip().startswith("#"))
-    whole = "\n".join([settings, text_of(start.script_words), text_of(start.variables.values()), *start.variables])
-    is_joined = JOINS.search(whole) is not None
-    has_cookie = "cookie" in " ".join([whole, *(mount.target for mount in start.container.mounts)]).lower()
     server.peers = settings.count(".classic_config.nodes.")
-    if not (is_joined or has_cookie or start.container.hooks) and server.has_vendors_image:
+    joining = _joining(server.start, settings)
+    if joining is _Joining.NONE and server.has_vendors_image:
         server.run_alone("no setting lets them find each other")
     elif server.count and server.count.value == 1:
         server.link = "single nodes"
-    if has_cookie and not is_joined:
+    if joining is _Joining.COOKIE:
         server.assumed.append("Nodes with an Erlang cookie are taken to be joined into one cluster.")
+
+
+def _joining(start: Start, settings: str) -> _Joining:
+    """Return the strongest sign that a server joins others."""
+    texts = [settings, text_of(start.script_words), text_of(start.variables.values()), *start.variables]
+    if any(map(JOINS.search, texts)):
+        return _Joining.STATED
+    if any("cookie" in text.lower() for text in (*texts, *(mount.target for mount in start.container.mounts))):
+        return _Joining.COOKIE
+    return _Joining.HOOK if start.container.hooks else _Joining.NONE
+
+
+def _cluster_of(server: Server, servers: Sequence[Server]) -> Hashable:
+    """Return what the servers of one cluster share. The first node needs no setting if the others join it by name."""
+    for other in servers:
+        hosts = JOINED_HOST.findall(" ".join(word.text for word in other.start.script_words))
+        if other.link and not server.link and not set(hosts).isdisjoint(server.start.workload.names):
+            return other.link
+    return by_link(server, servers)
 
 
 def _note_node_name(server: Server) -> None:
@@ -152,6 +183,7 @@ IMAGES: Final[Images] = Images(
     program=r"rabbitmq-server",
     variables=r"RABBITMQ_(ERLANG_COOKIE|NODENAME)",
     read=_read,
+    cluster_of=_cluster_of,
     probes={
         Ready.PORT: r"^tcp 1?567[12]$|check_(running|port_|local_alarms|virtual_hosts)|node_health_check|/api/health",
         Ready.STARTED: r"^tcp (4369|25672)$|rabbitmq(ctl|-diagnostics)( -q)? (ping|status)\b",

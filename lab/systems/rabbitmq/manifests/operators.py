@@ -11,7 +11,7 @@ from lab.settings.formats.placed_texts import Placed, defaults, json_file, nativ
 from lab.settings.formats.pod_facts import with_pod_facts
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table, json_of_value
-from lab.systems.container_clusters import operator_clusters, topics_alone, with_strays
+from lab.systems.container_clusters import grouped, operator_clusters, topics_alone, with_strays
 from lab.systems.container_servers import image_version
 from lab.systems.rabbitmq.manifests.images import MAJORS, erlang_options
 from lab.systems.unwrapping import Form, Unwrapped
@@ -40,8 +40,9 @@ def operated_clusters(resources: Resources) -> Iterator[Unwrapped]:
         return with_strays(_cluster(cluster, own, resources), strays)
 
     yield from operator_clusters(clusters, read)
-    if objects and not clusters:
-        yield topics_alone(objects[0], [*_definitions(objects)], "RabbitmqCluster")
+    for same in () if clusters else grouped(objects, lambda resource: resource.spec.text(REFERENCE, "name")):
+        owner = str(same[0].spec.text(REFERENCE, "name"))
+        yield topics_alone(same[0], [*_definitions(same)], "RabbitmqCluster", owner)
 
 
 def _cluster(resource: Resource, objects: Sequence[Resource], resources: Resources) -> Unwrapped:
@@ -103,7 +104,7 @@ def _definitions(objects: Sequence[Resource]) -> Iterator[TextFile]:
     """Yield a file for each resource, so that a missing argument is looked for in that resource."""
     for number, resource in enumerate(objects):
         definitions = {"queues": [], LISTS[resource.kind]: [_exported(resource)]}
-        yield json_file(f"definitions/{number}.json", resource.spec.place, definitions)
+        yield json_file(f"definitions/{resource.body.place}/{number}.json", resource.spec.place, definitions)
 
 
 def _exported(resource: Resource) -> dict[str, Any]:

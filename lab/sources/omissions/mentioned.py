@@ -1,0 +1,113 @@
+"""Finds the commands, resources and variables that create topics or give deciding values, and that no reader took."""
+
+import posixpath
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.settings.formats import spring
+from lab.settings.formats.text_files import TextFile
+from lab.sources.found import Survey
+from lab.sources.helm import is_rendered, template_command
+from lab.sources.layout import is_document
+from lab.sources.listing import YAML, Listing
+from lab.sources.omissions.forms import dump_step, files_digest
+from lab.sources.omissions.passages import Passage, passages_in
+from lab.sources.unread import quoted
+from lab.sources.unread_forms import TERRAFORM
+from lab.systems.mentions import Extent
+from lab.systems.registry import readers
+from lab.systems.unwrapping import Form
+
+
+def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterator[Omission]:
+    """Yield an omission for each of a system's `Signs.mentions` that the source has."""
+    signs, judged = readers()[system].signs, _judged_lines(system, listing, survey)
+    skipped = _named_otherwise(system, listing, survey)
+    native = set(survey.native.get(system, ()))
+    unwrapped = {name for cluster in survey.clusters for name in cluster.unwrapped.sources}
+    files = {file.name: file for file in listing.files}
+    deployed = [cluster for cluster in survey.clusters if cluster.system == system and not cluster.is_for_development]
+    is_dumped = {cluster.unwrapped.form for cluster in deployed} == {Form.DUMP}
+    for file in listing.files:
+        is_application = spring.FILE_NAME.fullmatch(file.path.name) is not None
+        if file.name in skipped or is_document(file.name) or (file.name in native and not is_application):
+            continue
+        text = file.text.lower()
+        if not any(word in text for word in (*signs.words, *signs.hints)):
+            continue
+        is_workload = file.name in unwrapped or file.name.endswith(YAML)
+        mentions = [mention for mention in signs.mentions if not (is_workload and mention.extent is Extent.START)]
+        for passage in passages_in(file, mentions, sorted(judged.get(file.name, ()))):
+            if not (is_application and passage.text.startswith("spring.")):  # its reader names what it leaves out
+                omission = _omission(system, file, passage, is_dumped=is_dumped)
+                yield _with_companions(omission, [files[name] for name in _companions(file, survey)], listing, survey)
+
+
+def _judged_lines(system: str, listing: Listing, survey: Survey) -> dict[str, set[int]]:
+    """Return by file the lines at which servers, topics and policies begin that a reader gets."""
+    clusters = [cluster.unwrapped for cluster in survey.clusters if cluster.system == system]
+    made = [file for cluster in clusters for file in (*cluster.servers, *cluster.topics) if file.origin]
+    made += [file for cluster in survey.clusters for file in cluster.scripted]
+    made += readers()[system].signs.judged_commands(listing.files, [*_exports(system, listing, survey), *made])
+    places = [file.place() for file in made]
+    places += [nodes.count.place for cluster in clusters for nodes in cluster.deployment.nodes if nodes.count]
+    lines: dict[str, set[int]] = {}
+    for place in places:
+        lines.setdefault(place.name, set()).add(place.line)
+    return lines
+
+
+def _exports(system: str, listing: Listing, survey: Survey) -> list[TextFile]:
+    names = set(survey.native.get(system, ()))
+    return [file for file in listing.files if file.name in names]
+
+
+def _named_otherwise(system: str, listing: Listing, survey: Survey) -> set[str]:
+    """Return the files that are parts of an unread form or of a rendered chart, or for which a dump or a mistake
+    stands."""
+    forms = [form for form in (*survey.unread, *survey.superseded) if form.system == system and form.is_certain]
+    names = {name for form in forms for name in (*form.names, *form.parts)}
+    for cluster in survey.clusters:
+        if cluster.system == system and (cluster.unwrapped.form is Form.DUMP or cluster.unwrapped.mistakes):
+            names.update(cluster.unwrapped.sources)
+    outputs = (file.text for file in listing.files if is_rendered(file))
+    rendered = {template for text in outputs for template in re.findall(r"# Source: [^/\s]+/(\S+)", text)}
+    for name, chart in survey.charts.items():
+        if posixpath.relpath(name, posixpath.dirname(chart[0]) or ".") in rendered:
+            names.add(name)
+    return names
+
+
+def _omission(system: str, file: TextFile, passage: Passage, *, is_dumped: bool) -> Omission:
+    """Return the omission of a passage. A dump shows what commands and resources have done, but no client."""
+    weight = Weight.DECIDING if passage.is_deciding else Weight.MINOR
+    if passage.mention.extent is Extent.VALUE:
+        step, command = "put the clients' settings into a file of their own, such as application.yml", ""
+    else:
+        step, command = dump_step(system)
+        weight = Weight.MINOR if is_dumped else weight
+    what = passage.mention.what
+    return Omission(Omitted.FILE, file.place(passage.line), what, weight, step, command, passage.digest)
+
+
+def _companions(file: TextFile, survey: Survey) -> Sequence[str]:
+    """Return the files that may fill in the values of one: those of its chart or its module of Terraform."""
+    if file.name in survey.charts:
+        return [name for name in survey.charts[file.name] if "/templates/" not in f"/{name}" or name.endswith(".tpl")]
+    if file.name.endswith(TERRAFORM):
+        folder = posixpath.dirname(file.name)
+        return [name for name in survey.withheld if name.endswith(TERRAFORM) and posixpath.dirname(name) == folder]
+    return []
+
+
+def _with_companions(omission: Omission, companions: Sequence[TextFile], listing: Listing, survey: Survey) -> Omission:
+    """Return an omission whose digest covers these files, and that of a chart with the command that renders it."""
+    if companions:
+        omission = replace(omission, digest=digest_of(omission.digest, files_digest(companions)))
+    if omission.place.name not in survey.charts:
+        return omission
+    chart = listing.source / posixpath.dirname(survey.charts[omission.place.name][0])
+    output = quoted(listing.source / f"{chart.resolve().name}-rendered.yaml")
+    return replace(omission, next_step="render its chart", command=f"{template_command(chart)} > {output}")

@@ -1,0 +1,76 @@
+"""Patterns for the commands, resources and variables that concern a cluster, and that no reader may have taken."""
+
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+ANYTHING: Final = ""
+NOTHING: Final = "(?!)"
+GAP: Final = r"""(?:\\\n|\n(?=[ \t]*(?:- |--|["']|args:))|[^\n;&|]){0,400}?"""
+"""What may stand between two words of one command, in a script or in a list of YAML."""
+
+
+class Extent(Enum):
+    """The text around a match that gives it its meaning."""
+
+    COMMAND = auto()  # the script, or in YAML the service, pod or value that holds it
+    START = auto()  # the same, for the options of a server; those in a workload are read with it
+    RESOURCE = auto()  # the document
+    VALUE = auto()  # the line, and what is indented below it
+
+
+class Mention(NamedTuple):
+    """The patterns are for text in lower case. ``requires`` and ``deciding`` are searched in the whole extent."""
+
+    pattern: str
+    extent: Extent
+    what: str  # a clause for the finding
+    requires: str = ANYTHING
+    deciding: str = ANYTHING  # found if it creates a topic or gives a deciding value
+
+
+def command(pattern: str, does: str, deciding: str = ANYTHING) -> Mention:
+    """Return the mention of a command, or of a resource of Terraform or a task of Ansible that does the same."""
+    return Mention(pattern, Extent.COMMAND, f"a command that {does} is not read", deciding=deciding)
+
+
+def declaration(pattern: str, noun: str) -> Mention:
+    """Return the mention of a topic that Terraform, Ansible or CloudFormation declares."""
+    return Mention(pattern, Extent.COMMAND, f"the declaration of {noun} is not read")
+
+
+def start_options(pattern: str) -> Mention:
+    """Return the mention of options with which a script overrules a server's file."""
+    return Mention(pattern, Extent.START, "the options that a script gives a server are not read")
+
+
+def resources(group: str, unrelated: str, minor: str = NOTHING) -> Mention:
+    """Return the mention of an operator's resources, apart from the kinds that bear on no message. A kind that the
+    operator lacks counts, since it may be misspelt."""
+    kind = r"""^[ \t-]*["']?kind["']?: *["']?"""
+    return Mention(
+        rf"""apiversion["']?: *["']?{group}/""",
+        Extent.RESOURCE,
+        "a resource is not read, since the lab does not know its kind, its cluster or its final text",
+        requires=rf"\A(?![\s\S]*{kind}(?:{unrelated})\b)",
+        deciding=rf"\A(?![\s\S]*{kind}(?:{minor})\b)",
+    )
+
+
+def client_settings(word: str, keys: str) -> tuple[Mention, ...]:
+    """Return the mentions of clients' deciding ``keys`` in variables, and in files inside of a ConfigMap."""
+    return (
+        Mention(
+            r"""^[ \t]+["']?(?:application|bootstrap|producer|consumer|client)[\w.-]*\.(?:ya?ml|properties)["']?:"""
+            r"|spring_application_json",
+            Extent.VALUE,
+            "an application's settings inside of another file are not read",
+            requires=rf"{word}|bootstrap\.servers",
+            deciding=rf"""(?<![a-z])(?:{keys})\\?["']? *[:=]""",
+        ),
+        Mention(
+            r"(?<![\w{$.-])(?:[\w.-]{0,60}?[._-])??"  # a whole name, and not the placeholder that refers to it
+            rf"""(?:{word})(?:[._][\w.-]{{0,60}}?)?[._](?:{keys})["']?[ \t]*(?:[:=]|$|,\s*"?value)""",
+            Extent.VALUE,
+            "a variable that gives clients a deciding value is not read",
+        ),
+    )
