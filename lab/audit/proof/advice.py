@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from checkers.claims import Claims
-from checkers.remedy import GROUPS, Remedy, topology_phrase
+from checkers.remedy import GROUPS, MODE, REPLICAS, Remedy, topology_phrase
 from lab.audit.proof.failure_domains import FailureDomain, plan_tables_of
 from lab.events import EVENTS, Event
 from lab.events.claimed_advice import advice_for, all_remedies, fewest_promising
@@ -105,8 +105,9 @@ def _against_downtime(domain: FailureDomain, cluster: _PlannedCluster) -> str:
     if not any(node.endswith("-0") for node in domain.nodes):
         waits_for_slave = claims.needed_replicas > 1 and min(lab_cluster.sizes) < 3
         return "a second slave: the master waits for one of them" if waits_for_slave else ""
-    other_modes = [_changes_text(remedy.changes, cluster) for remedy in claims.outlook.alternatives]
-    return f"{' or '.join(other_modes)}: another broker takes over by itself" if other_modes else ""
+    topologies = [remedy.topology for remedy in claims.outlook.alternatives]
+    other_modes = [f"the mode {topology[MODE]} with {topology[REPLICAS]} brokers" for topology in topologies]
+    return f"{' or '.join(other_modes)}: another takes over by itself" if other_modes else ""
 
 
 def _holds_several_replicas(domain: FailureDomain) -> bool:

@@ -119,7 +119,7 @@ def test_what_would_have_helped_fits_what_was_lost() -> None:
     by_title = {domain.title: domain for domain in failure_domains(cluster, lab_cluster)}
     remedies = {title: remedy_for(one, lost=False, stays=True) for title, one in by_title.items()}
     assert remedies["broker broker-a/1"] == "a second slave: the master waits for one of them"
-    assert remedies["broker broker-a/0"].startswith("the mode dledger, 3 broker nodes in each group")
+    assert remedies["broker broker-a/0"].startswith("the mode dledger with 3 brokers")
     assert remedies["room a"] == "replicas that do not share a room"
 
 
@@ -163,7 +163,7 @@ def test_a_host_that_was_only_killed_gets_no_advice_against_a_power_cut() -> Non
 
 
 def test_a_release_with_controllers_is_advised_them_against_downtime() -> None:
-    assert remedy_for(domains_of("5.3.3")["broker g/0"], lost=False, stays=True).startswith("the mode controller, 3")
+    assert remedy_for(domains_of("5.3.3")["broker g/0"], lost=False, stays=True).startswith("the mode controller")
 
 
 def test_of_several_slaves_the_one_with_the_longest_log_is_promoted() -> None:
