@@ -82,6 +82,7 @@ class Unwrapped:
     omissions: Sequence[Omission] = ()
     containers: Mapping[str, Container] = field(default_factory=dict)  # by the name of the server's file
     nodes: object = None  # as in `Inventory`, if they are known without a reader
+    owner: str = ""  # of topics alone: the name of the cluster that their resources give
 
     @property
     def has_servers(self) -> bool:

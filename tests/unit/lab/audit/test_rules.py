@@ -6,7 +6,7 @@ import pytest
 
 from lab.audit.audit import audit_of
 from lab.audit.baseline import regressions
-from lab.audit.rules import RULES
+from lab.audit.catalogue import rules_by_id
 from lab.settings.deployment import Deployment, Fact, NodeSet, Spread, Storage
 from lab.settings.formats.text_files import Place
 from lab.sources.reading import configuration_of
@@ -147,7 +147,7 @@ def test_a_weaker_setting_is_found_with_its_line(case, recommended, tmp_path):
     if kind:
         found = next(one for one in new.findings if (one.kind, one.level) == (kind, level))
         assert line in found.where
-        assert found.source or not RULES[kind].about
+        assert found.source or not rules_by_id()[kind].about
         assert (kind, level) not in {(one.kind, one.level) for one in old.findings}
     assert any(line in one.where for one in regressions(new, old))
     if edits[0][2] not in ("replicas=3", "stream"):  # these also promise more: a third copy, and no delivery limit
