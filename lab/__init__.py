@@ -44,7 +44,7 @@ _NEW_PATHS: Final = {
     "lab.audit.failure_domains": "lab.audit.proof.failure_domains",
     "lab.audit.findings": "lab.systems.rocketmq.rules",
     "lab.audit.address_findings": "lab.systems.rocketmq.rules.addresses",
-    "lab.audit.container_findings": "lab.systems.rocketmq.rules.volumes",
+    "lab.audit.container_findings": "lab.systems.rocketmq.rules.containers",
     "lab.audit.controller_findings": "lab.systems.rocketmq.rules.controllers",
     "lab.audit.dledger_findings": "lab.systems.rocketmq.rules.dledger",
     "lab.audit.host_findings": "lab.systems.rocketmq.rules.hosts",

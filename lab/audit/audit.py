@@ -19,6 +19,7 @@ from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.topology import topology_of
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place
+from lab.sources.user_files import UnappliedFiles
 from lab.systems.configuration import Configuration
 from lab.systems.inventory import Inventory, TopicId
 from lab.systems.registry import product_named, product_of
@@ -81,7 +82,7 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
 
 def audit_of_refused(system: str, inventory: Inventory, place: Place, error: PlanError) -> Audit:
     """Return the audit of a cluster whose settings were refused: the reason, and what its single nodes show."""
-    reason = " ".join(str(error).split())
+    reason = "; ".join(error.mistakes) if isinstance(error, UnappliedFiles) else " ".join(str(error).split())
     refusal = Omission(Omitted.TOPIC_OR_CLUSTER, place, reason, Weight.DECIDING)
     omissions = tuple(dict.fromkeys((*inventory.omissions, refusal)))
     findings = merged([*node_findings(product_named(system), inventory), *omission_findings(omissions)])

@@ -18,7 +18,7 @@ from lab.events.claimed_advice import promising_advice
 from lab.events.consumer_absence import CONSUMER_AWAY
 from lab.events.forecasts import forecast_of, with_defects, with_findings
 from lab.events.subject import Subject, subject_of
-from lab.findings.finding import Finding
+from lab.findings.finding import Finding, Where
 from lab.findings.forecast import Failure, Forecast
 from lab.findings.hazards import limits_of_absence
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
@@ -42,8 +42,15 @@ def common_rules() -> tuple[Rule[Case], ...]:
 
 def node_findings(product: Product, inventory: Inventory) -> list[Finding]:
     """Return what the system's own rules find in its single nodes, if the files tell these."""
-    rules = () if inventory.nodes is None else product.audit_rules()
-    return [finding for rule in rules for finding in rule.findings(inventory.nodes, inventory.paths)]
+    unread = (one for one in inventory.omissions if one.kind in (Omitted.FILE, Omitted.NODE) and one.place.path.parts)
+    is_incomplete = any(omission.weight is Weight.DECIDING for omission in unread)
+    findings = []
+    for rule in () if inventory.nodes is None else product.audit_rules():
+        for match in rule.check(inventory.nodes):
+            if is_incomplete and isinstance(match.place, Where) and match.place.is_missing:
+                match = replace(match, problem=f"{match.problem}, as far as the files were read")
+            findings.append(rule.finding(match, inventory.paths))
+    return findings
 
 
 @dataclass(slots=True)

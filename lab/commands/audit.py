@@ -200,11 +200,12 @@ def _save_and_prove(result: "Audit", asked: dict[str, Any]) -> "tuple[list[Row],
     from lab.audit.proof.request import ProofRequest, prove_and_report, save_topology
     from lab.batch.suite import Execution
     from lab.systems.rocketmq.deployment.cluster import Cluster
+    from lab.systems.rocketmq.deployment.overview import with_omissions
 
     if not isinstance(cluster := result.nodes, Cluster):
         raise PlanError("--save and --prove need the files of RocketMQ's brokers; `lab assess` runs others")
     if asked["save"] is not None:
-        save_topology(cluster, asked["save"])
+        save_topology(with_omissions(cluster, result.omissions), asked["save"])
     if not asked["prove"]:
         return [], []
     execution = Execution(jobs=asked["jobs"], scheduler=asked["scheduler"], fresh=asked["fresh"])

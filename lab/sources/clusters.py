@@ -80,10 +80,10 @@ def _is_part_of(cluster: Found, form: Unread, environment: str) -> bool:
     if not cluster.unwrapped.has_servers:
         is_shared = not cluster.environment and not is_development(environment)
         return is_shared or environment in ("", cluster.environment)
-    if form.form is UnreadForm.COMPOSE:
-        return not set(form.names).isdisjoint(cluster.names)
     if readers()[cluster.system].signs.decides_alone:
         return False
+    if form.form is UnreadForm.COMPOSE:
+        return not set(form.names).isdisjoint(cluster.names)
     folders = {_role_folder(name) for name in cluster.names}
     return (
         environment == cluster.environment

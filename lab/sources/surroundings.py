@@ -9,7 +9,7 @@ from lab.systems.unwrapping import Surroundings
 def surroundings_of(cluster: Found, listing: Listing, survey: Survey) -> Surroundings:
     """Return the files of a cluster's environment that neither define another cluster of its system nor are nearer
     to one. Those for development count only for such a cluster."""
-    rivals = [other for other in survey.clusters if other is not cluster and other.system == cluster.system]
+    rivals = [other for other in survey.clusters if other.system == cluster.system and not other.is_same(cluster)]
     foreign = {name for rival in rivals for name in rival.names} - {*cluster.names}
 
     def belongs(name: str) -> bool:
@@ -23,9 +23,12 @@ def surroundings_of(cluster: Found, listing: Listing, survey: Survey) -> Surroun
             return False
         return not foreign or nearness(name, foreign)[0] <= nearness(name, cluster.names)[0]
 
+    has_deployed_rival = any(not rival.is_for_development for rival in rivals)
     loaded = {file.name for file in listing.files}
     unloaded = (
         [name for name in listing.names if name not in loaded and belongs(name)] if listing.source.is_dir() else []
     )
     files = [file for file in listing.files if file.name not in survey.withheld and belongs(file.name)]
-    return Surroundings(files, {name: listing.source / name for name in unloaded}, has_other_clusters=bool(rivals))
+    return Surroundings(
+        files, {name: listing.source / name for name in unloaded}, has_other_clusters=has_deployed_rival
+    )

@@ -27,11 +27,14 @@ def _member(text: str) -> Member | None:
     return Member((group, settings.get("brokerid", "0")), ties)
 
 
+_IDENTITY: Final = r"^[ \t]*broker(?:name|role)[ \t]*="
 _DECIDING: Final = r"brokerrole|flush|insync|transientstore|unclean|actingmaster|reservedtime|\$"
 _MENTIONS: Final = (
     command(rf"mqadmin{GAP}\bupdate(?:static)?topic(?:list|perm)?\b", "creates or changes a topic"),
     command(rf"mqadmin{GAP}\bupdate(?:broker|controller|namesrv)config\b", "changes settings", _DECIDING),
     command(rf"mqadmin{GAP}\bupdatesubgroup\b", "changes a consumer group", deciding=NOTHING),
+    Mention(_IDENTITY, Extent.START, "a broker's settings in a script or template are not read"),
+    Mention(_IDENTITY, Extent.RESOURCE, "a broker's settings in a template are not read", r"^[\w -]+: *\{\{"),
     declaration(r'resource +"alicloud_(?:ons|rocketmq)_topic"', "a topic"),
     Mention(
         r"apiversion: *rocketmq\.apache\.org/",
@@ -57,7 +60,7 @@ SIGNS: Final = Signs(
     member=_member,
     options=r"mqadmin\s+updatebrokerconfig",
     mentions=_MENTIONS,
-    hints=("mqadmin",),
+    hints=("mqadmin", "brokername", "brokerrole"),
     archive=r"rocketmq(?:-all-|-|:)([45]\.\d+\.\d+)",
     managed={"ApsaraMQ for RocketMQ": r"alicloud_(?:ons|rocketmq)_instance"},
     copies=r"(?:min)?insyncreplicas|totalreplicas",

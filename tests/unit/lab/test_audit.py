@@ -123,7 +123,7 @@ def test_what_rocketmq_cannot_read_is_no_promise(tmp_path: Path) -> None:
     )
     all_findings = findings(cluster)
     assert "two-masters" in {finding.kind for finding in all_findings}
-    assert {finding.where for finding in all_findings if finding.kind == "async-flush"} == {"a.conf:3", "c.conf:2"}
+    assert {finding.where for finding in all_findings if finding.kind == "async-flush"} == {"a.conf:3, c.conf:2"}
     doubts = [finding.problem for finding in all_findings if finding.kind == "doubtful-line"]
     assert 'flushDiskType="SYNC_FLUSH": RocketMQ cannot read it, so the default is in force' in doubts
     assert not [doubt for doubt in doubts if "left out" in doubt or "taken as SYNC_FLUSH" in doubt]
@@ -214,7 +214,7 @@ def test_a_slip_in_a_topology_is_told_with_its_line(right: str, wrong: str, word
 
 
 def test_what_cannot_be_audited_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(PlanError, match="has no file of a broker"):
+    with pytest.raises(PlanError, match="no file that the lab recognizes"):
         nodes_in(tmp_path)
     (tmp_path / "plan.toml").write_text('name = "x"\n', encoding="utf-8")
     for arguments in ([], [str(tmp_path / "none")], [str(tmp_path / "plan.toml")], [str(tmp_path), "-n", "a:1"]):

@@ -8,7 +8,7 @@ import pytest
 
 from benches.simulated_cluster import SimulatedCluster
 from lab.audit.proof.failure_domains import all_failure_domains, one_of_each_kind, plan_tables_of
-from lab.errors import PlanError
+from lab.audit.sources import Choices, audits_of
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import ROCKETMQ
 from lab.plans.planfile import build_plan
@@ -16,7 +16,7 @@ from lab.systems.rocketmq.deployment.cluster import Cluster, read_cluster, write
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 from lab.systems.rocketmq.rules import findings
 from lab.systems.rocketmq.running_cluster import running_cluster
-from tests.unit.lab.audit.clusters import nodes_in
+from tests.unit.lab.audit.clusters import audit_of_running, nodes_in
 from tests.unit.ports import refusing_port
 
 CONTROLLED = """\
@@ -171,13 +171,12 @@ def test_the_same_mistake_in_many_files_is_one_finding(tmp_path: Path) -> None:
     assert doubt.where == "b0.conf:2, b1.conf:2, b2.conf:2, b3.conf:2, and 2 more"
 
 
-def test_the_examples_of_a_release_are_no_cluster(tmp_path: Path) -> None:
+def test_the_examples_of_a_release_are_clusters_of_their_own(tmp_path: Path) -> None:
     """For the conf/ folder of a release, the audit once reported seven masters that nobody runs."""
     for name in ("2m-2s-sync", "2m-2s-async", "dledger"):
         (tmp_path / name).mkdir()
         folder(tmp_path / name, a="brokerName=broker-a")
-    with pytest.raises(PlanError, match="RocketMQ's own examples"):
-        nodes_in(tmp_path)
+    assert [len(audit.nodes.broker) for audit in audits_of(tmp_path, Choices()).clusters] == [1, 1, 1]
     assert len(nodes_in(tmp_path / "dledger").broker) == 1
 
 
@@ -227,7 +226,7 @@ def test_who_does_not_tell_its_settings_is_not_judged_by_defaults() -> None:
 
     cluster = asyncio.run(ask())
     assert [broker.role for broker in cluster.broker] == ["ASYNC_MASTER", "SLAVE"]
-    all_findings = findings(cluster)
+    all_findings = [finding for finding in audit_of_running(cluster).findings if finding.level != "note"]
     assert {finding.kind for finding in all_findings} == {"one-host", "not-told"}
     assert {finding.problem.partition(" (")[0] for finding in all_findings if finding.kind == "not-told"} == {
         "the name server does not answer",

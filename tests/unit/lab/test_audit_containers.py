@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from lab.sources.user_files import UnappliedFiles
 from lab.systems.rocketmq.deployment.cluster import Cluster
 from lab.systems.rocketmq.rules import findings
-from tests.unit.lab.audit.clusters import nodes_in
+from tests.unit.lab.audit.clusters import audit_of_folder, nodes_in
 
 SAFE = "flushDiskType=SYNC_FLUSH\nnamesrvAddr=n1:9876;n2:9876\n"
 MASTER = f"--- conf/a.conf\nbrokerName=a\nbrokerRole=SYNC_MASTER\ninSyncReplicas=2\n{SAFE}"
@@ -23,13 +24,17 @@ SERVICE = """\
 SWARM = "    deploy: {{placement: {{constraints: [node.labels.mq == {name}]}}}}\n"
 
 
-def cluster_of(folder: Path, text: str) -> Cluster:
-    """Write the files, each behind a line `--- NAME`, and read them."""
+def written(folder: Path, text: str) -> Path:
+    """Write the files, each behind a line `--- NAME`."""
     for part in filter(None, text.split("--- ")):
         name, _, content = part.partition("\n")
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(content, encoding="utf-8")
-    return nodes_in(folder)
+    return folder
+
+
+def cluster_of(folder: Path, text: str) -> Cluster:
+    return nodes_in(written(folder, text))
 
 
 def kinds(cluster: Cluster) -> str:
@@ -126,21 +131,62 @@ APPOINTED = "enableControllerMode=true;brokerName=a;controllerAddr=c1:1;c2:1;c3:
         ("brokerName=a", 1, START, True, "master-alone"),
         ("brokerName=a", 3, START, True, "two-masters"),
         ("brokerId=0", 3, START, True, "master-alone"),
-        ("brokerName=a", 3, FILLED_IN, True, "not-told"),
+        ("brokerName=a", 3, FILLED_IN, True, None),
         ("brokerName=a", 1, START, False, "master-alone messages-outside-volume"),
         (ELECTS, 3, START, True, "same-member"),
-        (ELECTS, 3, FILLED_IN, True, "not-told"),
+        (ELECTS, 3, FILLED_IN, True, ""),
         (f"{APPOINTED};minInSyncReplicas=2", 3, START, True, ""),
         ("brokerName=a", 1, '["sh", "mqbroker"]', True, "async-flush doubtful-line master-alone"),
-        ("brokerName=a", 1, '["sh", "mqbroker", "-c", "/other.conf"]', True, "master-alone not-told"),
+        ("brokerName=a", 1, '["sh", "mqbroker", "-c", "/other.conf"]', True, None),
     ],
 )
 def test_one_file_for_several_processes(
-    settings: str, replicas: int, command: str, claim: bool, expected: str, tmp_path: Path
+    settings: str, replicas: int, command: str, claim: bool, expected: str | None, tmp_path: Path
 ) -> None:
     """All replicas of a workload read the same file. Whether that is a mistake depends on what it says."""
     lines = re.sub(r";(?=\w+=)", "\n    ", settings)
     volume = "" if claim else "- {name: store, emptyDir: {}}"
     text = POD.format(settings=lines, replicas=replicas, command=command, volume=volume)
     text = text.replace("  template:\n", f"  {CLAIM}\n  template:\n") if claim else text
-    assert kinds(cluster_of(tmp_path, text)) == expected
+    if expected is None:  # no broker's settings are known
+        with pytest.raises(UnappliedFiles):
+            cluster_of(tmp_path, text)
+    else:
+        assert kinds(cluster_of(tmp_path, text)) == expected
+
+
+RUN = "docker run -d --name {0} -v /srv/{0}.conf:/b.conf {1} apache/rocketmq:5.3.3 \\\n  sh mqbroker -c /b.conf\n"
+
+
+@pytest.mark.parametrize(
+    ("volume", "expected"), [("-v /srv/store:/home/rocketmq/store", ""), ("", "messages-outside-volume")]
+)
+@pytest.mark.parametrize("second_script", ["", "--- s.sh\n"])
+def test_a_script_starts_containers(second_script: str, volume: str, expected: str, tmp_path: Path) -> None:
+    scripts = f"--- a.sh\n{RUN.format('a', volume)}{second_script}sudo {RUN.format('s', volume)}"
+    cluster = cluster_of(tmp_path, MASTER + SLAVE + scripts)
+    assert [broker.container for broker in cluster.broker] == ["a.sh:1", "s.sh:1" if second_script else "a.sh:3"]
+    assert kinds(cluster) == expected
+
+
+def on_own_host(name: str) -> str:
+    service = SERVICE.format(name=name, image="apache/rocketmq:5.3.3", user="", volume="store:/home/rocketmq")
+    return f"--- compose-{name}.yml\nservices:\n{service}"
+
+
+@pytest.mark.parametrize("slave", [on_own_host("s"), ""])
+def test_each_host_may_have_its_own_compose_file_or_none(slave: str, tmp_path: Path) -> None:
+    audit = audit_of_folder(written(tmp_path, MASTER + SLAVE + on_own_host("a") + slave))
+    assert (len(audit.nodes.broker), audit.exit_code) == (2, 0)
+
+
+def test_a_broker_with_a_missing_file_does_not_hide_the_others(tmp_path: Path) -> None:
+    services = (SERVICE.format(name=name, image="apache/rocketmq", user="", volume="/x") for name in "as")
+    audit = audit_of_folder(written(tmp_path, f"{MASTER}--- compose.yml\nservices:\n{''.join(services)}"))
+    assert {"not-told", "messages-outside-volume"} <= {finding.kind for finding in audit.findings}
+
+
+def test_an_option_that_overrules_a_line_is_no_mistake(tmp_path: Path) -> None:
+    text = on_own_host("a").replace("mqbroker", "mqbroker -n 'm1:9876;m2:9876'")
+    cluster = cluster_of(tmp_path, MASTER + text)
+    assert (cluster.doubts, cluster.broker[0].name_servers) == ((), ("m1:9876", "m2:9876"))

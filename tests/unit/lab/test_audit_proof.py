@@ -64,10 +64,9 @@ def test_what_could_not_run_says_so_and_is_tried_again(tmp_path: Path, monkeypat
 def test_a_proof_without_results_does_not_pass(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("lab.commands.audit.enter_namespace", lambda: None)
-    monkeypatch.setattr("lab.audit.findings.findings", lambda _: [])
     for verdict, code in (("valid", 0), ("unknown", 3), (NOT_RUN, 3)):
         monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *_, verdict=verdict: Outcome(verdict=verdict))
-        arguments = ["audit", str(AUDITED / "one-room.toml"), "--prove", "--only", "room", "--fresh"]
+        arguments = ["audit", str(AUDITED / "three-rooms.toml"), "--prove", "--only", "room", "--fresh"]
         assert CliRunner().invoke(main, arguments).exit_code == code
 
 

@@ -11,6 +11,7 @@ from lab.systems.rocketmq.deployment.cluster import Cluster
 from lab.systems.rocketmq.rules import findings
 from lab.systems.rocketmq.running_cluster import running_cluster
 from nodes.remoting.codes import RequestCode
+from tests.unit.lab.audit.clusters import audit_of_running
 from tests.unit.nodes.broker_support import SLAVE, SYNC, name_server, running, settings, until
 from tests.unit.nodes.group_support import Group
 
@@ -96,4 +97,4 @@ def test_an_address_without_a_host_is_not_asked() -> None:
 
     cluster, asked = asyncio.run(run())
     assert asked.count(RequestCode.GET_BROKER_RUNTIME_INFO) == 1, "the slave alone"
-    assert {"announces-nothing", "not-told"} <= kinds(cluster)
+    assert {"announces-nothing", "not-told"} <= {finding.kind for finding in audit_of_running(cluster).findings}

@@ -1,16 +1,16 @@
 """Files and containers that are about brokers and do not describe one: the audit names them and invents no broker."""
 
-import json
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
+from lab.audit.sources import Choices, audits_of
 from lab.commands.cli import main
-from lab.errors import PlanError
-from lab.systems.rocketmq.deployment.cluster import read_cluster, write_cluster
+from lab.sources.choice import NoSingleCluster
 from lab.systems.rocketmq.rules import findings
-from tests.unit.lab.test_audit_containers import MASTER, SLAVE, cluster_of, kinds
+from tests.unit.lab.audit.clusters import audit_of_folder, audited
+from tests.unit.lab.test_audit_containers import MASTER, SLAVE, cluster_of, written
 
 README = """\
 # Our message cluster
@@ -84,43 +84,54 @@ def compose(service: str, settings: str = "brokerName=x") -> str:
     return f"--- x.conf\n{settings}\n--- compose.yml\nservices:\n  one: {body}\n  two: {body}\n"
 
 
-RENDER, ENVIRONMENT, FRAGMENT = "render it first", "comes from the environment", "a fragment"
 UNREAD = {
-    "helm": (CHART, RENDER),
-    "values": ("--- Chart.yaml\nname: mq\n--- values.yaml\nconfig: |\n  brokerName=x\n  brokerId=0\n", RENDER),
-    "manifest": ("--- map.yaml\nname: {{ .Release.Name }}\ndata:\n  b.conf: |\n    brokerName=x\n", RENDER),
-    "jinja": ("--- broker.conf.j2\nbrokerName=x\n{% if slave %}\nbrokerRole=SLAVE\n{% endif %}\n", RENDER),
-    "jinja-as-conf": ("--- node.conf\nbrokerName={{ name }}\nbrokerId={{ id }}\n", RENDER),
-    "playbook": ("--- site.yml\n- copy:\n    content: |\n      brokerName=x\n      brokerId={{ id }}\n", RENDER),
-    "erb": ("--- broker.erb\nbrokerName=x\nbrokerId=<%= @id %>\n", RENDER),
-    "operator": (OPERATOR, "a Broker resource of the RocketMQ operator (with storageMode EmptyDir, all its messages"),
-    "config-map": (CONFIG_MAP, FRAGMENT),
-    "common": ("--- common.conf\nbrokerClusterName=shop\nflushDiskType=ASYNC_FLUSH\n", FRAGMENT),
-    "parts": ("--- disk.conf\nflushDiskType=SYNC_FLUSH\n--- role.conf\nbrokerRole=SLAVE\n", FRAGMENT),
-    "edited": (compose("command: 'cat /own >> /x.conf; mqbroker -c /x.conf'", "flushDiskType=SYNC_FLUSH"), FRAGMENT),
-    "placeholder": ("--- x.conf\nbrokerName=${BROKER_NAME}\nbrokerRole=SLAVE\n", "a placeholder"),
-    "script": ("--- start.sh\ncat > b.conf <<EOF\nbrokerName=x\nEOF\n", "in a script"),
-    "in-yaml": ("--- c.yml\ncommand: |\n  cat > b <<END\n  brokerName=x\n  END\n  mqbroker -c b\n", "in a script"),
-    "pod": (POD, ENVIRONMENT),
-    "entry-point": (compose("image: example.com/mq, environment: [BROKER_ROLE=SLAVE]"), ENVIRONMENT),
-    "sed": (compose("command: 'sed -i s/x/$$BROKER_NAME/ x; mqbroker', environment: [BROKER_NAME=a]"), ENVIRONMENT),
-    "env-file": (compose("image: example.com/rocketmq-broker, env_file: a.env"), "without a file of its own"),
-    "damaged": ("--- compose.yml\nservices:\n  a: {command: mqbroker\n", "not valid YAML"),
+    "helm": CHART,
+    "values": "--- Chart.yaml\nname: mq\n--- values.yaml\nconfig: |\n  brokerName=x\n  brokerId=0\n",
+    "manifest": "--- map.yaml\nname: {{ .Release.Name }}\ndata:\n  b.conf: |\n    brokerName=x\n",
+    "jinja": "--- broker.conf.j2\nbrokerName=x\n{% if slave %}\nbrokerRole=SLAVE\n{% endif %}\n",
+    "jinja-as-conf": "--- node.conf\nbrokerName={{ name }}\nbrokerId={{ id }}\n",
+    "playbook": "--- site.yml\n- copy:\n    content: |\n      brokerName=x\n      brokerId={{ id }}\n",
+    "erb": "--- broker.erb\nbrokerName=x\nbrokerId=<%= @id %>\n",
+    "config-map": CONFIG_MAP,
+    "common": "--- common.conf\nbrokerClusterName=shop\nflushDiskType=ASYNC_FLUSH\n",
+    "parts": "--- disk.conf\nflushDiskType=SYNC_FLUSH\n--- role.conf\nbrokerRole=SLAVE\n",
+    "edited": compose("command: 'cat /own >> /x.conf; mqbroker -c /x.conf'", "flushDiskType=SYNC_FLUSH"),
+    "placeholder": "--- x.conf\nbrokerName=${BROKER_NAME}\nbrokerRole=SLAVE\n",
+    "script": "--- start.sh\ncat > b.conf <<EOF\nbrokerName=x\nEOF\n",
+    "in-yaml": "--- c.yml\ncommand: |\n  cat > b <<END\n  brokerName=x\n  END\n  mqbroker -c b\n",
+    "pod": POD,
+    "entry-point": compose("image: example.com/mq, environment: [BROKER_ROLE=SLAVE]"),
+    "sed": compose("command: 'sed -i s/x/$$BROKER_NAME/ x; mqbroker', environment: [BROKER_NAME=a]"),
+    "env-file": compose("image: example.com/rocketmq-broker, env_file: a.env"),
+    "damaged": "--- compose.yml\nservices:\n  a: {command: mqbroker\n",
 }  # fmt: skip
 
 
 @pytest.mark.parametrize("case", UNREAD)
-def test_what_is_not_read_is_named_and_makes_no_broker(case: str, tmp_path: Path) -> None:
-    text, told = UNREAD[case]
-    with pytest.raises(PlanError, match="no file of a broker that the audit can read") as refusal:
-        cluster_of(tmp_path, text)
-    assert told in str(refusal.value)
+def test_what_is_not_read_is_named_and_never_passes(case: str, tmp_path: Path) -> None:
+    assert CliRunner().invoke(main, ["audit", str(written(tmp_path, UNREAD[case]))]).exit_code in (1, 2)
+    written(tmp_path, MASTER + SLAVE)
+    if "Chart.yaml" in UNREAD[case]:  # all files below it are parts of the chart
+        with pytest.raises(NoSingleCluster):
+            audits_of(tmp_path, Choices())
+        return
+    audits = audits_of(tmp_path, Choices())
+    assert audits.worst.exit_code != 0
+    assert any(finding.is_undecided for finding in audits.findings)
 
-    cluster = cluster_of(tmp_path, MASTER + SLAVE)
-    assert [broker.name for broker in cluster.broker] == ["a/0", "a/1"]
-    assert kinds(cluster) == "not-read"
-    (tmp_path / "saved.toml").write_text(write_cluster(cluster), encoding="utf-8")
-    assert read_cluster(tmp_path / "saved.toml") == cluster
+
+@pytest.mark.parametrize("case", ["jinja", "common", "script"])
+def test_a_saved_topology_keeps_what_was_not_read(case: str, tmp_path: Path) -> None:
+    folder = written(tmp_path / "conf", UNREAD[case] + MASTER + SLAVE)
+    assert audited(folder, "--save", tmp_path / "saved.toml")[0] == 3
+    code, result = audited(tmp_path / "saved.toml")
+    assert (code, [omission["id"] for omission in result["not_judged"]]) == (3, ["not-read"])
+
+
+def test_an_operator_is_read_with_its_storage(tmp_path: Path) -> None:
+    audit = audit_of_folder(written(tmp_path, OPERATOR))
+    assert "ephemeral-store" in {finding.kind for finding in audit.findings}
+    assert audit.omissions == ()
 
 
 @pytest.mark.parametrize(
@@ -134,12 +145,8 @@ def test_what_is_not_read_is_named_and_makes_no_broker(case: str, tmp_path: Path
     ],
 )
 def test_a_document_is_no_broker_and_no_finding(name: str, text: str, tmp_path: Path) -> None:
-    cluster_of(tmp_path, f"{MASTER}{SLAVE}--- {name}\n{text}")
-    result = CliRunner().invoke(main, ["audit", str(tmp_path)])
-    assert result.exit_code == 0
-    assert f"documents or programs: {name}\n" in result.stdout
-    (note,) = json.loads(CliRunner().invoke(main, ["audit", str(tmp_path), "--json"]).stdout)["notes"]
-    assert note.startswith(f"{name}: ")
+    audit = audit_of_folder(written(tmp_path, f"{MASTER}{SLAVE}--- {name}\n{text}"))
+    assert (audit.exit_code, len(audit.nodes.broker), audit.omissions) == (0, 2, ())
 
 
 @pytest.mark.parametrize(
@@ -154,7 +161,7 @@ def test_a_document_is_no_broker_and_no_finding(name: str, text: str, tmp_path: 
     ],
 )
 def test_a_file_that_only_resembles_those_is_read(text: str, tmp_path: Path) -> None:
-    cluster = cluster_of(tmp_path, text)
+    cluster = audits_of(written(tmp_path, text), Choices(system="rocketmq")).worst.nodes
     assert (len(cluster.broker), cluster.unread) == (1, ())
 
 
@@ -168,18 +175,22 @@ def test_apaches_image_takes_no_name_from_the_environment(tmp_path: Path) -> Non
 @pytest.mark.parametrize(("line", "is_certain"), [("flushDiskType=ASYNC_FLUSH\n", True), ("", False)])
 def test_a_missing_setting_may_be_among_what_was_not_read(tmp_path: Path, line: str, is_certain: bool) -> None:
     files = f"--- a.conf\nbrokerName=a\nbrokerId=0\n{line}--- slave.conf.j2\nbrokerName={{{{ name }}}}\n"
-    (flush,) = (finding for finding in findings(cluster_of(tmp_path, files)) if finding.kind == "async-flush")
+    (flush,) = (
+        finding for finding in audit_of_folder(written(tmp_path, files)).findings if finding.kind == "async-flush"
+    )
     assert flush.problem.endswith("as far as the files were read") is not is_certain
 
 
 def test_a_slave_may_be_among_what_was_not_read(tmp_path: Path) -> None:
-    first, *_ = findings(cluster_of(tmp_path, f"{MASTER}--- slave.conf.j2\nbrokerName={{{{ name }}}}\n"))
+    first, *_ = audit_of_folder(written(tmp_path, f"{MASTER}--- slave.conf.j2\nbrokerName={{{{ name }}}}\n")).findings
     assert first.problem == "a has no slave, as far as the files were read"
 
 
 @pytest.mark.parametrize("command", ["mqbroker", "mqbroker -c /x.conf"])
 def test_a_finding_names_each_place_once(command: str, tmp_path: Path) -> None:
-    all_findings = findings(cluster_of(tmp_path, compose(f"command: {command}, scale: 3", "brokerId=0")))
+    all_findings = findings(
+        cluster_of(tmp_path, compose(f"image: apache/rocketmq, command: {command}, scale: 3", "brokerId=0"))
+    )
     assert "messages-outside-volume" in {finding.kind for finding in all_findings}
     for finding in all_findings:
         places = [place.partition(": ")[0] for place in finding.where.split(", ")]

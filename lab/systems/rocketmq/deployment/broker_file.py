@@ -45,6 +45,7 @@ class BrokerFile:
     """Keys of relevant settings whose value is filled in before RocketMQ reads the file."""
     remarks: list[tuple[int, str]] = field(default_factory=list)
     """Lines that RocketMQ reads in another way than they seem to mean, and in which."""
+    repeated: list[tuple[Property, Property]] = field(default_factory=list)  # each with the line that overrules it
 
 
 def read_broker_file(text: str, release: tuple[int, ...] = ()) -> BrokerFile:
@@ -56,9 +57,7 @@ def read_broker_file(text: str, release: tuple[int, ...] = ()) -> BrokerFile:
     with_comments: list[Property] = []
     for setting in parse_properties(text, inline_comments=False):
         if setting.key in seen and seen[setting.key].value != setting.value:
-            read.remarks.append(
-                (setting.line, f"{setting.key} is set again; line {seen[setting.key].line} is overruled")
-            )
+            read.repeated.append((seen[setting.key], setting))
         seen[setting.key] = setting
     for key, setting in seen.items():
         if key in OTHER_SPELLINGS:

@@ -196,12 +196,6 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     tells_addresses: bool = True
 
     @property
-    def is_incomplete(self) -> bool:
-        """Whether it was read from files, of which others may add brokers or settings."""
-        has_gaps = bool(self.silent) or any(remark.advice for remark in self.unread)
-        return has_gaps and any(broker.file for broker in self.broker)
-
-    @property
     def groups(self) -> dict[str, list[Broker]]:
         """The brokers by group, masters first."""
         groups: dict[str, list[Broker]] = {}

@@ -5,7 +5,7 @@ No node is contacted, and no name is looked up.
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -19,9 +19,7 @@ from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, keys_in, with_d
 from lab.systems.rocketmq.deployment.cluster import Client, Cluster, Remark, name_servers, release_numbers
 from lab.systems.rocketmq.deployment.containers import Container
 from lab.systems.rocketmq.deployment.started_brokers import started_broker
-from lab.systems.rocketmq.deployment.unread_files import is_document, unread_file
-
-_MAY_CONTAIN_FILES: Final = (".yaml", ".yml", ".json")
+from lab.systems.rocketmq.deployment.unread_files import MAY_CONTAIN_FILES, is_document, unread_file
 
 
 class Nodes(NamedTuple):
@@ -35,7 +33,7 @@ def broker_files(file: TextFile) -> Iterator[TextFile]:
     """Yield a file that has a broker's settings, or else all such files inside of it, as a ConfigMap has them."""
     if not any(key in file.text for key in BROKER_KEYS):
         return
-    if not file.name.lower().endswith(_MAY_CONTAIN_FILES):
+    if not file.name.lower().endswith(MAY_CONTAIN_FILES):
         if keys_in(file.text) & BROKER_KEYS:
             yield file
         return

@@ -1,11 +1,13 @@
 """What an audit says about a cluster's nodes beside its findings: its topology, and what is unknown about it."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.text_files import Place, TextFile
-from lab.systems.rocketmq.deployment.cluster import SHARED, Cluster, stored_place
+from lab.systems.rocketmq.deployment.cluster import SHARED, Cluster, Unread, stored_place
 
 
 def overview(cluster: Cluster) -> Iterator[str]:
@@ -37,3 +39,10 @@ def omissions_of(cluster: Cluster, files: Mapping[str, TextFile]) -> Iterator[Om
 
     yield from (omission(Omitted.NODE, where, problem) for where, problem in cluster.silent)
     yield from (omission(Omitted.FILE, one.where, one.what, one.advice) for one in cluster.unread if one.advice)
+
+
+def with_omissions(cluster: Cluster, omissions: Iterable[Omission]) -> Cluster:
+    """Return the cluster to save: with the files that may decide and were not read, so that its audit names them."""
+    files = (one for one in omissions if one.kind is Omitted.FILE and one.weight is Weight.DECIDING)
+    unread = (Unread(where=str(one.place), what=one.what, advice=one.next_step or "audit the files") for one in files)
+    return replace(cluster, unread=tuple(dict.fromkeys((*cluster.unread, *unread))))

@@ -1,7 +1,7 @@
 """Says which broker each configuration file makes, with what its container and the options add."""
 
 import posixpath
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -12,6 +12,8 @@ from lab.systems.rocketmq.deployment.brokers import ELECTS, STORE_KEYS, broker_f
 from lab.systems.rocketmq.deployment.cluster import Broker, Remark
 from lab.systems.rocketmq.deployment.containers import Container
 
+_UTF_16: Final = "RocketMQ ignores this whole file, since it is saved as UTF-16"
+
 
 @dataclass(slots=True)
 class Started:
@@ -19,9 +21,6 @@ class Started:
 
     broker: Broker
     doubts: list[Remark] = field(default_factory=list)
-
-
-UTF_16: Final = "RocketMQ ignores this whole file, since it is saved as UTF-16"
 
 
 def started_broker(file: TextFile, container: Container | None, release: tuple[int, ...]) -> Started:
@@ -34,8 +33,8 @@ def started_broker(file: TextFile, container: Container | None, release: tuple[i
     default_name = container.name if container else posixpath.join(name, file.path.name) if file.origin else name
     fields, doubts = broker_fields(read.settings, default_name, release)
     doubts = [doubt._replace(where=name) for doubt in doubts]
-    doubts[:0] = [Remark(file.where(line), remark) for line, remark in read.remarks]
-    doubts += [Remark(name, UTF_16)] if file.encoding == "utf-16" else []
+    doubts[:0] = [*_repetitions(file, read), *(Remark(file.where(line), remark) for line, remark in read.remarks)]
+    doubts += [Remark(name, _UTF_16)] if file.encoding == "utf-16" else []
     places = {key: file.place(line) for key, line in (*read.lines.items(), *read.ignored.items())}
     fields |= {
         "file": name,
@@ -63,6 +62,14 @@ def settings_in(file: TextFile, release: tuple[int, ...]) -> BrokerFile:
         return read_broker_file(text, release)
     except ValueError as error:
         raise PlanError(f"{file.where()}: {error}") from None
+
+
+def _repetitions(file: TextFile, read: BrokerFile) -> Iterator[Remark]:
+    """Yield the keys that one text sets twice. An option or a script that adds a line means to overrule."""
+    for earlier, later in read.repeated:
+        first, second = file.place(earlier.line), file.place(later.line)
+        if first.name == second.name and second.line - first.line == later.line - earlier.line:
+            yield Remark(str(second), f"{later.key} is set again; line {first.line} is overruled")
 
 
 def _folders(settings: Mapping[str, str], container: Container) -> dict[str, str]:

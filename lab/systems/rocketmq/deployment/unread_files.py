@@ -13,7 +13,8 @@ from lab.systems.rocketmq.deployment.cluster import Unread
 from lab.systems.rocketmq.deployment.started_brokers import settings_in
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES
 
-ASK_THE_CLUSTER: Final = "ask the running cluster (lab audit -n ADDR), or audit the files that its brokers start with"
+_ASK_THE_CLUSTER: Final = "ask the running cluster (lab audit -n ADDR), or audit the files that its brokers start with"
+MAY_CONTAIN_FILES: Final = (".yaml", ".yml", ".json")
 _PROPERTIES: Final = (".conf", ".properties", ".cfg", ".config", ".ini")
 _DOCUMENT_NAME: Final = re.compile(r"(?:readme|notes|changelog|howto)\b")
 _SHARED_NAME: Final = re.compile(r"(?<![a-z])(?:common|shared|base|defaults?)(?![a-z])")
@@ -28,7 +29,7 @@ _SETTING: Final = re.compile(r"[\w.-]+\s*=")
 def is_document(file: TextFile) -> bool:
     """Return whether a file with a broker's keys is a text for people."""
     name = file.path.name.lower()
-    if file.origin is not None or name.endswith(_PROPERTIES):
+    if file.origin is not None or name.endswith((*_PROPERTIES, *MAY_CONTAIN_FILES)):
         return False
     is_prose = _is_prose(file.text) and (name.endswith(".txt") or not _SCRIPT_LINE.search(file.text))
     return is_prose or _DOCUMENT_NAME.match(name) is not None
@@ -50,7 +51,7 @@ def unread_file(file: TextFile, *, is_started: bool, is_alone: bool) -> Unread |
     has_fixed_role = not is_on(read.settings, ELECTS) and not is_on(read.settings, CONTROLLED)
     if "brokerName" in read.placeholders or ("brokerRole" in read.placeholders and has_fixed_role):
         what = "a file in which a placeholder stands for the broker's name or role is not read"
-        return Unread(where=where, what=what, advice=f"fill it in for each broker first, or {ASK_THE_CLUSTER}")
+        return Unread(where=where, what=what, advice=f"fill it in for each broker first, or {_ASK_THE_CLUSTER}")
     if _SHARED_NAME.search(name):
         is_fragment = not {"brokerName", "brokerId"} <= keys and not (is_alone and "brokerName" in keys)
     else:

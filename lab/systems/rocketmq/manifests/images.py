@@ -43,6 +43,7 @@ def _read(server: Server) -> None:
             raise
         except FormatError as error:  # an audit still judges the other brokers
             server.started_by[server.file_name(role)] = replace(container, unknown=str(error))
+            server.ignored_files += _names_of(start, _broker_files(start))
     elif role:
         server.started_by[server.file_name(role)] = container
         _read_name_server(server, role)
@@ -92,7 +93,7 @@ def _read_brokers(server: Server) -> None:
     starts = [first, *(Start(first.workload, first.container, ordinal) for ordinal in range(1, count))]
     doubts: list[str] = []
     files = [_file(server, start, doubts) for start in starts]
-    has_script = bool(first.doubts(IMAGES.program))
+    has_script = bool(first.doubts(IMAGES.program)) or not first.calls(PROGRAMS[BROKER])
     if (has_script or not server.has_vendors_image) and files[1:] and text_of(files[0]) == text_of(files[1]):
         files, has_script = [*_members(server, files[0], count)], False
     encodings = {file.name: file.encoding for file in server.user_files}
@@ -156,11 +157,21 @@ def _unused_variables(start: Start, container: Container, lines: Sequence[Placed
     return ", ".join(name for name in unused if name not in container.command)
 
 
+def _broker_files(start: Start) -> list[str]:
+    """Return the paths of the files in a container that have a broker's settings, without scripts."""
+    paths = (path for path in start.paths("*") if re.search(r"\.(?:conf|properties)$|/[^./]+$", path))
+    return [path for path in paths if any(property_of(start.file(path) or (), key) for key in BROKER_KEYS)]
+
+
+def _names_of(start: Start, paths: Sequence[str]) -> list[str]:
+    """Return the names of the user's files that a container has at these paths."""
+    return [line.place.name for path in paths for line in (start.file(path) or ())[:1]]
+
+
 def _given_file(server: Server, start: Start, doubts: list[str]) -> list[Placed]:
     if path := _option(start, BROKER, "c", "configFile"):
         return server.required_file(path.text, start)
-    paths = [*start.paths("*.conf"), *start.paths("*.properties")]
-    mounted = [path for path in paths if any(property_of(start.file(path) or (), key) for key in BROKER_KEYS)]
+    mounted = _broker_files(start)
     if not start.calls(PROGRAMS[BROKER]):
         mounted += [mount.target for mount in start.missing_mounts if mount.target.endswith((".conf", ".properties"))]
         if len(mounted) != 1:
@@ -170,7 +181,7 @@ def _given_file(server: Server, start: Start, doubts: list[str]) -> list[Placed]
         if WITH_PROXY in start.container.command and unread.endswith("/conf/broker.conf"):
             return server.required_file(unread, start)
         doubts.append(f"mqbroker starts without -c, so RocketMQ reads no file at {unread}")
-        server.ignored_files += [line.place.name for line in (start.file(unread) or ())[:1]]
+        server.ignored_files += _names_of(start, [unread])
     return []
 
 

@@ -32,8 +32,6 @@ def findings(cluster: Cluster, paths: Mapping[str, Path] | None = None) -> tuple
 def _merged_matches(check: Check[Cluster], cluster: Cluster) -> Iterator[Match]:
     alike: dict[Match, list[Match]] = {}
     for match in check(cluster):
-        if cluster.is_incomplete and isinstance(match.place, Where) and match.place.is_missing:
-            match = replace(match, problem=f"{match.problem}, as far as the files were read")
         alike.setdefault(replace(_with_subject(match, _SUBJECT), place=""), []).append(match)
     for pattern, matches in alike.items():
         subjects = [*dict.fromkeys(match.subject for match in matches)]

@@ -8,9 +8,10 @@ from typing import Any
 from click.testing import CliRunner
 
 from lab.audit.result import Audit
-from lab.audit.sources import Choices, audits_of
+from lab.audit.sources import Choices, audits_of, audits_of_unwrapped
 from lab.commands.cli import main
 from lab.systems.rocketmq.deployment.cluster import Cluster
+from lab.systems.rocketmq.deployment.described import unwrapped_cluster
 
 EXAMPLES = Path(__file__).resolve().parents[4] / "examples" / "audit"
 SYSTEMS = ("kafka", "nats", "rabbitmq", "valkey", "rocketmq")
@@ -53,3 +54,7 @@ def audit_of_folder(folder: Path, version: str | None = None) -> Audit:
 def nodes_in(folder: Path, release: tuple[int, ...] = ()) -> Cluster:
     """Return the single nodes of the one RocketMQ cluster in a folder, as the audit reads them."""
     return audit_of_folder(folder, ".".join(map(str, release)) or None).nodes
+
+
+def audit_of_running(cluster: Cluster) -> Audit:
+    return audits_of_unwrapped("rocketmq", unwrapped_cluster(cluster, None, None), None, Choices()).worst
