@@ -47,7 +47,7 @@ def node_findings(product: Product, inventory: Inventory) -> list[Finding]:
     findings = []
     for rule in () if inventory.nodes is None else product.audit_rules():
         for match in rule.check(inventory.nodes):
-            if is_incomplete and isinstance(match.place, Where) and match.place.is_missing:
+            if is_incomplete and isinstance(match.place, Where) and match.place.is_unset:
                 match = replace(match, problem=f"{match.problem}, as far as the files were read")
             findings.append(rule.finding(match, inventory.paths))
     return findings

@@ -26,7 +26,7 @@ class Where:
     text: str
     file: str = ""
     line: int = 0
-    is_missing: bool = False  # the problem is that something is not there, which a file that was not read may disprove
+    is_unset: bool = False  # the problem is that a setting or a broker is missing, which an unread file may disprove
 
     def __str__(self) -> str:
         return self.text
@@ -100,9 +100,10 @@ class Finding:
     """The stable id, as --accept takes it."""
     severity: Severity
     problem: str
-    place: str
+    place: Where | str
     cost: str
     change: str
+    subject: str = ""  # the groups or brokers that have the problem
     _: KW_ONLY
     rule: str = ""  # the id of its rule, with which `kind` begins
     replaces: str = ""  # the id of the common rule that it stands in for
@@ -124,7 +125,7 @@ class Finding:
     @property
     def where(self) -> str:
         """The place as text."""
-        return self.place
+        return str(self.place)
 
     @property
     def file_name(self) -> str:
@@ -185,7 +186,7 @@ def level_of(severity: Severity, *, is_error: bool) -> str:
 
 
 def joined_places(places: Iterable[Where]) -> Where:
-    """Return one or more places as one, which lies in the first file and `is_missing` if any of them is."""
+    """Return one or more places as one, which lies in the first file and `is_unset` if any of them is."""
     distinct = [*dict.fromkeys(places)]
     text = ", ".join(dict.fromkeys(map(str, distinct)))
-    return replace(distinct[0], text=text, is_missing=any(place.is_missing for place in distinct))
+    return replace(distinct[0], text=text, is_unset=any(place.is_unset for place in distinct))

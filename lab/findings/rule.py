@@ -2,7 +2,7 @@
 
 import pkgutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, dataclass, field, replace
 from importlib import import_module
 from pathlib import Path
 from typing import Any, Generic, TypeVar
@@ -60,7 +60,7 @@ class Rule(Generic[T]):
 
     def __call__(self, check: Check[T]) -> "Rule[T]":
         """Return the rule with this check, so that a rule can stand above its check as a decorator."""
-        return Rule(**(vars(self) | {"check": check}))
+        return replace(self, check=check)
 
     def findings(
         self, checked: T, paths: Mapping[str, Path] | None = None, sources: Mapping[str, str] | None = None
@@ -81,9 +81,10 @@ class Rule(Generic[T]):
             f"{self.id}-{match.suffix}" if match.suffix else self.id,
             severity,
             match.problem,
-            str(match.place),
+            match.place,
             match.cost or self.cost.replace("{amount}", match.amount),
             match.change or self.change,
+            match.subject,
             rule=self.id,
             replaces=self.replaces,
             role=match.role,

@@ -10,7 +10,7 @@ from lab.findings.finding import Location as Location
 from lab.findings.omission import Omission
 from lab.settings.assignments import Assignment
 from lab.settings.formats.entries import Part
-from lab.settings.formats.text_files import Place
+from lab.settings.formats.text_files import Place, TextFile
 
 
 class Holder(NamedTuple):
@@ -78,6 +78,7 @@ class Inventory:
     spreads_replicas: bool = False  # the brokers know their zones, and put the replicas of a topic into different ones
     addresses: dict[str, list[NodeValue]] = field(default_factory=dict)  # by role; HOST:PORT or NAME@HOST
     paths: dict[str, Path] = field(default_factory=dict)  # of the user's files, by their names in results
+    unwrapped: dict[str, TextFile] = field(default_factory=dict)  # the files that were made of manifests and dumps
     holders: dict[str, tuple[Holder, ...]] = field(default_factory=dict)  # by the name of a setting, for patches
     omissions: list[Omission] = field(default_factory=list)  # of the whole cluster
     nodes: object = None  # each single node, in the product's own form, if its files tell them
@@ -90,7 +91,7 @@ class Inventory:
 
     def without_reader(self) -> "Inventory":
         """Return the inventory for a result, which must not keep the content of the files."""
-        return replace(self, read_topic=None, topics={}, holders={}, nodes=None)
+        return replace(self, read_topic=None, topics={}, unwrapped={}, holders={}, nodes=None)
 
 
 def node_values(parts: Sequence[Part], *names: str, default: str = "") -> list[NodeValue]:

@@ -130,6 +130,7 @@ def _note_nodes(reading: Reading, cluster: Cluster, outside_containers: Sequence
     inventory.nodes = judged = with_settings(
         with_shape(cluster, reading.wanted_mode, reading.replicas), reading.overruled
     )
+    inventory.unwrapped = {file.name: file for file in reading.files if file.origin is not None}
     inventory.overview = [*overview(judged)]
     around = reading.surroundings()
     known = {file.name: file.path for file in around.files} | {**around.unloaded}

@@ -150,7 +150,7 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             return Where(f"{file}:{line}", file, line)
         if key in self.settings:
             return Where(f"{self.other_files.get(key, self.address)}: {key}={self.settings[key]}", file)
-        return Where(f"{file or self.address}: {key} is not set", file, is_missing=True)
+        return Where(f"{file or self.address}: {key} is not set", file, is_unset=True)
 
     def where(self, key: str) -> str:
         """Return the place of a setting as text."""

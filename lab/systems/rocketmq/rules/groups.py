@@ -118,7 +118,7 @@ def slave_refuses_reads(cluster: Cluster) -> Iterator[Match]:
 
 def _of_missing_broker(broker: Broker, key: str) -> Where:
     """Return the place of a setting for a problem that a broker whose file was not read would disprove."""
-    return replace(broker.place(key), is_missing=True)
+    return replace(broker.place(key), is_unset=True)
 
 
 def _lone_masters(cluster: Cluster) -> Iterator[Broker]:

@@ -63,7 +63,7 @@ def one_name_server(cluster: Cluster) -> Iterator[Match]:
 def no_name_server(cluster: Cluster) -> Iterator[Match]:
     is_named = any(broker.settings.get(_KEY) or _KEY in broker.placeholders for broker in cluster.broker)
     if cluster.tells_addresses and not cluster.name_server and not is_named:
-        place = replace(cluster.broker[0].place(_KEY), is_missing=True)
+        place = replace(cluster.broker[0].place(_KEY), is_unset=True)
         yield Match("no broker names a name server", place, role=NAMESRV)
 
 

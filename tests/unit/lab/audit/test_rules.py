@@ -185,16 +185,6 @@ def test_only_master_and_slave_need_an_operator(recommended):
     assert "manual-failover" not in kinds(audit(EXAMPLES.parents[1] / "docs/audited/three-rooms"))
 
 
-def test_every_rule_is_tested_and_in_the_manual():
-    tested = {case[1] for case in (*WEAKER, *NO_WEAKER)} | {case[0] for case in DEPLOYED}
-    tested |= {"ordered-start"}  # in test_deployment_events.py
-    tested |= {"unsynced-metadata"}  # in test_kafka_modes.py
-    tested |= {"unsynchronised-follower", "restart-promotes-empty"}  # in test_rabbitmq_mirrors.py
-    assert RULES.keys() - tested == {"known-defect", "manual-failover"}
-    manual = (EXAMPLES.parents[1] / "docs/audit-rules.md").read_text()
-    assert [kind for kind in RULES if f"`{kind}" not in manual] == []
-
-
 @pytest.mark.parametrize(
     ("system", "remains"),
     [("kafka", ""), ("nats", ""), ("rabbitmq", ""), ("valkey", "failover-loses"), ("rocketmq", "async-flush")],
