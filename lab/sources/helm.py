@@ -115,10 +115,10 @@ def _of_values(file: TextFile) -> Iterator[Unread]:
     deployed = deployed_systems(file) or systems_where(lambda signs: re.search(signs.keys, text))
     steps = [re.sub(r"[._-]?values[._-]?", ".", step).strip(".") for step in file.path.resolve().parts[-3:]]
     named = systems_where(lambda signs: any(re.match(rf"(?:{signs.servers})(?:-\d+)?(?:\.|$)", one) for one in steps))
-    if _is_for_tool(file, text):
-        named = []
     nested = systems_where(lambda signs: any(re.fullmatch(signs.servers, key) for key in keys))
-    systems = dict.fromkeys([*deployed, *named, *nested]) or named_systems(file.path, 1)
+    is_for_tool = _is_for_tool(file, text)
+    named = [] if is_for_tool else named
+    systems = dict.fromkeys([*deployed, *named, *nested]) or ([] if is_for_tool else named_systems(file.path, 1))
     if not systems:
         return
     preparation = ""

@@ -26,6 +26,7 @@ class Mention(NamedTuple):
     what: str  # a clause for the finding
     requires: str = ANYTHING
     deciding: str = ANYTHING  # found if it creates a topic or gives a deciding value
+    cues: tuple[str, ...] = ()  # plain texts, one of which each match has; they spare the search for a slow pattern
 
 
 def command(pattern: str, does: str, deciding: str = ANYTHING) -> Mention:
@@ -56,8 +57,9 @@ def resources(group: str, unrelated: str, minor: str = NOTHING) -> Mention:
     )
 
 
-def client_settings(word: str, keys: str) -> tuple[Mention, ...]:
-    """Return the mentions of clients' deciding ``keys`` in variables, and in files inside of a ConfigMap."""
+def client_settings(word: str, keys: str, cues: tuple[str, ...]) -> tuple[Mention, ...]:
+    """Return the mentions of clients' deciding ``keys`` in variables, and in files inside of a ConfigMap. Each key
+    has one of the ``cues``."""
     return (
         Mention(
             r"""^[ \t]+["']?(?:application|bootstrap|producer|consumer|client)[\w.-]*\.(?:ya?ml|properties)["']?:"""
@@ -72,5 +74,6 @@ def client_settings(word: str, keys: str) -> tuple[Mention, ...]:
             rf"""(?:{word})(?:[._][\w.-]{{0,60}}?)?[._](?:{keys})["']?[ \t]*(?:[:=]|$|,\s*"?value)""",
             Extent.VALUE,
             "a variable that gives clients a deciding value is not read",
+            cues=cues,
         ),
     )

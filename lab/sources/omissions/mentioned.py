@@ -2,8 +2,9 @@
 
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
+from pathlib import Path
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats import spring
@@ -27,7 +28,7 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
     skipped = _named_otherwise(system, listing, survey)
     native = set(survey.native.get(system, ()))
     unwrapped = {name for cluster in survey.clusters for name in cluster.unwrapped.sources}
-    files = {file.name: file for file in listing.files}
+    digests_of_values = _digests_of_values(listing, survey)
     deployed = [cluster for cluster in survey.clusters if cluster.system == system and not cluster.is_for_development]
     is_dumped = {cluster.unwrapped.form for cluster in deployed} == {Form.DUMP}
     for file in listing.files:
@@ -40,9 +41,13 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
         is_workload = file.name in unwrapped or file.name.endswith(YAML)
         mentions = [mention for mention in signs.mentions if not (is_workload and mention.extent is Extent.START)]
         for passage in passages_in(file, mentions, sorted(judged.get(file.name, ()))):
-            if not (is_application and passage.text.startswith("spring.")):  # its reader names what it leaves out
-                omission = _omission(system, file, passage, is_dumped=is_dumped)
-                yield _with_companions(omission, [files[name] for name in _companions(file, survey)], listing, survey)
+            if is_application and passage.text.startswith("spring."):  # its reader names what it leaves out
+                continue
+            omission = _omission(system, file, passage, is_dumped=is_dumped)
+            if file.name in digests_of_values:
+                omission = replace(omission, digest=digest_of(omission.digest, digests_of_values[file.name]))
+            chart = survey.charts.get(file.name)
+            yield _with_rendering(omission, listing.source, chart[0]) if chart else omission
 
 
 def _judged_lines(system: str, listing: Listing, survey: Survey) -> dict[str, set[int]]:
@@ -92,22 +97,25 @@ def _omission(system: str, file: TextFile, passage: Passage, *, is_dumped: bool)
     return Omission(Omitted.FILE, file.place(passage.line), what, weight, step, command, passage.digest)
 
 
-def _companions(file: TextFile, survey: Survey) -> Sequence[str]:
-    """Return the files that may fill in the values of one: those of its chart or its module of Terraform."""
-    if file.name in survey.charts:
-        return [name for name in survey.charts[file.name] if "/templates/" not in f"/{name}" or name.endswith(".tpl")]
-    if file.name.endswith(TERRAFORM):
-        folder = posixpath.dirname(file.name)
-        return [name for name in survey.withheld if name.endswith(TERRAFORM) and posixpath.dirname(name) == folder]
-    return []
+def _digests_of_values(listing: Listing, survey: Survey) -> dict[str, str]:
+    """Return for each file of a chart or a module of Terraform a checksum of the files that may fill in its values."""
+    groups: dict[tuple[str, bool], list[TextFile]] = {}
+    for file in listing.files:
+        if file.name in survey.charts:
+            groups.setdefault((survey.charts[file.name][0], True), []).append(file)
+        elif file.name.endswith(TERRAFORM):
+            groups.setdefault((posixpath.dirname(file.name), False), []).append(file)
+    digests = {}
+    for (_, is_chart), files in groups.items():
+        sources = [
+            file for file in files if not (is_chart and "/templates/" in f"/{file.name}" and file.name.endswith(YAML))
+        ]
+        digests |= dict.fromkeys((file.name for file in files), files_digest(sources))
+    return digests
 
 
-def _with_companions(omission: Omission, companions: Sequence[TextFile], listing: Listing, survey: Survey) -> Omission:
-    """Return an omission whose digest covers these files, and that of a chart with the command that renders it."""
-    if companions:
-        omission = replace(omission, digest=digest_of(omission.digest, files_digest(companions)))
-    if omission.place.name not in survey.charts:
-        return omission
-    chart = listing.source / posixpath.dirname(survey.charts[omission.place.name][0])
-    output = quoted(listing.source / f"{chart.resolve().name}-rendered.yaml")
-    return replace(omission, next_step="render its chart", command=f"{template_command(chart)} > {output}")
+def _with_rendering(omission: Omission, source: Path, chart: str) -> Omission:
+    """Return the omission of a template with the command that puts its chart's output among the files."""
+    folder = source / posixpath.dirname(chart)
+    output = quoted(source / f"{folder.resolve().name}-rendered.yaml")
+    return replace(omission, next_step="render its chart", command=f"{template_command(folder)} > {output}")

@@ -98,6 +98,8 @@ def passages_in(file: TextFile, mentions: Sequence[Mention], judged: Sequence[in
     lines = Lines(file)
     covered: set[int] = set()
     for mention in mentions:
+        if mention.cues and not any(cue in lines.text for cue in mention.cues):
+            continue
         seen: set[range] = set()
         for line, text in lines.matches(mention.pattern):
             extent = lines.extent(mention.extent, line)

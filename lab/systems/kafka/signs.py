@@ -32,7 +32,9 @@ _MENTIONS: Final = (
     command(rf"kafka-reassign-partitions{GAP}--execute", "moves replicas"),
     declaration(r'resource +"\w*(?:kafka|msk)_topic"|aws::msk::topic|^[ \t-]*(?:[\w.]+\.)?kafka_topics?:', "a topic"),
     start_options(r"--override\s+(?:min\.insync|default\.replication|log\.(?:flush|retention|dirs)|unclean|offsets\.)"),
-    *client_settings(r"kafka|producer|consumer|mp\.messaging", _CLIENT_KEYS),
+    *client_settings(
+        r"kafka|producer|consumer|mp\.messaging", _CLIENT_KEYS, ("acks", "retries", "idempotence", "commit", "reset")
+    ),
 )
 
 SIGNS: Final = Signs(

@@ -19,7 +19,9 @@ _MENTIONS: Final = (
         "creates or changes a stream or a consumer",
     ),
     declaration(r'resource +"jetstream_(?:stream|consumer|kv_bucket|obj_bucket)"', "a stream or a consumer"),
-    *client_settings("nats|jetstream", r"ack[._-]?(?:policy|wait)|max[._-]?deliver|deliver[._-]?policy"),
+    *client_settings(
+        "nats|jetstream", r"ack[._-]?(?:policy|wait)|max[._-]?deliver|deliver[._-]?policy", ("ack", "deliver")
+    ),
 )
 
 SIGNS: Final = Signs(

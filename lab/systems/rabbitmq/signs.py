@@ -33,7 +33,7 @@ _MENTIONS: Final = (
         "a queue or a policy",
     ),
     start_options(r"server_(?:additional_erl|start)_args.*(?:partition_handling|net_ticktime|consumer_timeout)"),
-    *client_settings("rabbit(?:mq)?", _CLIENT_KEYS),
+    *client_settings("rabbit(?:mq)?", _CLIENT_KEYS, ("confirm", "ack", "delivery")),
     Mention(r"cloud(?::\s+|\.)stream[:.]", Extent.VALUE, "the clients of Spring Cloud Stream are not read", "rabbit"),
 )
 

@@ -158,9 +158,7 @@ def test_a_resource_with_a_misspelt_kind_or_cluster_is_named(text):
 
 
 def test_the_values_of_an_operator_are_no_second_cluster():
-    assert (
-        DECIDING not in dict(omitted({"kafka/a.yaml": STRIMZI, "kafka/operator-values.yaml": "replicas: 1"})).values()
-    )
+    assert omitted({"kafka/a.yaml": STRIMZI, "kafka/operator-values.yaml": "replicas: 1"}) == []
     assert configuration_of(Path("repo")).files == ["kafka/a.yaml"]
 
 

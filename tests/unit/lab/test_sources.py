@@ -33,6 +33,7 @@ spec:
       - name: queue
         image: rabbitmq:4.2.5
 """
+ARGO = "apiVersion: x\nkind: Application\nmetadata: {name: q}\nspec:\n source:\n  chart: rabbitmq\n"
 CHART = "apiVersion: v2\nname: shop\ndependencies:\n- name: rabbitmq\n"
 
 
@@ -142,11 +143,13 @@ def test_a_cluster_for_development_does_not_stand_in_for_a_chart():
             "FLUX",
             "helm get manifest rabbitmq -n NAMESPACE",
         ),
+        ({"q.yaml": ARGO}, "ARGO", "argocd app manifests q"),
         (
-            {"q.yaml": "apiVersion: x\nkind: Application\nmetadata: {name: q}\nspec:\n source:\n  chart: rabbitmq\n"},
+            {"q.yaml": f"{ARGO}  repoURL: https://charts.example.org\n  targetRevision: 1.2.3\n"},
             "ARGO",
-            "argocd app manifests q",
+            "helm template q rabbitmq --repo https://charts.example.org --version 1.2.3 -f VALUES",
         ),
+        ({"q.yaml": f"{ARGO}  repoURL: https://me:secret@example.org\n"}, "ARGO", "helm template q rabbitmq -f VALUES"),
         (
             {"q.yaml": WORKLOAD, "kustomization.yaml": "resources: [q.yaml]\nreplicas: [{name: queue, count: 3}]\n"},
             "KUSTOMIZE",
