@@ -9,12 +9,11 @@ from itertools import cycle, islice
 from typing import Final
 
 from lab.events.subject import Subject
-from lab.plans.topology import NAMESRV, topology_of
+from lab.plans.topology import topology_of
 from lab.settings.deployment import BROKER, Spread
 from lab.settings.formats.text_files import Place, places_text
 from lab.sources.zones import ZONES_MAX, numbered_zones
 from lab.systems.inventory import NodeValue
-from lab.systems.rocketmq.deployment.cluster import Cluster
 
 ZONE: Final = "zone"
 HOST: Final = "host"
@@ -209,17 +208,17 @@ def _of_scheduler(subject: Subject) -> Placement | None:
 
 
 def _of_single_nodes(subject: Subject) -> Placement | None:
-    """Return the placement by the hosts of RocketMQ's nodes; None if they share none.
+    """Return the placement by the hosts of the single nodes; None if these are unknown or share none.
 
     The lab builds only the first groups, so those come first whose brokers share most.
     """
-    cluster = subject.configuration.inventory.nodes
-    if not isinstance(cluster, Cluster) or not cluster.broker or _has_containers(subject):
+    hosts = subject.configuration.inventory.hosts
+    if BROKER not in hosts or _has_containers(subject):
         return None
-    groups = [tuple(one.host or f"of {one.name}" for one in members) for members in cluster.groups.values()]
-    name_servers = tuple(one.host or f"of {one.address}" for one in cluster.name_server)
+    groups = [*hosts[BROKER]]
+    others = {role: sets[0] for role, sets in hosts.items() if role != BROKER}
     groups.sort(key=most_together, reverse=True)
-    return _if_shared(Placement(HOST, "the brokers' addresses", tuple(groups), {NAMESRV: name_servers}))
+    return _if_shared(Placement(HOST, "the brokers' addresses", tuple(groups), others))
 
 
 def _of_addresses(subject: Subject) -> Placement | None:

@@ -82,6 +82,7 @@ class Inventory:
     holders: dict[str, tuple[Holder, ...]] = field(default_factory=dict)  # by the name of a setting, for patches
     omissions: list[Omission] = field(default_factory=list)  # of the whole cluster
     nodes: object = None  # each single node, in the product's own form, if its files tell them
+    hosts: dict[str, list[tuple[str, ...]]] = field(default_factory=dict)  # of these nodes, by role and then by group
     overview: Sequence[str] = ()  # lines that describe these nodes
     has_stand_in: bool = False  # the lab cannot build the topology, so the plan has one node with the user's settings
 

@@ -56,7 +56,7 @@ def shared_host(case: Case) -> Iterator[Match]:
 def shared_zone(case: Case) -> Iterator[Match]:
     subject = case.subject
     for quorum in _placed_quorums(subject):
-        matches = []
+        matches: list[Match] = []
         for nodes in () if subject.configuration.zones else subject.configuration.deployment.with_role(quorum.role):
             if nodes.hosts is None or nodes.hosts.value is not Spread.TOGETHER:  # that says more
                 matches += _not_kept_apart(quorum, nodes, "zone", nodes.zones)

@@ -1,14 +1,13 @@
 """Builds a user's RocketMQ cluster on Apache's release, and tells the audit its single nodes."""
 
 import re
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Final
 
 from checkers.explanation.formatting import many
 from lab.errors import PlanError, SetupError
-from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.findings.omission import Weight
 from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.plan import Cluster as PlannedCluster
 from lab.settings.assignments import Layer, Origin
@@ -29,16 +28,20 @@ from lab.systems.file_reading import (
     candidates,
     without,
 )
-from lab.systems.inventory import node_values
 from lab.systems.rocketmq.apache.property_keys import keys_of
 from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, RELEVANT_KEYS, TRIMS_SINCE
-from lab.systems.rocketmq.deployment.brokers import STORE_KEYS, controller_addresses, looks_up_controllers
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers, stored_place
+from lab.systems.rocketmq.deployment.brokers import controller_addresses, looks_up_controllers
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import broker_files, nodes_of
+from lab.systems.rocketmq.deployment.inventory import (
+    cannot_judge,
+    note_no_forecast,
+    note_nodes,
+    note_other_groups,
+    note_unread,
+)
 from lab.systems.rocketmq.deployment.lab_clusters import NAME_SERVERS_MAX, LabCluster, lab_clusters, unbuildable_groups
-from lab.systems.rocketmq.deployment.options import with_settings, with_shape
-from lab.systems.rocketmq.deployment.overview import omissions_of, overview
 from lab.systems.rocketmq.deployment.unread_files import is_document
 from lab.systems.rocketmq.migration import (
     NO_SHARED_STORE,
@@ -86,14 +89,14 @@ def _read(reading: Reading) -> None:
     if reading.builds:
         _convert_utf_16(reading)
     cluster, broker_texts = nodes_of(reading)
-    _note_unread(reading, cluster)
+    note_unread(reading, cluster)
     if not cluster.broker:
         return
     _take_version(reading, cluster)
     reading.files = [*dict.fromkeys((*reading.files, *broker_texts))]
     reading.used |= {file.place().name for file in broker_texts}
     parts = {id(broker): _part(reading, file) for broker, file in zip(cluster.broker, broker_texts, strict=True)}
-    _note_nodes(reading, cluster, [parts[id(broker)] for broker in cluster.broker if not broker.container])
+    note_nodes(reading, cluster, [parts[id(broker)] for broker in cluster.broker if not broker.container])
     built = _built(reading, cluster)
     if built is None:
         _apply_stand_in(reading, [*parts.values()])
@@ -105,7 +108,7 @@ def _read(reading: Reading) -> None:
     if moved is not built and moved.mode == CONTROLLER:
         _add_settings_of_samples(reading)
     if reading.topic not in cluster.groups:
-        _note_other_groups(reading, cluster, built, parts)
+        note_other_groups(reading, cluster, built, parts)
 
 
 def _convert_utf_16(reading: Reading) -> None:
@@ -122,23 +125,6 @@ def _take_version(reading: Reading, cluster: Cluster) -> None:
     versions = sorted({".".join(map(str, broker.release)) for broker in cluster.broker if len(broker.release) == 3})
     if versions and not reading.has_version:
         reading.take_version(Fact(versions[0], Place("the image of the brokers", reading.source)), SIGNS.releases)
-
-
-def _note_nodes(reading: Reading, cluster: Cluster, outside_containers: Sequence[Part]) -> None:
-    """Give the audit the single nodes, with the options applied, and their stores."""
-    inventory = reading.inventory
-    inventory.nodes = judged = with_settings(
-        with_shape(cluster, reading.wanted_mode, reading.replicas), reading.overruled
-    )
-    inventory.unwrapped = {file.name: file for file in reading.files if file.origin is not None}
-    inventory.overview = [*overview(judged)]
-    around = reading.surroundings()
-    known = {file.name: file.path for file in around.files} | {**around.unloaded}
-    naming = {stored_place(node.where).file for node in (*cluster.client, *cluster.name_server)}
-    naming |= {stored_place(broker.container).file for broker in cluster.broker}
-    inventory.paths |= {name: known[name] for name in naming if name in known}
-    for key in STORE_KEYS:
-        inventory.stores += () if reading.is_overruled(key) else node_values(outside_containers, key)
 
 
 def _in_wanted_mode(reading: Reading, built: LabCluster) -> LabCluster:
@@ -163,20 +149,6 @@ def _add_settings_of_samples(reading: Reading) -> None:
             reading.assumed.append(f"The brokers get {key}={value}, as in Apache's sample files for controllers.")
 
 
-def _note_unread(reading: Reading, cluster: Cluster) -> None:
-    """Note the brokers whose settings are unknown. They may differ from the others, so only an audit goes on."""
-    files = {file.name: file for file in (*reading.surroundings().files, *reading.files)}
-    for omission in omissions_of(cluster, files):
-        if cluster.broker:
-            reading.cannot_judge(omission)
-        else:
-            reading.refuse(str(omission.place), "; ".join(filter(None, (omission.what, omission.next_step))))
-    if not cluster.broker and not reading.mistakes:
-        reading.refuse(str(reading.source), "it has no file of a broker: none sets brokerName, brokerId or brokerRole")
-    containers = {broker.container for broker in cluster.broker}
-    reading.conditions += [f"{doubt}." for doubt in cluster.doubts if doubt.where in containers and reading.builds]
-
-
 def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:
     """Return the lab's cluster for the groups, or for the one that --topic names; None if it cannot build one of them.
 
@@ -190,7 +162,7 @@ def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:
     for name, reason in refused.items():
         files = places_text(broker.file or broker.address for broker in groups[name])
         reading.cannot_build(files, f"the group {name} is not built: {reason}")
-        _note_no_forecast(reading, groups[name][0], f"the lab cannot build {name}: {reason}", Weight.MINOR)
+        note_no_forecast(reading, groups[name][0], f"the lab cannot build {name}: {reason}", Weight.MINOR)
     if refused:
         return None
     shapes = {name: (first.members or 1 + len(others), first.mode) for name, (first, *others) in groups.items()}
@@ -205,24 +177,6 @@ def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:
 
 def _of_groups(cluster: Cluster, names: Collection[str]) -> Cluster:
     return Cluster(name_server=cluster.name_server, broker=tuple(one for one in cluster.broker if one.group in names))
-
-
-def _note_other_groups(reading: Reading, cluster: Cluster, built: LabCluster, parts: Mapping[int, Part]) -> None:
-    """Note the groups that the forecast leaves out. The rules about nodes cover them, apart from their retention."""
-    retention = "fileReservedTime"
-    judged = {parts[id(broker)].value(retention) for broker in cluster.broker if broker.group in built.groups}
-    for name, members in cluster.groups.items():
-        if name not in built.groups:
-            is_covered = all(parts[id(broker)].value(retention) in ("", *judged) for broker in members)
-            what = f"{name} replicates otherwise than {built.groups[0]}, for which the forecast is"
-            _note_no_forecast(reading, members[0], what, Weight.MINOR if is_covered else Weight.DECIDING)
-
-
-def _note_no_forecast(reading: Reading, broker: Broker, what: str, weight: Weight) -> None:
-    place = Place(broker.file or broker.address, reading.inventory.paths.get(broker.file, Path()))
-    next_step, cost = "--topic GROUP forecasts one group", "its nodes are judged, and it has no forecast"
-    omission = Omission(Omitted.TOPIC_OR_CLUSTER, place, what, weight, next_step, digest=digest_of(what), cost=cost)
-    reading.inventory.omissions.append(omission)
 
 
 def _apply_stand_in(reading: Reading, parts: Sequence[Part]) -> None:
@@ -242,6 +196,12 @@ def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster, *, is_move
         named = CONTROLLERS if looks_up_controllers(brokers[0].settings) else len(addresses)
         of_files = cluster.controllers or named or built.name_servers
         name_servers = controllers_after_move(name_servers) if is_moved else of_files
+        if name_servers % 2 == 0 and not reading.builds:
+            reading.inventory.unbuilt.is_buildable = False
+            reading.conditions.append(
+                f"The {name_servers} controllers count as one fewer, which survive as many failures."
+            )
+            name_servers -= 1
         reading.assumed.append("The lab runs each controller in a name server, so there are as many of both.")
     reading.tables["cluster"] |= {"mode": built.mode, "groups": groups, "namesrvs": name_servers}
     reading.roles = roles_of([size] * groups, name_servers)
@@ -326,19 +286,13 @@ def _part(reading: Reading, file: TextFile) -> Part:
             entry = entry._replace(value=in_force.strip())
         elif PLACEHOLDER.search(value) and re.fullmatch(f"{MODE_KEYS}|{RULES.matters}", key):
             if not reading.is_overruled(key):
-                _cannot_judge(reading, entry, f"{key}: its value is a placeholder that something fills in later")
+                cannot_judge(reading, entry, f"{key}: its value is a placeholder that something fills in later")
             continue
         if key == "storeType" and entry.value != "default":
-            _cannot_judge(reading, entry, "the lab cannot build a store with RocksDB", Weight.MINOR)
+            cannot_judge(reading, entry, "the lab cannot build a store with RocksDB", Weight.MINOR)
             continue
         entries[key] = entry
     return Part(file, entries)
-
-
-def _cannot_judge(reading: Reading, entry: Entry, what: str, weight: Weight = Weight.DECIDING) -> None:
-    place = entry.file.place(entry.line)
-    next_step = "correct it, or overrule it with --set" if weight is Weight.DECIDING else ""
-    reading.cannot_judge(Omission(Omitted.SETTING, place, what, weight, next_step, digest=digest_of(what, entry.value)))
 
 
 def _apply_name_servers(reading: Reading, built: LabCluster) -> None:
@@ -353,7 +307,7 @@ def _apply_name_servers(reading: Reading, built: LabCluster) -> None:
             continue
         part = Part(file, {key: Entry(key, value.strip(), file, line) for key, value, line in settings})
         if part.value("controllerType", "DLedger") != "DLedger":
-            _cannot_judge(
+            cannot_judge(
                 reading, part.entries["controllerType"], "the lab cannot build controllers with jRaft", Weight.MINOR
             )
         parts.append(reading.applicable(without(part, ("controllerType",)), rules))

@@ -28,9 +28,9 @@ GROUP = {
 }  # fmt: skip
 
 
-def kinds_after(files: dict[str, dict[str, str]], changes: str, folder: Path, release: tuple[int, ...] = ()) -> str:
-    """Return the kinds of all findings after changes such as `m.brokerId=3`, `-m.brokerId` and `*.brokerId=3`, which
-    are separated by ` | `. A change replaces a line, or adds one."""
+def written_after(files: dict[str, dict[str, str]], changes: str, folder: Path) -> Path:
+    """Write the files after changes such as `m.brokerId=3`, `-m.brokerId` and `*.brokerId=3`, which are separated by
+    ` | `. A change replaces a line, or adds one."""
     settings = {name: dict(keys) for name, keys in files.items()}
     for change in filter(None, changes.split(" | ")):
         where, _, line = change.removeprefix("-").partition(".")
@@ -43,7 +43,13 @@ def kinds_after(files: dict[str, dict[str, str]], changes: str, folder: Path, re
     for name, keys in settings.items():
         text = "".join(f"{key}={value}\n" for key, value in keys.items())
         (folder / f"{name}.conf").write_text(text, encoding="utf-8")
-    return " ".join(sorted(finding.kind for finding in findings(nodes_in(folder, release))))
+    return folder
+
+
+def kinds_after(files: dict[str, dict[str, str]], changes: str, folder: Path, release: tuple[int, ...] = ()) -> str:
+    return " ".join(
+        sorted(finding.kind for finding in findings(nodes_in(written_after(files, changes, folder), release)))
+    )
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,6 @@ from lab.audit.baseline import regressions
 from lab.audit.result import Audit
 from lab.audit.sources import Choices, audits_of
 from lab.findings.finding import Finding, Severity
-from lab.sources.choice import NoSingleCluster
 from lab.sources.reading import configuration_of
 from tests.unit.lab.audit.clusters import audited, edited
 
@@ -39,19 +38,18 @@ def kinds_in(folder):
     return {one.kind for one in audits_of(folder, Choices()).worst.findings}
 
 
-@pytest.mark.parametrize(("other_name", "code"), [("", 0), ("brokerClusterName=other", 3)])
-def test_two_rocketmq_clusters_do_not_pass_as_one(tmp_path, other_name, code):
+@pytest.mark.parametrize(("other_name", "clusters"), [("", 1), ("brokerClusterName=other", 2)])
+def test_two_rocketmq_clusters_do_not_pass_as_one(tmp_path, other_name, clusters):
     for name, other, line in (("orders", "b", ""), ("billing/mq/files", "a", other_name)):
         for path in edited(tmp_path / name, "rocketmq", ("*", "", line)).glob(f"broker-{other}*"):
             path.unlink()
-    assert audited(tmp_path, "--accept", "async-flush")[0] == code
+    assert len(audited(tmp_path)[1]["clusters"]) == clusters
 
 
 def test_rocketmq_does_not_hide_a_chart(tmp_path):
     edited(tmp_path / "mq", "rocketmq")
     chart = "apiVersion: v2\nname: kafka\ndependencies:\n- name: kafka\n  version: 1.0.0\n"
-    with pytest.raises(NoSingleCluster):
-        kinds_in(written(tmp_path, {"kafka/Chart.yaml": chart}))
+    assert "not-read" in kinds_in(written(tmp_path, {"kafka/Chart.yaml": chart}))
 
 
 @pytest.mark.parametrize(
@@ -112,8 +110,7 @@ def test_topics_that_kustomize_patches_must_be_rendered(tmp_path):
     patch = "resources: [s.yaml]\npatches:\n- patch: '[{op: replace, path: /spec/replicas, value: 1}]'\n  target: "
     folder = written(edited(tmp_path / "c", "nats"), {"app/s.yaml": stream})
     assert "single-copy" not in kinds_in(written(folder, {"app/kustomization.yaml": patch + "{kind: Deployment}"}))
-    with pytest.raises(NoSingleCluster):
-        kinds_in(written(folder, {"app/kustomization.yaml": patch + "{kind: Stream}"}))
+    assert audited(written(folder, {"app/kustomization.yaml": patch + "{kind: Stream}"}))[0] == 3
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,212 @@
+"""Everything follows from the catalogue: a rule needs one file, and every rule can fire."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+from msgspec.structs import replace
+
+import lab.audit.rules
+from lab.audit import baseline
+from lab.audit.catalogue import rules_by_id
+from lab.audit.judging import common_rules
+from lab.audit.sources import Choices, audits_of
+from lab.commands.cli import main
+from lab.reference.pages import FOLDER, render_page
+from lab.systems.rocketmq.deployment.cluster import read_cluster
+from tests.unit.lab.audit.clusters import EXAMPLES, audit_of_running, audited, edited
+from tests.unit.lab.audit.test_rules import WEAKER
+from tests.unit.lab.test_audit import AUDITED
+from tests.unit.lab.test_audit_changes import GROUP, PAIR, written_after
+from tests.unit.lab.test_audit_containers import MASTER, SLAVE, written
+
+NEW_RULE = """
+from lab.audit.case import at_setting
+from lab.findings.finding import Severity
+from lab.findings.rule import Rule
+
+@Rule(id="short-reserve", finds="a `max_msgs` of 13", severity=Severity.OUTAGE, cost="it is unlucky", change="take 14")
+def short_reserve(case):
+    if case.subject.given_value("topic.max_msgs") == "13":
+        yield at_setting(case.subject, "the stream keeps 13 messages", "topic.max_msgs")
+"""
+
+
+@pytest.fixture
+def new_rule(tmp_path, monkeypatch):
+    (tmp_path / "reserve.py").write_text(NEW_RULE)
+    monkeypatch.setattr(lab.audit.rules, "__path__", [*lab.audit.rules.__path__, str(tmp_path)])
+    common_rules.cache_clear()
+    yield "short-reserve"
+    common_rules.cache_clear()
+    del sys.modules["lab.audit.rules.reserve"]
+
+
+def test_a_rule_in_one_file_is_everywhere(new_rule, tmp_path):
+    old, new = (
+        edited(tmp_path / size, "nats", ("orders.json", '"name"', f'"max_msgs": {size}, "name"'))
+        for size in ("12", "13")
+    )
+    assert f"error [{new_rule}] orders.json:2" in CliRunner().invoke(main, ["audit", str(new)]).stdout
+    code, result = audited(new, "--sarif", tmp_path / "out.sarif")
+    assert (code, result["findings"][0]["id"], result["findings"][0]["cost"]) == (1, new_rule, "it is unlucky")
+    (run,) = json.loads((tmp_path / "out.sarif").read_text())["runs"]
+    assert "max_msgs of 13" in json.dumps([rule for rule in run["tool"]["driver"]["rules"] if rule["id"] == new_rule])
+    assert new_rule in [found["ruleId"] for found in run["results"]]
+    assert audited(new, "--accept", new_rule)[0] == 0
+    assert [found["id"] for found in audited(new, "--baseline", old)[1]["regressions"]] == [new_rule]
+    assert audited(new, "--baseline", new)[0] == 0
+    assert f"| `{new_rule}` | a `max_msgs` of 13 | error |" in render_page("audit-rules.md")
+
+
+def test_every_rule_is_in_the_manual():
+    manual = (FOLDER / "audit-rules.md").read_text()
+    assert [rule for rule in rules_by_id() if f"| `{rule}` |" not in manual] == []
+
+
+APPOINTED = "*.enableControllerMode=true | *.controllerAddr="
+ONE_HOST = "s.brokerIP1=10.0.0.1"
+OF_PAIR = {
+    "announces-nothing": "m.brokerIP1=",
+    "announces-loopback": "m.brokerIP1=localhost",
+    "announces-no-address": "m.brokerIP1=a b",
+    "appointed-without-copy": f"{APPOINTED}a:1;b:1;c:1",
+    "one-copy-in-sync": f"{APPOINTED}a:1;b:1;c:1 | *.allAckInSyncStateSet=true | -m.inSyncReplicas",
+    "no-controller": APPOINTED,
+    "no-controller-to-spare": f"{APPOINTED}a:1",
+    "controllers-one-host": f"{APPOINTED}a:1;a:2;c:1",
+    "two-masters": "-s.brokerRole | -s.brokerId",
+    "same-id": "*.brokerRole=SLAVE | *.brokerId=1",
+    "no-master": "m.brokerRole=SLAVE | m.brokerId=2",
+    "slave-without-id": "-s.brokerId",
+    "master-alone": "s.brokerName=y",
+    "sync-without-slave": "s.brokerName=y",
+    "one-port": ONE_HOST,
+    "one-folder": ONE_HOST,
+    "one-host": ONE_HOST,
+    "port-of-a-name-server": "m.brokerIP1=10.0.1.1 | m.listenPort=9878",
+    "doubtful-line": "m.brokerIp1=10.0.0.1",
+    "name-server-of-its-own": "*.namesrvAddr=localhost:9876",
+    "one-name-server": "*.namesrvAddr=n:9876",
+    "no-name-server": "-*.namesrvAddr",
+    "unknown-name-server": "s.namesrvAddr=10.0.1.1:9876",
+    "unreadable-name-server": "*.namesrvAddr=a:1,b:1",
+    "name-servers-one-host": "*.namesrvAddr=n:9876;n:9877",
+    "in-sync-replicas-shrink": "m.enableAutoInSyncReplicas=true | m.enableSlaveActingMaster=true",
+    "async-flush": "m.flushDiskType=ASYNC_FLUSH",
+    "transient-pool": "m.transientStorePoolEnable=true | m.flushDiskType=ASYNC_FLUSH | m.brokerRole=ASYNC_MASTER",
+    "manual-failover": "",
+    "disk-cleanup": "",
+    "known-defect": "",
+}
+OF_GROUP = {
+    "no-dledger-group": "-*.enableDLegerCommitLog",
+    "broker-names-differ": "n1.brokerName=d1",
+    "dledger-groups-differ": "n1.dLegerGroup=d1",
+    "peers-differ": "n1.dLegerPeers=n0-10.0.0.1:40911;n1-10.0.0.2:40911;n2-10.0.0.4:40911",
+    "no-member": "n1.dLegerSelfId=n3",
+    "same-member": "n1.dLegerSelfId=n0",
+    "even-members": "*.dLegerPeers=n0-a:1;n1-b:1;n2-c:1;n3-d:1",
+    "members-missing": "*.dLegerPeers=n0-a:1;n1-b:1;n2-c:1;n3-d:1;n4-e:1",
+    "deprecated-mode": "",
+}
+COMPOSED = "--- compose.yml\nservices:\n" + "".join(
+    f"  {name}: {{image: apache/rocketmq, command: mqbroker -c /b, "
+    f"volumes: ['./conf/{name}.conf:/b', '{name}:/log']}}\n"
+    for name in "as"
+)
+RABBIT = "--- compose.yml\nservices:\n  q: {image: 'rabbitmq:4.1'}\n"
+MIRRORED = json.dumps(
+    {
+        "rabbit_version": "3.13.7",
+        "queues": [{"name": "q", "durable": True}],
+        "policies": [
+            {"name": "p", "pattern": "q", "definition": {"ha-mode": "all", "ha-promote-on-shutdown": "SHUTDOWN"}}
+        ],
+    }
+)
+THREE_RABBITS = f"--- rabbitmq.conf\n{(EXAMPLES / 'rabbitmq/rabbitmq.conf').read_text()}--- definitions.json\n"
+OF_FILES = {
+    "messages-outside-volume": MASTER + SLAVE + COMPOSED,
+    "progress-outside-volume": f"{MASTER}storePathCommitLog=/log\n{SLAVE}{COMPOSED}",
+    "one-address": f"{MASTER}brokerIP1=10.0.0.1\n{SLAVE}brokerIP1=10.0.0.1\n{COMPOSED}",
+    "not-told": MASTER + COMPOSED,
+    "client-knows-fewer": f"{MASTER}--- application.properties\nrocketmq.name-server=n1:9876",
+    "client-asks-elsewhere": f"{MASTER}--- application.properties\nrocketmq.name-server=m1:9876",
+    "not-read": f"{MASTER}--- slave.conf.j2\nbrokerRole={{{{ role }}}}",
+    "unknown-broker": f"{MASTER}--- compose.yml\nservices:\n  log: {{image: redpandadata/redpanda}}",
+    "ephemeral-store": RABBIT,
+    "changing-node-name": RABBIT,
+    "unsynchronised-follower": THREE_RABBITS + MIRRORED.replace("SHUTDOWN", "when-synced"),
+    "restart-promotes-empty": THREE_RABBITS + MIRRORED.replace("SHUTDOWN", "always"),
+    "unsynced-metadata": "--- server.properties\nbroker.id=1\nzookeeper.connect=z:2181\n--- zoo.cfg\ntickTime=2000\n"
+    "dataDir=/data\nclientPort=2181\nforceSync=no",
+    "ordered-start": """--- mq.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: mq}
+spec:
+  replicas: 3
+  template:
+    spec:
+      containers:
+      - image: rabbitmq:4.1
+        env: [{name: RABBITMQ_ERLANG_COOKIE, value: x}]
+        readinessProbe: {tcpSocket: {port: 5672}}
+""",
+}
+OF_TOPOLOGY = {  # the fields that all brokers get, and those that all name servers get
+    "one-disk": ({"disk": "d"}, {}),
+    "one-line": ({"line": "l"}, {}),
+    "one-room": ({"room": "r"}, {}),
+    "name-servers-one-line": ({}, {"line": "l"}),
+    "name-servers-one-room": ({}, {"room": "r"}),
+    "copies-nothing": ({"lacks": 7}, {}),
+    "replicas-not-connected": ({"connected": 0}, {}),
+}
+OF_EXAMPLES = {case[1]: case for case in WEAKER if case[1]}
+
+
+def audit_that_triggers(rule: str, folder: Path):
+    if rule in OF_TOPOLOGY:
+        cluster, (of_brokers, of_servers) = read_cluster(AUDITED / "three-rooms.toml"), OF_TOPOLOGY[rule]
+        brokers = tuple(replace(broker, **of_brokers) for broker in cluster.broker)
+        servers = tuple(replace(server, **of_servers) for server in cluster.name_server)
+        return audit_of_running(replace(cluster, broker=brokers, name_server=servers))
+    if rule in OF_EXAMPLES:
+        folder = edited(folder / "conf", OF_EXAMPLES[rule][0], *OF_EXAMPLES[rule][4:])
+    elif rule in OF_FILES:
+        written(folder, OF_FILES[rule])
+    else:
+        written_after(*((PAIR, OF_PAIR[rule]) if rule in OF_PAIR else (GROUP, OF_GROUP[rule])), folder)
+    return audits_of(folder, Choices()).worst
+
+
+@pytest.mark.parametrize("rule", sorted(rules_by_id().keys() - {rule.id for rule in baseline.RULES}))
+def test_every_rule_has_a_case_that_triggers_it(rule, tmp_path):
+    """The tests of --baseline trigger its own rules."""
+    found = [finding for finding in audit_that_triggers(rule, tmp_path).findings if finding.rule == rule]
+    assert found
+    assert all(finding.cost and finding.change and "{" not in finding.cost for finding in found)
+    assert min(finding.severity for finding in found) >= rules_by_id()[rule].severity
+
+
+@pytest.mark.slow
+def test_an_audit_loads_no_assessment_and_builds_the_nodes_once():
+    program = f"""
+import sys
+from lab.commands.cli import main
+from lab.systems.rocketmq import configuration
+read, calls = configuration.nodes_of, []
+configuration.nodes_of = lambda reading: calls.append(1) or read(reading)
+try:
+    main(["audit", {str(EXAMPLES / "rocketmq")!r}, "--accept", "async-flush"])
+except SystemExit as end:
+    assert not end.code
+assert calls == [1], calls
+assert not [name for name in sys.modules if name.startswith("lab.assessment")]
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, capture_output=True)
