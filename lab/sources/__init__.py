@@ -1,6 +1,7 @@
 """From what a user names to its clusters, for `lab assess` and `lab audit`. No cluster is started or contacted.
 
 * `reading`: the entry point, for files, a compose file, a plan or options alone; `preview`: what a dry run prints
+* `completing`: lays the options over a cluster; `refusals`: why a source gives none
 * `user_files`: lets the reader of a system read the files of one cluster; `versions`: which release that runs
 * `choice`: picks the cluster, or lists them all; `native_choice`: that of native files, beside other forms
 * `omissions`: what concerns a cluster and is not judged

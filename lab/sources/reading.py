@@ -3,25 +3,24 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Final
 
 from checkers.claims import Claims
-from checkers.report.passwords import declare_secrets
-from lab.errors import PlanError, SetupError
-from lab.plan_checks.checked_plan import check_tables, plan_of_tables
-from lab.plan_checks.options import RunOptions, apply_options, default_tables, option_origins, parse_properties
-from lab.plans.mistakes import OPTIONS, Source
-from lab.plans.plan import Plan
+from lab.errors import PlanError
+from lab.plan_checks.checked_plan import plan_of_tables
+from lab.plan_checks.options import RunOptions, parse_properties
+from lab.plans.mistakes import Source
 from lab.plans.planfile import stands_for_default_plan
 from lab.plans.shipped_plans import find_plan
-from lab.plans.spellings import as_meant
 from lab.plans.system_names import names_text
-from lab.plans.toml_reader import read_source
-from lab.settings.assignments import Layer, Origin, Origins, key_of, slots_in
-from lab.settings.declared import Declarations
-from lab.settings.resolved import Resolved
-from lab.settings.sentences import deviation_sentences
 from lab.sources.choice import Choice, NoSingleCluster, cluster_title
+from lab.sources.completing import (
+    checked_with_server,
+    completed_configuration,
+    configuration_of_containers,
+    configuration_of_options,
+    configuration_of_plan,
+    source_of,
+)
 from lab.sources.found import Found, Survey
 from lab.sources.listing import Listing, is_stream
 from lab.sources.omissions import SourceOmissions
@@ -34,20 +33,14 @@ from lab.sources.user_files import (
     users_cluster,
     users_clusters,
 )
-from lab.sources.versions import current_release, fetched_instead_of, former_major_release, nearest_releases
+from lab.sources.versions import fetched_instead_of, former_major_release, nearest_releases
 from lab.sources.zones import with_zones
-from lab.systems.configuration import Configuration, Location, Named
+from lab.systems.configuration import Configuration, Named
 from lab.systems.fetching import obtain_server
 from lab.systems.file_reading import NODES_MAX, printable
 from lab.systems.inventory import Inventory
-from lab.systems.modes import mode_named
-from lab.systems.plan_settings import origins_in
 from lab.systems.registry import product_named
-from lab.systems.secret_settings import secret_keys
 from lab.systems.unwrapping import Unwrapped
-
-_OF_ONE_RUN: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
-"""The keys of a plan that an assessment sets for each event."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -189,10 +182,10 @@ def _without_users_files(named: Named, source: Path | None) -> Configuration:
     if source is None:
         if not system:
             raise PlanError(f"name your configuration files, a compose file or a plan; or --system: {names_text()}")
-        return _of_options(Configuration(Path(system).stem, {}), options, topic)
+        return configuration_of_options(Configuration(Path(system).stem, {}), options, topic)
     if stands_for_default_plan(source):
-        return _of_containers(source, options, topic)
-    return _of_plan(find_plan(source), options, topic)
+        return configuration_of_containers(source, options, topic)
+    return configuration_of_plan(find_plan(source), options, topic)
 
 
 def _with_fetched_release(assumed: Configuration, named: Named) -> Configuration:
@@ -225,7 +218,7 @@ def _has_users_files(source: Path, *, runs_containers: bool) -> bool:
 def _of_users_cluster(users: UsersCluster, options: RunOptions, topic: str | None, *, for_run: bool) -> Configuration:
     def read(version: str | None) -> Configuration:
         own = replace(options, version=version)
-        return _completed(users.configuration(own, topic), own, Source(str(users.listing.source)), None)
+        return completed_configuration(users.configuration(own, topic), own, Source(str(users.listing.source)), None)
 
     if (count := parse_properties(options.settings).get("replicas")) is not None:
         raise PlanError(f"--set replicas is no setting of a server; --replicas {count} sets the number of nodes")
@@ -235,14 +228,16 @@ def _of_users_cluster(users: UsersCluster, options: RunOptions, topic: str | Non
         if options != RunOptions() or (compose := users.runnable_compose_file()) is None:
             raise
         condition = f"The containers of {compose.name} run, since the lab's own servers cannot stand in for them."
-        return replace(_of_containers(compose, options, topic), conditions=[condition, *error.mistakes[:1]])
+        return replace(
+            configuration_of_containers(compose, options, topic), conditions=[condition, *error.mistakes[:1]]
+        )
     if for_run and not options.version:
         configuration = _obtainable(configuration, read)
     if not users.builds:
         return configuration
     if not options.version and configuration.deployment.version is None:
         configuration = _with_doubt_about_version(configuration)
-    return _checked(configuration)
+    return checked_with_server(configuration)
 
 
 def _obtainable(wanted: Configuration, read: Callable[[str], Configuration]) -> Configuration:
@@ -282,97 +277,8 @@ def _with_doubt_about_version(assumed: Configuration) -> Configuration:
 
 def _claimed(configuration: Configuration) -> tuple[Claims, list[str], list[bool]]:
     """Return what two releases must share to stand for each other: claims, deciding values and known losses."""
-    plan = plan_of_tables(configuration.tables, _source_of(configuration))
+    plan = plan_of_tables(configuration.tables, source_of(configuration))
     product = product_named(plan.cluster.system)
     claims = product.stated_claims(plan, product.resolved_settings(plan))
     losses = [plan.cluster.version in loss.affects for loss in product.known_losses()]
     return claims, [setting.assignment for setting in configuration.deciding_settings], losses
-
-
-def _of_containers(compose: Path, options: RunOptions, topic: str | None) -> Configuration:
-    if options.system:
-        raise PlanError(f"{compose} is a compose file, and so the system; leave out --system")
-    if not compose.is_file():
-        raise PlanError(f"{compose} does not exist")
-    name = compose.absolute().parent.name if compose.stem in ("compose", "docker-compose") else compose.stem
-    return _of_options(Configuration(name, {}, files=[compose.name]), replace(options, system=str(compose)), topic)
-
-
-def _checked(configuration: Configuration) -> Configuration:
-    """Raise PlanError for what only the server or its system file can refuse. A missing server is only noted."""
-    try:
-        check_tables(configuration.tables, _source_of(configuration), may_start=False)
-    except SetupError as error:
-        return replace(configuration, missing=str(error))
-    return configuration
-
-
-def _source_of(configuration: Configuration) -> Source:
-    tables = as_meant(configuration.tables)
-    return Source(configuration.name, tables, what="files", origins=configuration.value_origins)
-
-
-def _of_options(named: Configuration, options: RunOptions, topic: str | None) -> Configuration:
-    return _completed(replace(named, tables=default_tables(options)), options, Source(OPTIONS), topic)
-
-
-def _of_plan(path: Path, options: RunOptions, topic: str | None) -> Configuration:
-    source = read_source(path)
-    origins: dict[str, list[Location]] = {}
-    value_origins = {slot: Origin(Layer.PLAN, path.name, source.lines.get(slot, 0)) for slot in slots_in(source.tables)}
-    for slot, origin in value_origins.items():
-        origins.setdefault(key_of(slot), []).append(Location(path, origin.line or None, slot[1]))
-    has_faults = source.tables.get("fault") or source.tables.get("nemesis")
-    left_out = ["The plan's faults: an assessment tries its own events."] if has_faults else []
-    configuration = Configuration(
-        path.stem, source.tables, left_out=left_out, origins=origins, value_origins=value_origins, files=[path.name]
-    )
-    return _completed(configuration, options, source, topic)
-
-
-def _completed(configuration: Configuration, options: RunOptions, source: Source, topic: str | None) -> Configuration:
-    """Lay the options over a configuration, check it, and say which defaults of the lab it relies on."""
-    tables = apply_options({key: part for key, part in configuration.tables.items() if key not in _OF_ONE_RUN}, options)
-    assumed = [*_with_version(tables, is_plan=bool(source.tables)), *configuration.assumed]
-    if topic and isinstance(tables.setdefault("load", {}), dict):
-        tables["load"]["topic"] = topic
-    plan = plan_of_tables(tables, source)
-    cluster = plan.cluster
-    given: Mapping[str, Any] = tables.setdefault("cluster", {})
-    if product_named(cluster.system).survey is not None:
-        assumed.append("The services run as the file says. A first start tells the system, its version and its nodes.")
-    elif not {"replicas", "sizes"} & set(given):
-        assumed.append(f"The number of brokers is the lab's default, {sum(cluster.nodes)}.")
-    tables["cluster"]["system"] = cluster.system  # a path is absolute now
-    value_origins = origins_in(_source_of(configuration), tables) | option_origins(tables, options)
-    settings = _resolved(plan, value_origins)
-    declare_secrets(secret_keys(plan, settings.declared))
-    for table, key in settings.replaced_slots():
-        tables.get(table, {}).pop(key, None)
-        value_origins.pop((table, key), None)
-    overruled = {settings.declared.name_of(key) for key in parse_properties(options.settings)}
-    origins = {key: at for key, at in configuration.origins.items() if settings.declared.name_of(key) not in overruled}
-    assumed += deviation_sentences(settings)
-    completed = replace(configuration, tables=tables, assumed=assumed, origins=origins, value_origins=value_origins)
-    return completed.with_settings(settings)
-
-
-def _resolved(plan: Plan, origins: Origins) -> Resolved:
-    """Return the values in force, or none for a compose file, whose settings only a start tells."""
-    product = product_named(plan.cluster.system)
-    return Resolved(Declarations()) if product.survey is not None else product.resolved_settings(plan, origins)
-
-
-def _with_version(tables: dict[str, Any], *, is_plan: bool) -> list[str]:
-    """Give the tables a current release unless they have a version, and return the sentence about it. A plan gets
-    the one that `lab run` gives it."""
-    cluster = tables.get("cluster")
-    if not isinstance(cluster, dict) or cluster.get("version"):
-        return []
-    product = product_named(str(cluster.get("system")))
-    if (download := product.download()) is None:
-        return []
-    mode = mode_named(product.modes(), str(cluster.get("mode", "")))
-    usual = download.default_version if is_plan else current_release(cluster["system"])
-    cluster["version"] = (mode and mode.default_version) or usual
-    return [f"The version is {cluster['version']}; --version names another."]

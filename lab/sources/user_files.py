@@ -1,6 +1,5 @@
 """Finds the user's cluster in a folder, a file or standard input, and lets the reader of its system read it."""
 
-import fnmatch
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -9,23 +8,22 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
-from lab.findings.omission import Omission
 from lab.plan_checks.options import RunOptions, parse_properties, version_named
 from lab.plans.mistakes import Mistake, Source, refusal, without_tokens
 from lab.plans.planfile import stands_for_default_plan
 from lab.settings.deployment import Deployment, NodeSet
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import Place, TextFile, places_text, text_file
-from lab.sources.choice import ALL, Choice, NoSingleCluster, audited_clusters, chosen_cluster, dump_lines
+from lab.sources.choice import ALL, Choice, NoSingleCluster, audited_clusters, chosen_cluster
 from lab.sources.clusters import survey_of
 from lab.sources.found import Found, Survey
-from lab.sources.layout import is_development
 from lab.sources.listing import Listing, is_compose, is_stream, listing_of, mounting_files
 from lab.sources.native_choice import cluster_of_native_files
 from lab.sources.omissions import SourceOmissions
+from lab.sources.refusals import UNREAD_MAX, lines_about_unrecognized, refuse_unknown_brokers, refuse_unloaded
 from lab.sources.storage import apply_storage
 from lab.sources.surroundings import surroundings_of
-from lab.sources.unread import named_systems, plain_text, quoted
+from lab.sources.unread import plain_text, quoted
 from lab.sources.unread_forms import SCRIPT
 from lab.sources.versions import current_release, version_in_names
 from lab.systems.configuration import Configuration
@@ -37,13 +35,6 @@ from lab.systems.unwrapping import Form, Gap, Lack
 
 COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 NO_BREAK: Final = "\N{NO-BREAK SPACE}"
-UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
-_RENDERED: Final = {
-    "Chart.yaml": ("its Helm chart", "helm template CHART"),
-    "*values*.y*ml": ("a chart with its Helm values", "helm template RELEASE CHART -f VALUES"),
-    "kustomization.y*ml": ("its kustomization", "kustomize build FOLDER"),
-}
-"""By the name of a file that shows no broker, its form and the command that renders it."""
 UNSCALED_MAX: Final = 7
 SCALED_NODES: Final = 5
 """A majority of them outlasts two failures, and a topic with three replicas leaves some of them without one."""
@@ -225,10 +216,10 @@ def users_cluster(
         is_assessed = builds or edited is not None  # a patch reads the cluster of an assessment again
         if not is_assessed or (found := cluster_of_native_files(listing, survey, wanted, program)) is None:
             raise
-    _refuse_unloaded(listing, survey, [found] if found else [])
+    refuse_unloaded(listing, survey, [found] if found else [])
     omissions = SourceOmissions(listing, survey, wanted.system)
     if found is None and not (builds and any(map(is_compose, listing.files))):  # its containers may still run
-        _refuse_unknown_brokers(omissions.unknown_brokers)
+        refuse_unknown_brokers(omissions.unknown_brokers)
     return None if found is None else UsersCluster(listing, found, builds, wrong_spaces, omissions)
 
 
@@ -236,10 +227,10 @@ def users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster, Cho
     """Return all clusters that an audit reads, each with the choice that picks it. Raises PlanError."""
     listing, survey, wrong_spaces = _surveyed(source, wanted, {})
     choices = audited_clusters(survey, source, wanted)
-    _refuse_unloaded(listing, survey, [*choices])
+    refuse_unloaded(listing, survey, [*choices])
     omissions = SourceOmissions(listing, survey, wanted.system)
     if not choices:
-        _refuse_unknown_brokers(omissions.unknown_brokers)
+        refuse_unknown_brokers(omissions.unknown_brokers)
     return [(UsersCluster(listing, found, False, wrong_spaces, omissions), choice) for found, choice in choices.items()]
 
 
@@ -259,24 +250,6 @@ def _surveyed(
         return listing, survey_of(listing, as_one=wanted.cluster == ALL), wrong_spaces
     except FormatError as error:
         raise PlanError(printable(f"{error.where}: {error}")) from None
-
-
-def _refuse_unknown_brokers(brokers: Sequence[Omission]) -> None:
-    if brokers:
-        lines = [f"{broker.place}: {broker.what}" for broker in brokers[:UNREAD_MAX]]
-        raise NoSingleCluster("\n  ".join(map(printable, [*lines, f"To test it, {brokers[0].next_step}."])))
-
-
-def _refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[Found]) -> None:
-    """Raise PlanError if a file that may belong to one of the clusters could not be loaded."""
-    are_deployed = clusters and not any(cluster.is_for_development for cluster in clusters)
-    lacking = [
-        Mistake(f"{name}: {why}")
-        for name, why in listing.unloaded.items()
-        if not (are_deployed and is_development(survey.environments[name]))
-    ]
-    if lacking:
-        raise refusal(lacking, Source("", what="files"))
 
 
 def configuration_of_files(source: Path, options: RunOptions, topic: str | None) -> Configuration | None:
@@ -300,26 +273,8 @@ def compose_file_in(source: Path, system: str | None = None, program: str = "lab
         lines = [f"{source} has compose files, whose brokers only a start tells; choose one"]
         lines += [f"lab assess {quoted(path)}" for path in composed]
     else:
-        lines = [*_nothing_recognized(source, system, program)]
+        lines = [*lines_about_unrecognized(source, system, program)]
     raise NoSingleCluster("\n  ".join(map(printable, lines)))
-
-
-def _nothing_recognized(source: Path, system: str | None, program: str) -> Iterator[str]:
-    subject = "standard input" if is_stream(source) else source
-    yield (
-        f"{subject} {'has' if source.is_dir() else 'is'} no file that the lab recognizes: the files of a broker, "
-        "manifests or a compose file that run one, a dump, or a plan (NAME.toml)"
-    )
-    names = [path.name for path in source.glob("*")] or [source.name]
-    for pattern, (form, command) in _RENDERED.items():
-        if fnmatch.filter(names, pattern):
-            yield f"If {form} deploys the brokers: {command} | {program} -"
-    yield f"On Kubernetes: kubectl get statefulsets,deployments,configmaps,secrets -o yaml | {program} -"
-    if likely := [system] if system and system in readers() else named_systems(source, 1):
-        yield "Elsewhere, dump the running cluster into an empty folder:"
-        yield from (f"  {line}" for line in dump_lines(likely[0], program))
-    else:
-        yield f"Elsewhere, `{program} {quoted(source)} --system NAME` prints the commands that dump a running cluster."
 
 
 def _wanted_copies(reading: Reading) -> Iterator[int]:
