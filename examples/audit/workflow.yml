@@ -22,7 +22,7 @@ jobs:
       - run: pip install "$SOURCE"
         env:
           SOURCE: ${{ vars.BROKERLAB_SOURCE }}
-      - name: The change promises no less
+      - name: The change promises no less # fails with 1 if it promises less, and with 3 if it was not compared
         shell: bash # with pipefail
         run: lab audit "$CONF" --baseline HEAD^ --sarif audit.sarif --markdown | tee -a "$GITHUB_STEP_SUMMARY"
       - uses: github/codeql-action/upload-sarif@v4

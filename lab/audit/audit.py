@@ -45,7 +45,7 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
         try:
             judged = judge.judge_topic(first)
         except PlanError as error:
-            unjudged.append(_unjudged_topics(str(error), names, inventory.topics[first] if first else None))
+            unjudged.append(unjudged_topics(str(error), names, inventory.topics[first] if first else None))
             continue
         findings += (
             replace(finding, topics=names, command=_command(finding, judged, first, arguments))
@@ -58,7 +58,7 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
         raise PlanError("\n".join(dict.fromkeys(omission.what for omission in unjudged[:READ_SINGLY])))
     groups = [Group(tuple(topics), judged) for judged, topics in alike.values()]
     groups.sort(key=lambda group: group.judged.rank)
-    omissions = [*dict.fromkeys((*inventory.omissions, *unjudged))]
+    omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *unjudged))]
     findings += omission_findings(omissions)
     if not inventory.has_stand_in:
         findings += (found for rule in version_rules.RULES for found in rule.findings(groups[0].judged.subject))
@@ -74,9 +74,12 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
         configuration.files,
         [*configuration.topic_lines, *configuration.conditions, *configuration.without_effect],
         omissions=tuple(dict.fromkeys((*omissions, *of_settings))),
+        cluster_omissions=(*inventory.omissions, *judge.client_omissions),
         nodes=inventory.nodes,
         judge=judge.judge,
         judge_topic=judge.judge_topic,
+        judge_with=judge.judge_with,
+        configuration=configuration,
     )
 
 
@@ -104,7 +107,8 @@ def _with_equal_settings(topics: Mapping[TopicId, Hashable]) -> list[list[TopicI
     return [*alike.values()] or [[]]
 
 
-def _unjudged_topics(reason: str, names: tuple[str, ...], settings: Hashable) -> Omission:
+def unjudged_topics(reason: str, names: tuple[str, ...], settings: Hashable) -> Omission:
+    """Return the omission for topics with these settings, which cannot be judged."""
     place = replace(NOWHERE, name="".join(names[:1]))
     digest = digest_of(*names, _sorted_text(settings))
     return Omission(Omitted.TOPIC_OR_CLUSTER, place, reason, Weight.DECIDING, digest=digest, topics=names)
@@ -120,7 +124,11 @@ def _sorted_text(settings: object) -> str:
 def _command(finding: Finding, judged: Judged, topic: TopicId | None, arguments: Sequence[str]) -> str:
     """Return the command that shows a finding; nothing if the lab cannot build what has it."""
     unbuilt, inventory = judged.subject.unbuilt, judged.subject.configuration.inventory
-    if not (finding.event and arguments and unbuilt.is_buildable) or unbuilt.disagreements:
+    if (
+        not (finding.event and arguments and unbuilt.is_buildable)
+        or unbuilt.disagreements
+        or inventory.unbuilt.disagreements
+    ):
         return finding.command
     if topic and (inventory.tried is None or (topic.consumer and topic != inventory.tried)):
         return finding.command

@@ -3,7 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from lab.audit import baseline, omission_rules, version_rules
+from lab.audit import omission_rules, version_rules
+from lab.audit.baseline import rules as baseline_rules
 from lab.audit.judging import common_rules
 from lab.findings.rule import Rule
 from lab.systems.registry import product_named, readers
@@ -16,7 +17,7 @@ def catalogue() -> Mapping[str, Sequence[Rule[Any]]]:
         "All brokers": (*common_rules(), *version_rules.RULES),
         **{title: rules for title, rules in own_rules.items() if rules},
         "What was not judged": omission_rules.RULES,
-        "With `--baseline`": baseline.RULES,
+        "With `--baseline`": baseline_rules.RULES,
     }
 
 

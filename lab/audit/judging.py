@@ -2,8 +2,9 @@
 
 import contextlib
 import functools
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Final
 
 import msgspec
 
@@ -27,11 +28,15 @@ from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
 from lab.settings.declared import Scope
 from lab.settings.formats.containers import NOWHERE
-from lab.settings.formats.text_files import Place
+from lab.settings.formats.text_files import Place, places_text
 from lab.systems.configuration import Configuration
-from lab.systems.inventory import Inventory, TopicId
+from lab.systems.inventory import Client, Dropped, Inventory, TopicId
 from lab.systems.product import Product
 from lab.systems.registry import product_of
+
+CLIENTS_JUDGED_SINGLY: Final = 200
+"""Up to so many pairs of a client and a kind of topic, findings have the lines of each client. Beyond, one client
+stands for those with equal settings."""
 
 
 @functools.cache
@@ -74,13 +79,52 @@ class Judge:
         self._configuration, self._plan, self._product = configuration, plan, product_of(plan)
         self._node_findings = node_findings(self._product, configuration.inventory)
         self._forecasts: dict[bytes, _Forecasts] = {}
+        self._of_clients: dict[Hashable, tuple[list[Client], list[Judged]]] = {}  # by the settings of the topic
+        stated = [client for client in configuration.inventory.clients if not client.is_assumed]
+        refused = _refused_clients(configuration, plan, stated)
+        self.client_omissions = [*refused.values()]
+        self._clients = [client for client in stated if client not in refused]
+        self._has_several_clients = len({client.side for client in self._clients}) < len(stated)
 
     def judge_topic(self, topic: TopicId | None) -> Judged:
-        """Judge a topic. Where the files of the nodes differ in a setting, the value counts that promises the least."""
-        judged = self.judge(subject_of(self._configuration, self._plan, topic))
+        """Judge a topic with each of its clients. The forecast is that of its weakest producer and consumer."""
+        inventory = self._configuration.inventory
+        if not self._has_several_clients:
+            return self.judge_with(topic, None)
+        alike = inventory.topics.get(topic) if topic else None
+        if alike not in self._of_clients:
+            self._of_clients[alike] = self._judged_clients(topic)
+        weakest, of_each = self._of_clients[alike]
+        judged = self.judge_with(topic, weakest)
+        findings = {(finding.kind, finding.problem, finding.where): finding for finding in judged.findings}
+        omissions = dict.fromkeys(judged.omissions)
+        for other in of_each:
+            omissions |= dict.fromkeys(other.omissions)
+            for finding in other.findings:
+                findings.setdefault((finding.kind, finding.problem, finding.where), finding)
+        return replace(judged, findings=tuple(findings.values()), omissions=tuple(omissions))
+
+    def _judged_clients(self, topic: TopicId | None) -> tuple[list[Client], list[Judged]]:
+        """Return the weakest client of each side, and the topic as it is judged with each client."""
+        inventory = self._configuration.inventory
+        is_large = len(self._clients) * len({*inventory.topics.values()}) > CLIENTS_JUDGED_SINGLY
+        clients = {(client.side, client.signature) if is_large else client: client for client in self._clients[::-1]}
+        chosen = {client.side: client for client in clients.values()}
+        of_each: list[Judged] = []
+        for side in chosen:
+            rivals = [client for client in reversed(clients.values()) if client.side == side]
+            judged = {client: self.judge_with(topic, [*(chosen | {side: client}).values()]) for client in rivals}
+            chosen[side], _ = min(judged.items(), key=lambda pair: _weakness(pair[1]))
+            of_each += judged.values()
+        return [*chosen.values()], of_each
+
+    def judge_with(self, topic: TopicId | None, clients: Sequence[Client] | None) -> Judged:
+        """Judge a topic with these clients, or without any with the assumed ones; with None, with all together. Where
+        the files of the nodes differ in a setting, the value counts that promises the least."""
+        judged = self.judge(subject_of(self._configuration, self._plan, topic, clients))
         for values in judged.subject.unbuilt.disagreements:
             choices = [self.judge(judged.subject.with_values([value])) for value in values]
-            judged = min(choices, key=lambda one: (one.rank, [measure.value for measure in one.measures.values()]))
+            judged = min(choices, key=_weakness)
         return judged
 
     def judge(self, subject: Subject) -> Judged:
@@ -92,7 +136,7 @@ class Judge:
             subject.claims.outlook.sources,
         )
         common = [finding for rule in common_rules() for finding in rule.findings(case, sources=sources)]
-        omissions = (*_unjudged_settings(subject),)
+        omissions = (*_unjudged_settings(subject), *_dropped_settings(subject))
         findings = _joined(self._node_findings, _as_warnings(common, self._product.warning_rules))
         findings += omission_findings(omissions)
         forecasts = _completed(known.forecasts, subject, [finding for finding in findings if finding.harmed_by])
@@ -109,6 +153,38 @@ class Judge:
             events = {event.name: event for event in _possible_events(subject) if event.name != CONSUMER_AWAY.name}
             self._forecasts[key] = _Forecasts(events, [forecast_of(event, claims) for event in events.values()])
         return self._forecasts[key]
+
+
+def _weakness(judged: Judged) -> tuple[object, ...]:
+    """Return the sort key by which the one that promises the least comes first."""
+    return judged.rank, [measure.value for measure in judged.measures.values()]
+
+
+def _refused_clients(configuration: Configuration, plan: Plan, clients: Sequence[Client]) -> dict[Client, Omission]:
+    """Return an omission for each client whose settings cannot work with a topic that works without them."""
+
+    def refusal(topic: TopicId | None, chosen: Sequence[Client]) -> str:
+        try:
+            _ = subject_of(configuration, plan, topic, chosen).claims
+        except PlanError as error:
+            return str(error)
+        return ""
+
+    for topic in _distinct_topics(configuration.inventory) if clients else ():
+        if not refusal(topic, ()):
+            reasons = {client: refusal(topic, [client]) for client in clients}
+            return {client: _client_omission(client, reason) for client, reason in reasons.items() if reason}
+    return {}
+
+
+def _distinct_topics(inventory: Inventory) -> list[TopicId | None]:
+    return [*{settings: topic for topic, settings in inventory.topics.items()}.values()] or [None]
+
+
+def _client_omission(client: Client, reason: str) -> Omission:
+    digest = digest_of(*sorted(f"{name}={entry.value}" for name, entry in client.part.entries.items()))
+    what = f"the settings of this {client.side} cannot work: {reason}"
+    return Omission(Omitted.FILE, client.part.file.place(), what, Weight.DECIDING, "correct them", digest=digest)
 
 
 def _as_warnings(findings: Sequence[Finding], rules: Collection[str]) -> list[Finding]:
@@ -140,6 +216,17 @@ def _unjudged_settings(subject: Subject) -> Iterator[Omission]:
             digest=digest_of(value.key),
             harmed_by=(frozenset({Failure.CONSUMER_DOWN} if is_of_client else ()),),
         )
+
+
+def _dropped_settings(subject: Subject) -> Iterator[Omission]:
+    """Yield one omission for the settings that are left out for each reason."""
+    by_reason: dict[str, list[Dropped]] = {}
+    for setting in subject.unbuilt.dropped:
+        by_reason.setdefault(setting.reason, []).append(setting)
+    for reason, settings in by_reason.items():
+        what = f"the lab leaves out {places_text(setting.key for setting in settings)} ({reason})"
+        digest = digest_of(*sorted({f"{setting.key} {setting.digest}" for setting in settings}))
+        yield Omission(Omitted.SETTING, settings[0].place, what, Weight.MINOR, digest=digest)
 
 
 def _possible_events(subject: Subject) -> Iterator[Event]:

@@ -41,15 +41,15 @@ def audit_text(audit: Audit) -> str:
     """Return the audit of one cluster for a terminal. It ends with the verdict."""
     lines = []
     for title, sentences in _judged_and_assumed(audit).items():
-        lines += [f"{title}:", *(line for text in sentences for line in _wrapped(text, "  "))]
-    shown, hidden = _limited(audit.findings)
+        lines += [f"{title}:", *(line for text in sentences for line in wrapped(text, "  "))]
+    shown, hidden = limited(audit.findings)
     for title in (*SEVERITY_TEXT.values(), NOT_JUDGED):
         if findings := [finding for finding in shown if _section(finding) == title]:
-            lines += ["", f"{title}:", *(line for finding in findings for line in _finding_lines(finding, audit.noun))]
+            lines += ["", f"{title}:", *(line for finding in findings for line in finding_lines(finding, audit.noun))]
     for group in audit.groups[:GROUPS_SHOWN]:
-        lines += ["", *_wrapped(_title(audit, group)), *_wrapped(", ".join(group.settings), "  ")]
+        lines += ["", *wrapped(_title(audit, group)), *wrapped(", ".join(group.settings), "  ")]
         lines += _forecast_lines(group.judged.forecasts, WIDTH)
-    lines += ["", *(line for text in _foot(audit, hidden) for line in _wrapped(text))]
+    lines += ["", *(line for text in _foot(audit, hidden) for line in wrapped(text))]
     return "\n".join(lines)
 
 
@@ -58,9 +58,9 @@ def audit_markdown(audit: Audit) -> str:
     parts = []
     for title, sentences in _judged_and_assumed(audit).items():
         parts += [f"### {title.capitalize()}", "\n".join(f"* {marked(text)}" for text in sentences)]
-    shown, hidden = _limited(audit.findings)
+    shown, hidden = limited(audit.findings)
     for title, is_omission in (("findings", False), (NOT_JUDGED, True)):
-        if table := _findings_table([finding for finding in shown if (_section(finding) == NOT_JUDGED) is is_omission]):
+        if table := findings_table([finding for finding in shown if (_section(finding) == NOT_JUDGED) is is_omission]):
             parts += [f"### {title.capitalize()}", table]
     for group in audit.groups[:GROUPS_SHOWN]:
         rows = [
@@ -72,30 +72,16 @@ def audit_markdown(audit: Audit) -> str:
     return "\n\n".join(filter(None, [*parts, *map(marked, _foot(audit, hidden))]))
 
 
-def baseline_text(audit: Audit, regressions: Sequence[Finding], baseline: str, *, as_markdown: bool) -> str:
-    """Return what promises less than the baseline, and the verdict."""
-    shown, hidden = _limited(regressions)
-    count = sum(not finding.is_accepted for finding in regressions)
-    foot = [*hidden, *(f"note: {note}" for note in audit.notes)]
-    if errors := sum(finding.is_error and not finding.is_accepted for finding in audit.findings):
-        foot.append(f"Without --baseline the audit shows {many(errors, 'error')}.")
-    foot.append(f"This promises {'less' if count else 'no less'} than {baseline} (forecast, not measured).")
-    if as_markdown:
-        return "\n\n".join(filter(None, [_findings_table(shown), *map(marked, foot)]))
-    lines = [line for finding in shown for line in _finding_lines(finding, audit.noun)]
-    return "\n".join([*lines, *(line for text in foot for line in _wrapped(text))])
-
-
 def opening_lines(audit: Audit, tried: TopicId | None, width: int) -> Iterator[str]:
     """Yield the short form with which an assessment begins: the findings that are no mere facts, and the forecast."""
     serious = [finding for finding in audit.findings if finding.severity is not Severity.FACT]
     for finding in serious[:OPENING_FINDINGS]:
         topics = f" in {places_text(finding.topics, 2)}" if finding.topics and audit.groups[1:] else ""
         text = f"{finding.level} {finding.kind}{topics} ({finding.where}): {finding.sentence}"
-        yield from _wrapped(text + (f" Fix: {finding.change}." if finding.is_error else ""), "", width)
+        yield from wrapped(text + (f" Fix: {finding.change}." if finding.is_error else ""), "", width)
     if more := len(audit.findings) - len(serious[:OPENING_FINDINGS]):
         yield f"`lab audit` shows {many(more, 'further finding')}."
-    yield from _wrapped(topic_choice(audit, tried), "", width)
+    yield from wrapped(topic_choice(audit, tried), "", width)
     if (group := audit.group_of(tried)) is not None:
         yield "Forecast (not measured):"
         yield from _forecast_lines(group.judged.forecasts, width)
@@ -159,7 +145,7 @@ def _foot(audit: Audit, hidden: Sequence[str]) -> Iterator[str]:
         yield f"{counts}: no single point of failure was found in what was judged."
 
 
-def _limited(findings: Sequence[Finding]) -> tuple[list[Finding], list[str]]:
+def limited(findings: Sequence[Finding]) -> tuple[list[Finding], list[str]]:
     """Return the findings to show, and sentences about the others."""
     counts: Counter[str] = Counter()
     shown = []
@@ -174,18 +160,20 @@ def _limited(findings: Sequence[Finding]) -> tuple[list[Finding], list[str]]:
     return shown, hidden
 
 
-def _finding_lines(finding: Finding, noun: str) -> Iterator[str]:
+def finding_lines(finding: Finding, noun: str) -> Iterator[str]:
+    """Yield one finding for a terminal. ``noun`` is what its system calls a topic."""
     yield printable(f"  {finding.level} [{finding.kind}] {finding.where}")
-    yield from _wrapped(finding.sentence, "    ", hanging=0)
+    yield from wrapped(finding.sentence, "    ", hanging=0)
     if finding.topics:
-        yield from _wrapped(f"{noun}: {places_text(finding.topics)}", "    ")
+        yield from wrapped(f"{noun}: {places_text(finding.topics)}", "    ")
     if finding.severity is not Severity.FACT:
-        yield from _wrapped(f"fix: {finding.change}", "    ")
+        yield from wrapped(f"fix: {finding.change}", "    ")
     if finding.command:
         yield printable(f"    {'next' if _section(finding) == NOT_JUDGED else 'see it'}: {finding.command}")
 
 
-def _findings_table(findings: Sequence[Finding]) -> str:
+def findings_table(findings: Sequence[Finding]) -> str:
+    """Return findings as a Markdown table; nothing without any."""
     rows = [
         [*map(marked, (one.level, one.kind, one.where, places_text(one.topics), one.sentence, one.change, one.command))]
         for one in findings
@@ -205,12 +193,13 @@ def _forecast_lines(forecasts: Sequence[Forecast], width: int) -> Iterator[str]:
     for one in sorted(forecasts, key=lambda one: (-one.loss, -one.service)):
         alike.setdefault(f"{one.loss_text}, service {SERVICE_TEXT[one.service]}", []).append(one.event)
     for outcome, events in alike.items():
-        yield from _wrapped(f"{outcome}: {', '.join(events)}", "  - ", width, hanging=0)
+        yield from wrapped(f"{outcome}: {', '.join(events)}", "  - ", width, hanging=0)
     if conditions := dict.fromkeys(condition for one in forecasts for condition in one.conditions):
-        yield from _wrapped(f"This assumes {', '.join(conditions)}.", "  ", width)
+        yield from wrapped(f"This assumes {', '.join(conditions)}.", "  ", width)
 
 
-def _wrapped(text: str, indent: str = "", width: int = WIDTH, hanging: int = 2) -> list[str]:
+def wrapped(text: str, indent: str = "", width: int = WIDTH, hanging: int = 2) -> list[str]:
+    """Return a text as printable lines."""
     return textwrap.wrap(
         printable(text),
         width,

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any
 
 from lab.audit.measures import Measures
@@ -11,7 +12,8 @@ from lab.findings.finding import Finding, Severity
 from lab.findings.forecast import Forecast
 from lab.findings.omission import Omission
 from lab.settings.formats.text_files import places_text
-from lab.systems.inventory import TopicId
+from lab.systems.configuration import Configuration
+from lab.systems.inventory import Client, TopicId
 
 
 @dataclass(frozen=True, eq=False)
@@ -85,12 +87,16 @@ class Audit:
     conditions: Sequence[str] = ()  # sentences about what was assumed
     notes: tuple[str, ...] = ()
     omissions: tuple[Omission, ...] = ()  # what was not judged; each is also among the findings
+    cluster_omissions: tuple[Omission, ...] = ()  # those that no single topic has
     nodes: object = None  # as in `Inventory`
     title: str = ""  # among the clusters of its source
     command: str = ""  # audits this cluster alone
     decides: bool = True  # its exit code counts for its source
     judge: Callable[[Subject], Judged] | None = None  # another subject of this cluster; it raises PlanError
     judge_topic: Callable[[TopicId | None], Judged] | None = None  # with the lines of that very topic
+    judge_with: Callable[[TopicId | None, Sequence[Client]], Judged] | None = None  # likewise, with only these clients
+    configuration: Configuration | None = None  # None if its settings were refused
+    paths: Sequence[Path] = ()  # of its files
 
     def group_of(self, topic: TopicId | None) -> Group | None:
         """Return the group of a topic, or without one that of the defaults; None if it was not judged."""

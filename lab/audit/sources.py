@@ -54,7 +54,9 @@ def audits_of(source: Path | None, choices: Choices) -> Audits:
         arguments = [*([str(source)] if source else []), *picking.arguments()]
         audit = _audit_of_cluster(cluster, source, picking, arguments, is_alone=len(clusters) == 1)
         command = masked_command(["lab", "audit", *arguments])
-        audits.append(replace(audit, title=cluster.title, command=command, decides=cluster.decides))
+        audits.append(
+            replace(audit, title=cluster.title, command=command, decides=cluster.decides, paths=cluster.paths)
+        )
     return Audits(tuple(audits))
 
 

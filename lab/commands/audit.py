@@ -57,9 +57,9 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
 
     Exits with 1 if a single failure loses messages or stops the service; else with 3 if something that may
     decide was not judged; else with 0. Of several clusters, the worst decides.
-    With --baseline it exits with 1 only if SOURCE promises less.
+    With --baseline it exits with 1 if SOURCE promises less; else with 3 if a change was not compared; else with 0.
     """
-    from lab.audit.report import audits_text, baseline_text
+    from lab.audit.report import audits_text
     from lab.audit.sources import Choices
 
     if as_json and as_markdown:
@@ -77,10 +77,15 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
     result = audits.worst
     further: dict[str, Any] = {"proof": [row.to_json() for row in rows], "notes": list(result.notes)}
     if source is not None and baseline is not None:
-        findings = _regressions(result, source, baseline, choices, accepted)
-        code = ExitCode.VALID if all(finding.is_accepted for finding in findings) else ExitCode.INVALID
-        further["regressions"] = [finding.to_json() for finding in findings]
-        text = baseline_text(result, findings, baseline, as_markdown=as_markdown)
+        from lab.audit.baseline.report import baseline_text
+        from lab.audit.baseline.sources import comparison_of
+
+        comparison = comparison_of(
+            audits, source, baseline, choices, accepted, lambda path, chosen: _audits(path, None, chosen)
+        )
+        findings, code = [*comparison.regressions, *comparison.not_compared], comparison.exit_code
+        further |= comparison.to_json()
+        text = baseline_text(comparison, audits, as_markdown=as_markdown)
     else:
         findings, code = audits.findings, _exit_code(result, rows)
         text = audits_text(audits, as_markdown=as_markdown)
@@ -126,12 +131,12 @@ def _audits(source: Path | None, name_servers: str | None, choices: "Choices") -
 
 
 def _with_accepted(audits: "Audits", accepted: Sequence[str]) -> "Audits":
-    from lab.audit import baseline
     from lab.audit.accepting import unused_notes, with_accepted
+    from lab.audit.baseline import rules as baseline_rules
 
     clusters = (replace(audit, findings=tuple(with_accepted(audit.findings, accepted))) for audit in audits.clusters)
     audits = replace(audits, clusters=tuple(clusters))
-    return audits.with_notes(unused_notes(audits.findings, accepted, exempt=[rule.id for rule in baseline.RULES]))
+    return audits.with_notes(unused_notes(audits.findings, accepted, exempt=[rule.id for rule in baseline_rules.RULES]))
 
 
 def _require_one_cluster(audits: "Audits") -> None:
@@ -149,24 +154,6 @@ def _running_cluster(name_servers: str) -> "Cluster":
         return running_cluster(parse_name_servers(name_servers))
     except ClientConfigError as error:
         raise PlanError(str(error)) from None
-
-
-def _regressions(
-    new: "Audit", source: Path, baseline: str, choices: "Choices", accepted: Sequence[str]
-) -> "Sequence[Finding]":
-    """Files that the revision lacks have nothing to be compared with, so all their errors are new."""
-    from lab.audit.baseline import regressions
-    from lab.audit.revisions import baseline_of
-    from lab.audit.sources import audits_of
-
-    with baseline_of(source, baseline) as path:
-        if path is None:
-            return [finding for finding in new.findings if finding.is_error or finding.is_undecided]
-        try:
-            old = audits_of(path, choices).worst
-        except PlanError as error:
-            raise PlanError(f"the baseline {baseline} cannot be audited: {error}") from None
-        return regressions(new, old, accepted)
 
 
 def _exit_code(result: "Audit", rows: "Sequence[Row]") -> ExitCode:

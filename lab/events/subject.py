@@ -13,7 +13,7 @@ from lab.errors import PlanError
 from lab.findings.finding import Fix
 from lab.plan_checks.remedied import lacking_changes, with_changes
 from lab.plans.mistakes import value_at
-from lab.plans.plan import Plan
+from lab.plans.plan import Load, Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.settings.assignments import (
     SETTING_TABLES,
@@ -28,7 +28,7 @@ from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import EMPTY, shown_text
 from lab.systems.configuration import Configuration
-from lab.systems.inventory import Holder, Location, TopicId, Unbuilt
+from lab.systems.inventory import Client, Holder, Location, TopicId, Unbuilt
 from lab.systems.registry import product_of
 
 
@@ -182,20 +182,26 @@ class Subject:
         return tuple(Fix(key, value, self.locations(key)) for key, value in settings.items())
 
 
-def subject_of(configuration: Configuration, plan: Plan, topic: TopicId | None) -> Subject:
-    """Return a topic of the configuration whose plan this is; without a topic, the one that its tables describe. Raises
-    PlanError for the mistakes of that topic."""
+def subject_of(
+    configuration: Configuration, plan: Plan, topic: TopicId | None, clients: Sequence[Client] | None = None
+) -> Subject:
+    """Return a topic of the configuration whose plan this is; without a topic, the one that its tables describe. With
+    ``clients``, it has only these. Raises PlanError for the mistakes of that topic."""
     inventory = configuration.inventory
-    if topic is None or inventory.read_topic is None:
+    if (topic is None and clients is None) or inventory.read_topic is None:
         assignments = product_of(plan).resolved_settings(plan, configuration.value_origins).assignments
         subject = Subject(configuration, plan, assignments, configuration.origins, inventory.unbuilt, inventory.holders)
     else:
-        read = inventory.read_topic(topic)
+        read = inventory.read_topic(topic, clients)
         if read.mistakes:
             raise PlanError("; ".join(read.mistakes))
         replicas, roles, mode = read.cluster["replicas"], read.cluster.get("roles", {}), read.cluster.get("mode", "")
         cluster = msgspec.structs.replace(plan.cluster, replicas=replicas, roles=roles, mode=mode)
         shape = msgspec.structs.replace(plan, cluster=cluster)
+        if clients is not None and inventory.clients:
+            shape = msgspec.structs.replace(
+                shape, load=msgspec.structs.replace(plan.load, client=read.library or Load().client)
+            )
         subject = Subject(configuration, shape, read.assignments, read.origins, read.unbuilt, read.holders)
         subject = replace(subject, shape=product_of(plan).with_needs(subject.plan))  # the mode may follow its settings
     left_out = [*subject.unbuilt.left_out, *_defaults_of_topic(subject)]

@@ -54,6 +54,7 @@ class SourceCluster:
     error: PlanError | None = None  # why it cannot be read
     inventory: Inventory | None = None  # if its reader came to an end, even though a later check failed
     decides: bool = True  # whether it counts for the exit code
+    paths: Sequence[Path] = ()  # of the files that were read, or that would have been
 
 
 def configuration_of(
@@ -120,13 +121,17 @@ def cluster_of_unwrapped(system: str, unwrapped: Unwrapped, named: Named, zones:
 
 def _source_cluster(users: UsersCluster, named: Named, zones: str | None) -> SourceCluster:
     configuration, error = None, None
+    users.guesses = named.guesses
     try:
         read = _of_users_cluster(users, _options_of(named), named.topic, for_run=False)
         configuration = with_zones(replace(read, named=named), zones)
     except PlanError as refusal:
         error = refusal
     choice, title = Choice(named.system, named.cluster), printable(cluster_title(users.found))
-    return SourceCluster(choice, title, users.found.system, configuration, error, users.inventory)
+    found = users.found
+    names = {*(configuration.files if configuration else (*found.names, *(file.name for file in found.beside)))}
+    paths = [file.path for file in users.listing.files if file.name in names]
+    return SourceCluster(choice, title, found.system, configuration, error, users.inventory, paths=paths)
 
 
 def _with_topic(clusters: list[SourceCluster], topic: str) -> list[SourceCluster]:

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Final
@@ -28,7 +28,7 @@ from lab.sources.unread_forms import SCRIPT
 from lab.sources.versions import current_release, version_in_names
 from lab.systems.configuration import Configuration
 from lab.systems.file_reading import NODES_MAX, Reading, printable
-from lab.systems.inventory import Inventory
+from lab.systems.inventory import Guess, Inventory
 from lab.systems.modes import mode_refusal
 from lab.systems.registry import product_named, readers
 from lab.systems.unwrapping import Form, Gap, Lack
@@ -58,6 +58,7 @@ class UsersCluster:
     wrong_spaces: dict[str, list[int]]  # the lines with a no-break space beside the key, by file
     omissions: SourceOmissions
     inventory: Inventory | None = None  # of the last reading, even if its checks have failed
+    guesses: Mapping[Guess, str] = field(default_factory=dict)  # as in `Named`
 
     def configuration(self, options: RunOptions, topic: str | None) -> Configuration:
         """Return the cluster without the options laid over it. Raises PlanError with all mistakes."""
@@ -104,7 +105,7 @@ class UsersCluster:
         reading = Reading(
             self.listing.source,
             sorted(files, key=lambda file: file.path.parts) if unwrapped.form is Form.NATIVE else files,
-            version=version_named(system, options.version or ""),
+            version=version_named(system, options.version or "") or self.guesses.get(Guess.VERSION, ""),
             default_version=current_release(system),
             topic=topic or "",
             overruled=parse_properties(options.settings),
@@ -115,6 +116,7 @@ class UsersCluster:
             scaled_to=scaled_to,
             modes=product_named(system).modes(),
             wanted_mode=options.mode or "",
+            guesses=self.guesses,
         )
         reading.tables["cluster"]["system"] = system
         reading.inventory.omissions += unwrapped.omissions
@@ -133,6 +135,8 @@ class UsersCluster:
         if version := reading.deployment.version:
             reading.take_version(version, reader.signs.releases)
         reader.read(reading)
+        if not (options.version or reading.deployment.version):
+            reading.guess(Guess.VERSION, reading.version)
         reading.inventory.omissions += self.omissions.of_cluster(self.found, self._names_read(reading))
         self.inventory = reading.inventory
         if options.mode and options.mode != reading.mode:

@@ -10,7 +10,7 @@ from lab.settings.declared import Scope, TopicKind
 from lab.settings.deployment import Deployment
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import ShownSetting, shadowed_sentences, shown_settings
-from lab.systems.inventory import Inventory
+from lab.systems.inventory import Guess, Inventory
 from lab.systems.inventory import Location as Location
 from lab.systems.unwrapping import Form
 
@@ -29,6 +29,7 @@ class Named:
     cluster: str | None = None
     replicas: int | None = None
     mode: str | None = None
+    guesses: Mapping[Guess, str] = field(default_factory=dict)  # they replace those of the reader
 
 
 @dataclass(frozen=True, slots=True)

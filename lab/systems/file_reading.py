@@ -9,12 +9,12 @@ import difflib
 import re
 from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from checkers.report.passwords import is_secret
-from lab.findings.omission import Omission
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.assignments import (
     Assignment,
     Layer,
@@ -33,7 +33,17 @@ from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
 from lab.settings.formats.text_files import TextFile, places_text, text_file
 from lab.settings.resolved import Context, Resolved
-from lab.systems.inventory import Holder, Inventory, Location, TopicId, TopicReading
+from lab.systems.inventory import (
+    Client,
+    Description,
+    Dropped,
+    Guess,
+    Holder,
+    Inventory,
+    Location,
+    TopicId,
+    TopicReading,
+)
 from lab.systems.modes import Mode, mode_named, name_in_force
 from lab.systems.signs import Signs
 from lab.systems.unwrapping import Surroundings
@@ -51,6 +61,7 @@ KEYS_MAX: Final = 5000
 NODES_MAX: Final = 64
 NOT_TOLD: Final = "since the files do not tell their number"
 
+_TO_CORRECT: Final = "correct it, or overrule it with --set"
 _KEY: Final = re.compile(r"[\w.\[\] -]{1,120}", re.ASCII)
 _WORD: Final = r"(?:[-+]?\d+\.\d+(?:[eE][-+]?\d+)?[a-zA-Z]{0,3}|[-+]?\w[\w-]{0,39})"
 _PLAIN: Final = re.compile(rf"(?:{_WORD}(?:(?: |, ?|;){_WORD}){{0,63}})?", re.ASCII)
@@ -77,6 +88,8 @@ class Rules:
     prefix: str = ""  # what the keys of these settings have in front of their names, such as "topic."
     audited: str = ""  # the settings that the lab leaves out, and of which the claims know the effect
     unjudged: str = ""  # those that it leaves out although they may decide a loss, and that the claims do not know
+    harmless: str = ""  # those that it leaves out, and that the audit judges otherwise or that cannot touch a message
+    ignores_unknown: bool = True  # the server or the client itself ignores a setting that is not known
 
 
 class Reader(NamedTuple):
@@ -109,7 +122,10 @@ class Reading:
         scaled_to: int | None = None,
         modes: Sequence[Mode] = (),
         wanted_mode: str = "",
+        guesses: Mapping[Guess, str] | None = None,
     ) -> None:
+        self._given_guesses = guesses or {}  # they replace the reader's own
+        self._with_clients: Callable[[tuple[Client, ...]], Reading] | None = None
         self._modes, self.wanted_mode = modes, wanted_mode  # the latter is what --mode says
         self.replicas, self._scaled_to = replicas, scaled_to  # what --replicas says, and the size for a large cluster
         self.builds = builds  # False for an audit, which also judges what the lab cannot build
@@ -161,6 +177,16 @@ class Reading:
         self.inventory.omissions.append(omission)
         self.cannot_build(str(omission.place), "; ".join(filter(None, (omission.what, omission.next_step))))
 
+    def cannot_read_client(self, file: TextFile, problem: str) -> None:
+        """Note a client's file with a mistake in its syntax."""
+        digest = digest_of(file.text)
+        self.cannot_judge(Omission(Omitted.FILE, file.place(), problem, Weight.DECIDING, "correct it", digest=digest))
+
+    def guess(self, what: Guess, value: object) -> str:
+        """Note and return what is taken for something that nothing states. A baseline may overrule the value."""
+        self.inventory.guesses[what] = self._given_guesses.get(what, str(value))
+        return self.inventory.guesses[what]
+
     def keep_for_audit(self, key: str, entry: Entry) -> None:
         """Note a value that the user's cluster has and the lab's has not. Of a name or an address, only that it is
         set."""
@@ -175,6 +201,13 @@ class Reading:
     def leave_out(self, key: str, where: str, reason: str) -> None:
         """Note that a key is not applied. Its first place is shown."""
         self._left_out.setdefault(reason, {}).setdefault(key, where)
+
+    def drop(self, key: str, entry: Entry, reason: str) -> None:
+        """Leave out a setting that has an effect for the user, which the audit then names as not judged."""
+        self.leave_out(key, entry.where, reason)
+        self.inventory.unbuilt.dropped.append(
+            Dropped(key, reason, entry.file.place(entry.line), digest_of(entry.value))
+        )
 
     def put(self, table: str, name: str, value: str) -> None:
         """Give the plan a setting that no file has as such, unless it has a value already."""
@@ -260,6 +293,28 @@ class Reading:
             return Part(part.file, {})
         return Part(part.file, {name: one for name, one in part.entries.items() if self._applies(name, one, rules)})
 
+    def readable(self, client: Part, rules: Rules) -> Part:
+        """Return the settings of a client for an audit, without the deciding ones whose values cannot be read."""
+        unread = []
+        for name, entry in () if self.builds else client.entries.items():
+            is_applied = rules.is_known(name) and not (
+                _matching(rules.left_out, name) or _matching(rules.replaced, name)
+            )
+            if not is_applied or not self._matters(name, rules) or self._is_overruled_anywhere(name):
+                continue
+            if problem := _problem(entry.value, self._default(name, rules) or ""):
+                place, what, digest = (
+                    entry.file.place(entry.line),
+                    f"{entry.key}: {problem}",
+                    digest_of(name, entry.value),
+                )
+                self.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, _TO_CORRECT, digest=digest))
+                unread.append(name)
+        return without(client, unread)
+
+    def _is_overruled_anywhere(self, name: str) -> bool:
+        return any(self.is_overruled(prefix + name) for prefix in ("", "topic.", "client."))
+
     def _applies(self, name: str, entry: Entry, rules: Rules) -> bool:
         is_known, reason, kind = rules.is_known(name), _matching(rules.left_out, name), _matching(rules.replaced, name)
         # A line that is no setting may be the rest of a password, so its first word is not shown.
@@ -270,19 +325,27 @@ class Reading:
         elif rules.unjudged and entry.value and re.fullmatch(rules.unjudged, name):
             self.inventory.unbuilt.unjudged.append(Assignment(rules.prefix + name, "", _origin_of(entry)))
         if reason:
-            self.leave_out(key, entry.where, reason)
+            has_effect = True
         elif kind or is_secret(name):
             self.replace(key, kind or SECURITY)
+            return False
         elif not is_known:
             similar = difflib.get_close_matches(name, [*rules.defaults, *self._declared_names(rules)], 1, 0.85)
-            self.leave_out(key, entry.where, rules.unknown + "".join(f"; {one} is similar" for one in similar))
-        elif problem := _problem(entry.value, self._default(name, rules) or ""):
-            if not self._matters(name, rules):
-                self.leave_out(key, entry.where, problem)
-            elif not any(self.is_overruled(prefix + name) for prefix in ("", "topic.", "client.")):
-                self.refuse(entry.where, f"{key}: {problem}; correct it, or overrule it with --set")
-        else:
+            reason = rules.unknown + "".join(f"; {one} is similar" for one in similar)
+            has_effect = not rules.ignores_unknown
+        elif not (reason := _problem(entry.value, self._default(name, rules) or "")):
             return True
+        elif self._matters(name, rules):
+            if not self._is_overruled_anywhere(name):
+                self.refuse(entry.where, f"{key}: {reason}; {_TO_CORRECT}")
+            return False
+        else:
+            has_effect = False  # none on durability or failover
+        is_covered = any(re.fullmatch(pattern, name) for pattern in (rules.audited, rules.unjudged, rules.harmless))
+        if has_effect and not is_covered:
+            self.drop(key, entry, reason)
+        else:
+            self.leave_out(key, entry.where, reason)
         return False
 
     def _declared_names(self, rules: Rules) -> list[str]:
@@ -340,29 +403,58 @@ class Reading:
         values = [Assignment(key_of(slot), text, origin, slot=slot) for text, origin in origins.items()]
         self.inventory.unbuilt.disagreements.append(values)
 
+    def apply_clients(self, clients: Sequence[Client], apply: "ApplyClients") -> None:
+        """Apply all clients together, as the step before `apply_topic`, and let an audit apply each by itself."""
+        if not self.builds:
+            self._with_clients = cache(partial(self._copy()._with_only, apply))
+            self.inventory.clients = clients
+        if not clients:
+            self.guess(Guess.CLIENT, "the lab's own")
+        apply(self, [client for client in clients if not client.is_assumed])
+
+    def _with_only(self, apply: "ApplyClients", clients: tuple[Client, ...]) -> "Reading":
+        reading = self._copy()
+        apply(reading, clients)
+        return reading
+
     def apply_topic(
-        self, topics: Mapping[TopicId, Hashable], tried: TopicId | None, apply: "ApplyTopic", noun: str
+        self,
+        topics: Mapping[TopicId, Hashable],
+        tried: TopicId | None,
+        apply: "ApplyTopic",
+        noun: str,
+        descriptions: Mapping[TopicId, Description],
     ) -> None:
         """Apply the topic that the lab tries, as the last step of a reader, and let an audit apply any other one to
         what was read before. Topics with equal values in ``topics`` have equal settings."""
         inventory = self.inventory
         inventory.read_topic = partial(self._copy()._with_topic, apply)
         inventory.noun, inventory.tried = noun, tried
-        is_only = self.topic and tried and not self.builds
-        inventory.topics = {one: alike for one, alike in topics.items() if not is_only or one.name == self.topic}
+        only = self.topic if tried and not self.builds else ""
+        inventory.topics = {topic: alike for topic, alike in topics.items() if only in ("", topic.name)}
+        inventory.descriptions = {topic: known for topic, known in descriptions.items() if only in ("", topic.name)}
+        if tried is None:
+            self.guess(Guess.TOPIC, f"a {noun} with the defaults")
         earlier = len(self.mistakes)
         apply(self, tried)
         if not self.builds and tried is not None:  # the audit reports them for this topic, and judges the others
             del self.mistakes[earlier:]
 
-    def _with_topic(self, apply: "ApplyTopic", topic: TopicId) -> TopicReading:
-        own = self._copy()
-        own.builds = False
-        apply(own, topic)
-        settings = own.settings
-        assignments = [one for one in settings.assignments if not (own.overruled and settings.is_replaced(one))]
-        unbuilt, holders = own.inventory.unbuilt, own.inventory.holders
-        return TopicReading(own.tables["cluster"], assignments, own.origins, unbuilt, own.mistakes, holders)
+    def _with_topic(self, apply: "ApplyTopic", topic: TopicId | None, clients: Sequence[Client] | None) -> TopicReading:
+        start = self if clients is None or self._with_clients is None else self._with_clients(tuple(clients))
+        reading = start._copy()
+        reading.builds = False
+        apply(reading, topic)
+        settings, inventory = reading.settings, reading.inventory
+        return TopicReading(
+            reading.tables["cluster"],
+            [value for value in settings.assignments if not (reading.overruled and settings.is_replaced(value))],
+            reading.origins,
+            inventory.unbuilt,
+            reading.mistakes,
+            inventory.holders,
+            reading.tables.get("load", {}).get("client"),
+        )
 
     def _copy(self) -> "Reading":
         """Return a reading that goes on from here without changing this one."""
@@ -429,9 +521,10 @@ class Reading:
         if mode is not None and mode.default_version and not self.has_version:
             self.version = mode.default_version
 
-    def node_count(self, count: int, why: str, *, is_guess: bool = False) -> tuple[int, str]:
+    def node_count(self, count: int, why: str, *, is_guess: bool = False, is_hinted: bool = False) -> tuple[int, str]:
         """Return how many nodes hold messages, and a clause that says why. The arguments are what the native files
-        suggest, which --replicas and the deployment overrule."""
+        suggest, which --replicas and the deployment overrule. A guess ``is_hinted`` if it follows from what the files
+        say about nodes, so that a change of it is one of the cluster."""
         if self.replicas is not None:
             return self.replicas, "as --replicas says"
         if told := self.deployment.count():
@@ -439,6 +532,7 @@ class Reading:
             why = f"as is the default of {told.default_of}" if told.default_of else f"as {told.place} says"
         elif is_guess:
             why += "; --replicas N sets the number"
+            count = count if is_hinted else int(self.guess(Guess.NODES, count))
         if self._scaled_to is None or count <= self._scaled_to:
             return count, why
         self.conditions.append(
@@ -455,6 +549,8 @@ class Reading:
 
 ApplyTopic = Callable[[Reading, TopicId | None], None]
 """Puts the settings of one topic into a reading; without a topic, the defaults."""
+ApplyClients = Callable[[Reading, Sequence[Client]], None]
+"""Puts the settings of these clients into a reading; without any, those that are assumed."""
 
 
 def _origin_of(entry: Entry) -> Origin:

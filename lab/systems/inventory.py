@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from enum import StrEnum
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -22,13 +23,53 @@ class Holder(NamedTuple):
 
 
 class TopicId(NamedTuple):
-    """A topic, stream or queue. One that has several consumers with their own settings has an id for each."""
+    """A topic, stream or queue. One whose files describe its consumers has an id for each of them."""
 
     name: str
     consumer: str = ""
 
     def __str__(self) -> str:
         return ConsumerName.of(self.name, self.consumer) if self.consumer else self.name
+
+
+class Description(NamedTuple):
+    """What tells a topic or a consumer apart from all others, also in another version of the files."""
+
+    key: tuple[str, ...]  # its full name; empty if it is only called after its file
+    part: Part  # its settings
+    routes: frozenset[str] = frozenset()  # a checksum of each thing that brings it messages, such as a binding
+    is_assumed: bool = False  # no file describes it, and it stands for those that a policy matches
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Client:
+    """A producer or a consumer whose files do not tell its topics, so that it is judged with each of them."""
+
+    side: str  # "producer" or "consumer"
+    name: str  # its client id or group, if the files give one
+    part: Part  # its settings
+    signature: Hashable  # equal values mean equal settings
+    is_assumed: bool = False  # its application may not have this side
+
+
+class Guess(StrEnum):
+    """What a reader chooses where no file and no option states it. A vendor's default is no guess."""
+
+    VERSION = "version"
+    NODES = "number of nodes"
+    COORDINATORS = "number of coordinators"  # Sentinels, or the servers of ZooKeeper
+    MODE = "mode"
+    CLIENT = "client"
+    TOPIC = "topic"
+
+
+class Dropped(NamedTuple):
+    """A setting that the server or the client acts on, and that neither a run nor a claim covers."""
+
+    key: str
+    reason: str
+    place: Place
+    digest: str  # of its value
 
 
 class NodeValue(NamedTuple):
@@ -47,10 +88,11 @@ class Unbuilt:
     unjudged: list[Assignment] = field(default_factory=list)  # they may decide, and no claim says how
     disagreements: list[list[Assignment]] = field(default_factory=list)  # the values of files that differ in a setting
     is_buildable: bool = True
+    dropped: list[Dropped] = field(default_factory=list)
 
     def copy(self) -> "Unbuilt":
         """Return lists that can grow apart from these."""
-        return Unbuilt([*self.left_out], [*self.unjudged], [*self.disagreements], self.is_buildable)
+        return Unbuilt([*self.left_out], [*self.unjudged], [*self.disagreements], self.is_buildable, [*self.dropped])
 
 
 class TopicReading(NamedTuple):
@@ -62,6 +104,11 @@ class TopicReading(NamedTuple):
     unbuilt: Unbuilt
     mistakes: Sequence[str]
     holders: Mapping[str, Sequence[Holder]]
+    library: str | None  # of the clients, unless it is the usual one
+
+
+ReadTopic = Callable[[TopicId | None, Sequence[Client] | None], TopicReading]
+"""Takes a topic, or None for the defaults, and its clients, or None for all of them together."""
 
 
 @dataclass(slots=True)
@@ -71,7 +118,10 @@ class Inventory:
     noun: str = "topic"
     topics: Mapping[TopicId, Hashable] = field(default_factory=dict)  # equal values mean equal settings
     tried: TopicId | None = None  # the one that the lab builds
-    read_topic: Callable[[TopicId], TopicReading] | None = None
+    read_topic: ReadTopic | None = None
+    descriptions: Mapping[TopicId, Description] = field(default_factory=dict)  # of topics, and of their consumers
+    clients: Sequence[Client] = ()  # only an audit has them
+    guesses: dict[Guess, str] = field(default_factory=dict)
     unbuilt: Unbuilt = field(default_factory=Unbuilt)
     stores: list[NodeValue] = field(default_factory=list)  # the folders of messages and metadata
     zones: list[NodeValue] = field(default_factory=list)  # one for the file of each broker that names its zone
@@ -90,7 +140,7 @@ class Inventory:
 
     def without_reader(self) -> "Inventory":
         """Return the inventory for a result, which must not keep the content of the files."""
-        return replace(self, read_topic=None, topics={}, holders={}, nodes=None)
+        return replace(self, read_topic=None, topics={}, descriptions={}, clients=(), holders={}, nodes=None)
 
 
 def node_values(parts: Sequence[Part], *names: str, default: str = "") -> list[NodeValue]:

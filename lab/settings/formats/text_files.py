@@ -45,6 +45,7 @@ class TextFile:
     path: Path = Path()
     origin: Place | None = None  # of an `unwrapped_file`
     places: tuple[Place, ...] = field(default=(), compare=False)  # of its lines
+    deleted_by: str = ""  # the operator that deletes the topic of this file, with its messages, if the resource is gone
 
     def place(self, line: int = 0) -> Place:
         """Return where the user has written a line of this file, or without one the file itself."""

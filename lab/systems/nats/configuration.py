@@ -29,7 +29,7 @@ from lab.systems.file_reading import (
     may_be_json,
     without,
 )
-from lab.systems.inventory import TopicId, node_values, signature
+from lab.systems.inventory import Description, Guess, TopicId, node_values, signature
 from lab.systems.nats.compose.configuration import Block, Parser
 from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
 from lab.systems.nats.signs import SIGNS
@@ -44,6 +44,7 @@ SERVER_MARK: Final = re.compile(
 )
 OPTION: Final = re.compile(r"(?<![\w-])--?(js|jetstream)\b")
 STREAM_MARK: Final = re.compile(r'"(?:num_replicas|max_msgs|duplicate_window|ack_policy)"\s*:|"subjects"\s*:\s*\[')
+CONSUMER_MARK: Final = re.compile(r'"(?:ack_policy|durable_name|deliver_policy)"\s*:')
 SWITCHES: Final = ("jetstream.enable", "jetstream.enabled")  # they mean the same as the key jetstream
 SIZES: Final = re.compile(r"(jetstream\.)?max_\w+")
 SERVER_KEYS: Final = re.compile(
@@ -74,6 +75,8 @@ SERVER: Final = Rules(
     matters=r"max_(memory|file)_store|cluster\.(ping_\w+|write_deadline)",
     is_known=lambda name: SERVER_KEYS.fullmatch(name) is not None,
     unknown="the lab does not know this key of NATS",
+    ignores_unknown=False,
+    harmless=r"server_tags|jetstream\.(unique_tag|key|prev_\w+|cipher|tpm)|websocket|ws|mqtt",
 )
 STREAM_KEYS: Final = re.compile(
     r"num_replicas|storage|retention|discard(_new_per_subject)?|duplicate_window|compression|persist_mode"
@@ -90,6 +93,8 @@ STREAM: Final = Rules(
     prefix="topic.",
     is_known=lambda name: STREAM_KEYS.fullmatch(name) is not None,
     unknown="the lab does not apply this key of a stream",
+    ignores_unknown=False,
+    harmless=r"mirror_direct|consumer_limits|first_seq",
 )
 UNBUILT_STREAMS: Final = {
     "mirror": "a mirror, which takes no messages from producers",
@@ -109,6 +114,9 @@ CONSUMER: Final = Rules(
     unknown="the lab's consumer is a durable pull consumer without this key",
     audited=r"inactive_threshold|num_replicas|mem_storage",
     unjudged=r"opt_start_(seq|time)|headers_only",
+    ignores_unknown=False,
+    harmless=r"replay_policy|max_(waiting|batch|expires|bytes)|sample_freq|rate_limit_bps|flow_control|idle_heartbeat"
+    r"|deliver_(subject|group)|pause_until|priority_\w+",
 )
 OPAQUE: Final = re.compile("|".join([*SERVER.replaced.values(), *SERVER.left_out.values()]))
 """The blocks that are not applied as a whole. Their keys may be names of users, and are not shown."""
@@ -245,7 +253,7 @@ def _set_nodes(reading: Reading, servers: Sequence[Part]) -> None:
         count, why = len(routes) if names_itself else len(routes) | 1, "as the routes suggest"
     else:
         count, why = USUAL_NODES, NOT_TOLD
-    count, why = reading.node_count(count, why, is_guess=len(clustered) < 2)
+    count, why = reading.node_count(count, why, is_guess=len(clustered) < 2, is_hinted=why != NOT_TOLD)
     if servers and not clustered and count > 1 and reading.replicas is None:
         words = f"the {count} servers have no block cluster, so each stands alone; --replicas 1 assesses one of them"
         reading.refuse(servers[0].file.where(), words)
@@ -264,14 +272,17 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
         try:
             value = json_of(file)
         except ValueError as error:
-            reading.refuse(file.where(), str(error))
+            if CONSUMER_MARK.search(file.text) and not reading.builds:
+                reading.cannot_read_client(file, str(error))
+            else:
+                reading.refuse(file.where(), str(error))
             continue
         is_listing = isinstance(value, JsonObject) and {"streams", "consumers"} & value.keys() and "config" not in value
         items = [*objects_in(value.get("streams")), *objects_in(value.get("consumers"))] if is_listing else value
         for item in objects_in(items):
             (config,) = objects_in(item.get("config"))[:1] or [item]
             if config.keys() & {"ack_policy", "durable_name", "deliver_policy"}:
-                consumers.append((str(item.get("stream_name", "")), config.part(file)))
+                consumers.append((str(item.get("stream_name", "")), reading.readable(config.part(file), CONSUMER)))
             elif config.keys() & {"subjects", "num_replicas", "storage", "retention", "mirror"}:
                 streams.append(config.part(file))
             else:
@@ -291,32 +302,38 @@ def _read_streams(reading: Reading, streams: Sequence[Part], consumers: Sequence
         consumers_of.setdefault(stream_name, []).append(consumer)
     parts: dict[TopicId | None, tuple[list[Part], list[Part]]] = {None: ([], consumers_of[""])}
     topics: dict[TopicId, Hashable] = {}
-    for name, own in by_name.items():
+    descriptions: dict[TopicId, Description] = {}
+    for name, files in by_name.items():
+        stream, of_stream = TopicId(name), tuple(signature(part, _may_decide) for part in files)
+        parts[stream] = (files, [])
+        described = max(files, key=lambda part: bool(part.file.deleted_by))
+        descriptions[stream] = Description((name,) if "name" in described.entries else (), described)
         readers = [*consumers_of.get(name, ()), *consumers_of[""]]
-        for number in range(max(1, len(readers))):
-            topic = TopicId(name, _consumer_name(readers[number]) if readers[1:] else "")
+        if not readers:
+            topics[stream] = of_stream
+        for number, consumer in enumerate(readers):
+            stated = consumer.value("durable_name") or consumer.value("name")
+            topic = TopicId(name, stated or consumer.file.path.stem)
             if topic in topics:
-                topic = TopicId(name, f"{topic.consumer}-{number + 1}")
-            parts[topic] = (own, [readers[number]] if number else readers)
-            topics[topic] = tuple(signature(part, _may_decide) for part in (*own, *readers[number : number + 1]))
+                topic, stated = TopicId(name, f"{topic.consumer}-{number + 1}"), ""
+            parts[topic] = (files, [consumer] if number or not reading.builds else readers)
+            topics[topic] = (*of_stream, signature(consumer, _may_decide))
+            descriptions[topic] = Description((stated,) if stated else (), consumer)
 
     def apply(into: Reading, topic: TopicId | None) -> None:
         _apply_stream(into, parts[topic][0])
         _apply_consumers(into, parts[topic][1])
 
     chosen = reading.chosen([*by_name], "stream")
-    reading.apply_topic(topics, next((topic for topic in topics if topic.name == chosen), None), apply, "stream")
+    tried = next((topic for topic in topics if topic.name == chosen), None)
+    if not consumers:
+        reading.guess(Guess.CLIENT, "the lab's own")
+    reading.apply_topic(topics, tried, apply, "stream", descriptions)
 
 
-def _consumer_name(consumer: Part) -> str:
-    return consumer.value("durable_name") or consumer.value("name", consumer.file.path.stem)
-
-
-@functools.cache
 @functools.lru_cache(maxsize=1024)
 def _may_decide(key: str) -> bool:
-    is_declared = f"topic.{key}" in DECLARED or key in CONSUMER_FIELDS
-    return is_declared or re.fullmatch(f"no_ack|{CONSUMER.audited}|{CONSUMER.unjudged}", key) is not None
+    return not any(re.fullmatch(pattern, key) for pattern in (*STREAM.replaced.values(), *CONSUMER.replaced.values()))
 
 
 def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:

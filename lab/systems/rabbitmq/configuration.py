@@ -69,6 +69,9 @@ RULES: Final = Rules(
     },
     matters=r"(raft|quorum_queue|classic_queue)\..+",
     audited=r"disk_free_limit\.(absolute|relative)",
+    ignores_unknown=False,
+    harmless=r"(management|prometheus|web|trust_store)[._].+|total_memory_available_override_value"
+    r"|queue_(leader|master)_locator",
 )
 
 
@@ -152,7 +155,8 @@ def _note_nodes(reading: Reading, nodes: Sequence[Part]) -> None:
 
 def _note_erlang_terms(reading: Reading, file: TextFile) -> None:
     reading.used.add(file.name)
-    reading.leave_out("Erlang terms", file.where(), "the lab reads the format of rabbitmq.conf only")
+    terms = " ".join(word for line in file.lines for word in line.partition("%")[0].split())
+    reading.drop("Erlang terms", Entry("", terms, file, 0), "the lab reads the format of rabbitmq.conf only")
     for number, line in enumerate(file.lines, 1):
         for key in ERLANG_SETTINGS.findall(line.partition("%")[0]):
             words = f"{key} bears on the result, and the lab reads no Erlang terms; write it as in rabbitmq.conf"
@@ -203,6 +207,7 @@ def _set_nodes(reading: Reading, nodes: Sequence[Part], *, has_mirrors: bool) ->
     listed = {name.strip("[]' ") for one in peers for name in one.value.split(",")}
     is_clustered = any(key.startswith("cluster_") and key != "cluster_name" for node in nodes for key in node.entries)
     hints = [node.value(f"{prefix}target_cluster_size_hint") for node in nodes]
+    has_peers = any(key.startswith(prefix) for node in nodes for key in node.entries)
     told = max([len(listed), *(int(hint) for hint in hints if re.fullmatch(r"\d{1,4}", hint))])
     if told > 1 or len(nodes) > 1:
         count, why = max(told, len(nodes)), "as the files show"
@@ -210,7 +215,7 @@ def _set_nodes(reading: Reading, nodes: Sequence[Part], *, has_mirrors: bool) ->
         count, why = USUAL_NODES, "since the files are those of a cluster and do not tell its size"
     else:
         count, why = 1, "since no file names other nodes"
-    count, why = reading.node_count(count, why, is_guess=told <= 1 and len(nodes) <= 1)
+    count, why = reading.node_count(count, why, is_guess=told <= 1 and len(nodes) <= 1, is_hinted=has_peers)
     if count == 1 and not (told or reading.replicas or reading.deployment.count()):
         reading.conditions.append(
             "Your files do not tell the size of the cluster, so one node is assumed (`--replicas`)."

@@ -135,6 +135,7 @@ def _take(reading: Reading, policy: Exported) -> None:
     known = {key for key, since in KEYS_SINCE[policy.kind].items() if since <= version or key in INDISPENSABLE}
     rules = Rules(
         left_out=LEFT_OUT,
+        harmless=r"dead-letter-.*|queue-(leader|master)-locator",
         is_known={*known, *selectors}.__contains__,
         unknown=f"the lab does not apply this key of a policy to RabbitMQ {reading.version}",
     )

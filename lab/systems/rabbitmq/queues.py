@@ -1,15 +1,17 @@
 """Finds a queue in RabbitMQ's exported definitions, and puts its arguments and policies into the plan's [topic]."""
 
+import json
 import re
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from checkers.explanation.formatting import many
+from lab.findings.omission import digest_of
 from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
-from lab.systems.inventory import TopicId
+from lab.systems.inventory import Description, TopicId
 from lab.systems.rabbitmq.exported_policies import (
     NO_SECOND_QUEUE,
     QueueOfPolicy,
@@ -49,6 +51,7 @@ LEFT_OUT: Final = {
     "all consumers of the lab take messages": r"x-single-active-consumer",
     OTHER_HOSTS: r"x-federation-.*",
 }
+HARMLESS: Final = r"x-dead-letter-.*|x-queue-(leader|master)-locator|x-single-active-consumer"
 
 
 class Definitions(NamedTuple):
@@ -84,8 +87,8 @@ def definitions_of(reading: Reading, files: Sequence[TextFile]) -> Definitions:
             reading.leave_out(kind, entries[kind].where, "the lab's producers send straight to the queue")
     for parameter, file in objects.get("parameters", ()):
         if parameter.get("component") != "operator_policy":
-            where = file.where(min(parameter.lines.values(), default=1))
-            reading.leave_out("shovels, federation and other parameters", where, OTHER_HOSTS)
+            entry = Entry("", json.dumps(parameter, sort_keys=True), file, min(parameter.lines.values(), default=1))
+            reading.drop("shovels, federation and other parameters", entry, OTHER_HOSTS)
     return Definitions(objects, version)
 
 
@@ -107,7 +110,28 @@ def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part
     def apply(into: Reading, topic: TopicId | None) -> None:
         _apply_queue(into, definitions, nodes, *((None, None) if topic is None else by_label[topic.name]))
 
-    reading.apply_topic(topics, None if label is None else TopicId(label), apply, "queue")
+    routes = _routes(definitions)
+    descriptions = {}
+    for name, (queue, file) in by_label.items():
+        key = (str(queue.get("vhost", "/")), queue["name"])
+        entries = {"name": Entry("name", queue["name"], file, queue.lines["name"])}
+        is_assumed, bound = isinstance(queue, QueueOfPolicy), frozenset(routes.get(key, ()))
+        descriptions[TopicId(name)] = Description(() if is_assumed else key, Part(file, entries), bound, is_assumed)
+    reading.apply_topic(topics, None if label is None else TopicId(label), apply, "queue", descriptions)
+
+
+def _routes(definitions: Definitions) -> dict[tuple[str, str], list[str]]:
+    """Return a checksum of each binding, by the virtual host and the name of its queue."""
+    routes: dict[tuple[str, str], list[str]] = {}
+    for binding, _ in definitions.objects.get("bindings", ()):
+        if binding.get("destination_type", "queue") == "queue":
+            route = json.dumps(
+                [binding.get(key) or "" for key in ("source", "routing_key", "arguments")], sort_keys=True
+            )
+            routes.setdefault((str(binding.get("vhost", "/")), str(binding.get("destination"))), []).append(
+                digest_of(route)
+            )
+    return routes
 
 
 def _signature(queue: JsonObject) -> str:
@@ -137,7 +161,7 @@ def _apply_queue(
             reading.cannot_build(where, f"the lab cannot build {queue['name']}, a transient or auto-delete queue")
         _keep_for_audit(reading, queue, file)
         is_known = ARGUMENTS.get(kind, ()).__contains__
-        rules = Rules(left_out=LEFT_OUT, is_known=is_known, unknown=f"a {kind} queue ignores it")
+        rules = Rules(left_out=LEFT_OUT, is_known=is_known, unknown=f"a {kind} queue ignores it", harmless=HARMLESS)
         part = Part(file, arguments)
         given = Part(file, {name: entry for name, entry in arguments.items() if name != TYPE})
         reading.apply("topic", [reading.applicable(given, rules)], rules)

@@ -1,17 +1,22 @@
 """Reads how the Spring Boot applications of a RabbitMQ cluster send and acknowledge."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from lab.settings.formats.spring import FILE_NAME, Properties, filled_value
 from lab.settings.formats.text_files import TextFile
-from lab.systems.file_reading import ADDRESSES, SECURITY, Entry, Part, Reading, Rules
+from lab.systems.file_reading import ADDRESSES, SECURITY, Entry, Part, Reading, Rules, without
+from lab.systems.inventory import Client, signature
 from lab.systems.rabbitmq.signs import SIGNS
 from lab.systems.spring_applications import application_properties
 
 PREFIX: Final = "spring.rabbitmq."
 CONFIRM_TYPE: Final = f"{PREFIX}publisher-confirm-type"
+APPLICATION: Final = "spring.application.name"
+OF_PRODUCERS: Final = frozenset({"confirms", "mandatory"})
+NO_SUCH_SETTING: Final = "the lab's clients have no such setting"
+MAY_LOSE: Final = r"listener\.\w+\.(defaultrequeuerejected|retry\..*)|template\.retry\..*"
 RULES: Final = Rules(prefix="client.", matters="confirms|auto_ack")
 NAMES: Final = {
     "publisherconfirms": "confirms",  # up to Spring Boot 2.1
@@ -30,15 +35,35 @@ VALUES: Final[Mapping[str, Mapping[str, str]]] = {
 
 
 def read_clients(reading: Reading, files: Sequence[TextFile]) -> None:
-    """Put the settings of the applications, each of which is a folder, into the plan's [client]."""
-    own = [file for file in files if FILE_NAME.fullmatch(file.path.name)]
-    parts = []
-    for folder in dict.fromkeys(file.path.parent for file in own if "rabbitmq" in file.text.lower()):
-        properties = application_properties(reading, [one for one in own if one.path.parent == folder], SIGNS)
+    """Put the settings of the applications, each of which is a folder, into the plan, and list each for the audit."""
+    spring = [file for file in files if FILE_NAME.fullmatch(file.path.name)]
+    applications = []
+    for folder in dict.fromkeys(file.path.parent for file in spring if "rabbitmq" in file.text.lower()):
+        properties = application_properties(reading, [file for file in spring if file.path.parent == folder], SIGNS)
         if first := next((entry for key, entry in properties.items() if key.startswith(PREFIX)), None):
-            parts.append(reading.applicable(Part(first.file, _settings(reading, properties)), RULES))
-    if parts and not any("confirms" in part.entries for part in parts) and not reading.is_overruled("client.confirms"):
-        parts[0].entries["confirms"] = Entry(CONFIRM_TYPE, "false", parts[0].file, 0)
+            name = properties[APPLICATION].value if APPLICATION in properties else ""
+            applications.append((name, Part(first.file, _settings(reading, properties))))
+    reading.apply_clients([*_clients(reading, applications)], _apply_clients)
+
+
+def _clients(reading: Reading, applications: Sequence[tuple[str, Part]]) -> Iterator[Client]:
+    """Yield the producer and the consumer of each application. Beside one that asks for confirms, another that does
+    not may well send nothing."""
+    has_confirms = any("confirms" in part.entries for _, part in applications)
+    for name, part in applications:
+        readable = reading.readable(part, RULES)
+        producer, consumer = without(readable, readable.entries.keys() - OF_PRODUCERS), without(readable, OF_PRODUCERS)
+        if "confirms" not in part.entries:
+            producer.entries["confirms"] = Entry(CONFIRM_TYPE, "false", part.file, 0)
+        is_assumed = has_confirms and "confirms" not in part.entries
+        yield Client("producer", name, producer, signature(producer, bool), is_assumed)
+        yield Client("consumer", name, consumer, signature(consumer, bool))
+
+
+def _apply_clients(reading: Reading, clients: Sequence[Client]) -> None:
+    parts = [reading.applicable(client.part, RULES) for client in clients]
+    confirms = [part.entries["confirms"] for part in parts if "confirms" in part.entries]
+    if any(not entry.line for entry in confirms) and not reading.is_overruled("client.confirms"):
         reading.assumed.append(
             f"Producers send without confirms, as is Spring's default without {CONFIRM_TYPE}; if your code asks for "
             "them, add --set client.confirms=true."
@@ -62,8 +87,10 @@ def _settings(reading: Reading, properties: Properties) -> dict[str, Entry]:
             reading.replace(entry.key, ADDRESSES)
         elif re.fullmatch(r"username|password|ssl\..*", key):
             reading.replace(entry.key, SECURITY)
+        elif re.fullmatch(MAY_LOSE, key):
+            reading.drop(entry.key, entry, NO_SUCH_SETTING)
         else:
-            reading.leave_out(entry.key, entry.where, "the lab's clients have no such setting")
+            reading.leave_out(entry.key, entry.where, NO_SUCH_SETTING)
     return settings
 
 

@@ -29,7 +29,7 @@ from lab.systems.file_reading import (
     included_file,
     without,
 )
-from lab.systems.inventory import NodeValue, TopicId, node_values
+from lab.systems.inventory import Description, Guess, NodeValue, TopicId, node_values
 from lab.systems.servers import server_folder
 from lab.systems.valkey.modes import WITH_SENTINELS, WITHOUT_SENTINELS
 from lab.systems.valkey.settings import (
@@ -69,6 +69,7 @@ RULES: Final = Rules(
     },
     matters=r"append.*|aof-load-.*|maxmemory|stop-writes-.*|replica-(read-only|serve-stale-data)"
     r"|repl-(timeout|diskless-load)",
+    harmless=r"cluster-.*|notification-script",
 )
 OF_THE_SENTINEL: Final = re.compile(r".*announce-.*|resolve-hostnames|myid|current-epoch|deny-scripts-.*|sentinel-\w+")
 """The options behind the word "sentinel" that name no master."""
@@ -145,7 +146,12 @@ def _read(reading: Reading) -> None:
         _apply(into, servers, sentinels)
 
     masters = {TopicId(name): name for name in monitors} if len(set(monitors)) > 1 else {}
-    reading.apply_topic(masters, TopicId(master) if masters and master else None, apply, "master")
+    descriptions = {
+        TopicId(line.words[2]): Description((line.words[2],), Part(line.file, {}))
+        for line in of_sentinels
+        if _option(line) == "monitor"
+    }
+    reading.apply_topic(masters, TopicId(master) if masters and master else None, apply, "master", descriptions)
 
 
 def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: list[str]) -> Iterator[Line]:
@@ -252,6 +258,8 @@ def _set_nodes(
     why = "as the files show" if len(sentinels) > 1 or others else "as the quorum suggests"
     if deployed := reading.deployment.count(SENTINEL):
         watchers, why = deployed.value, f"as {deployed.place} says"
+    elif len(sentinels) == 1 and not others:
+        watchers = int(reading.guess(Guess.COORDINATORS, watchers))
     is_beside = watchers == count and all(BROKER in one.roles for one in reading.deployment.with_role(SENTINEL))
     place = "one beside each server, which fails with it" if is_beside else "each on a host of its own"
     reading.assumed.append(f"{many(watchers, 'Sentinel')} watch{'es' * (watchers == 1)} them, {why}: {place}.")
@@ -261,7 +269,7 @@ def _set_nodes(
 
 def _set_unwatched_nodes(reading: Reading, replicas: Sequence[Part]) -> None:
     shown = "as the files show" if replicas else "since no file of a replica or a Sentinel was found"
-    count, why = reading.node_count(1 + len(replicas), shown, is_guess=True)
+    count, why = reading.node_count(1 + len(replicas), shown, is_guess=True, is_hinted=True)
     deployed = reading.deployment.count()
     if replicas and reading.replicas is None and count == 1:  # the manifest of a replica alone
         count, why = 1 + len(replicas), shown
@@ -274,6 +282,7 @@ def _set_unwatched_nodes(reading: Reading, replicas: Sequence[Part]) -> None:
         reading.tables["cluster"]["roles"] = {SENTINEL: USUAL_NODES}
         reading.assumed.append(f"{USUAL_NODES} Sentinels run on hosts of their own, since two cannot spare one.")
     if count > 1 and not reading.wanted_mode:
+        reading.guess(Guess.MODE, reading.mode)
         reading.conditions.append(SENTINELS_ASSUMED if reading.mode == WITH_SENTINELS else OPERATOR_ASSUMED)
     reading.set_nodes(count, f"There {'is one server' if count == 1 else f'are {count} servers'}, {why}.")
 
@@ -296,7 +305,7 @@ def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part])
         reading.belongs(name, parts)
     rules = replace(RULES, is_known=OF_A_MASTER.__contains__, unknown="the lab's Sentinels do not take this setting")
     if reading.mode == WITHOUT_SENTINELS:
-        rules = replace(rules, left_out={f"the mode {WITHOUT_SENTINELS} has no Sentinels": ".*"})
+        rules = replace(rules, left_out={f"the mode {WITHOUT_SENTINELS} has no Sentinels": ".*"}, harmless=".*")
     reading.apply("broker", [reading.applicable(sentinel, rules) for sentinel in sentinels], rules)
     reading.keep_vendors_defaults()
     if reading.mode == WITHOUT_SENTINELS and reading.tables["cluster"]["replicas"] > 1:

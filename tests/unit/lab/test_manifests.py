@@ -8,7 +8,6 @@ import pytest
 import yaml
 
 from lab.audit.audit import audit_of
-from lab.audit.baseline import regressions
 from lab.errors import PlanError
 from lab.events.catalogue import EVENTS
 from lab.plans.planfile import build_plan
@@ -17,6 +16,7 @@ from lab.sources.choice import NoSingleCluster
 from lab.sources.reading import configuration_of
 from lab.sources.user_files import UnappliedFiles
 from lab.systems.registry import product_of
+from tests.unit.lab.audit.clusters import regressions
 
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
 ROUTED = ["-js", "-sd", "/data", "--cluster", "nats://0.0.0.0:6222"]

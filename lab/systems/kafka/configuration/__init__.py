@@ -9,7 +9,7 @@ from lab.systems.file_reading import Reader, Reading, candidates
 from lab.systems.kafka.configuration.clients import read_clients
 from lab.systems.kafka.configuration.kinds import Kind, kind_of
 from lab.systems.kafka.configuration.servers import read_servers
-from lab.systems.kafka.configuration.topics import read_topics, topics_in
+from lab.systems.kafka.configuration.topics import keep_internal_topics, read_topics, topics_in
 from lab.systems.kafka.signs import SIGNS
 
 
@@ -29,6 +29,7 @@ def _read(reading: Reading) -> None:
     applications = {file.path.parent for file in files_of(Kind.SPRING)}  # their other files may choose a profile
     beside = [file for file in files_of(None) if file.path.parent in applications]
     spring = [*(file for file in beside if FILE_NAME.fullmatch(file.path.name)), *files_of(Kind.SPRING)]
+    keep_internal_topics(reading, topics)
     read_clients(reading, files_of(Kind.CLIENT), spring)
     read_topics(reading, topics)
 

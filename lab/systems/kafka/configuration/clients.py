@@ -1,14 +1,17 @@
 """Reads the settings of Kafka's Java producer and consumer, from their properties or from Spring Boot's."""
 
-from collections.abc import Sequence
+import re
+from collections.abc import Collection, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import ADDRESSES, NAMES, RUNS_CODE, SECURITY, Part, Reading, Rules
+from lab.systems.inventory import Client, signature
 from lab.systems.kafka.client_keys import OWN_KEYS, SHARED_KEYS
 from lab.systems.kafka.configuration.kinds import properties_of
-from lab.systems.kafka.configuration.spring import spring_clients
+from lab.systems.kafka.configuration.spring import Side, spring_clients
 from lab.systems.kafka.settings import is_on
 
 RULES: Final = Rules(
@@ -32,7 +35,9 @@ RULES: Final = Rules(
     },
     prefix="client.",
     audited=r"enable\.auto\.offset\.store",
+    harmless=r"metrics?\..*|enable\.metrics\.push|group\.instance\.id",
 )
+_WITHOUT_BEARING: Final = re.compile("|".join(RULES.replaced.values()))
 ADVISED: Final = {
     "producer": ("acks", "enable.idempotence", "retries"),
     "consumer": ("enable.auto.commit", "auto.offset.reset"),
@@ -40,16 +45,29 @@ ADVISED: Final = {
 
 
 def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Sequence[TextFile]) -> None:
-    """Put the settings of the clients into the plan. With any file of a client, they are Kafka's Java clients."""
-    plain = [properties_of(reading, file) for file in properties]
-    clients = spring_clients(reading, spring, {side for part in plain for side in _sides(part)})
-    spring_files = {part.file for parts in clients.values() for part in parts}
+    """Put the settings of the clients into the plan, and list each for the audit."""
+    plain = [properties_of(reading, file, is_of_client=True) for file in properties]
+    sides = [*spring_clients(reading, spring, {side for part in plain for side in _sides(part)})]
+    spring_files = {side.part.file for side in sides}
     for part in plain:
-        for side in _sides(part):
-            clients[side].append(part)
+        sides += [Side(side, part, is_assumed=False) for side in _sides(part)]
         if not _sides(part):  # the file of a tool, or one that the others are completed with
             reading.used.discard(part.file.name)
-    if not any(clients.values()):
+    reading.apply_clients([_client(reading, *side) for side in sides], partial(_apply_clients, spring_files))
+
+
+def _client(reading: Reading, side: str, part: Part, is_assumed: bool) -> Client:
+    readable = reading.readable(part, _rules(side))
+    name = part.value("group.id" if side == "consumer" else "client.id")
+    return Client(
+        side, name, readable, signature(readable, lambda key: not _WITHOUT_BEARING.fullmatch(key)), is_assumed
+    )
+
+
+def _apply_clients(spring_files: Collection[TextFile], reading: Reading, chosen: Sequence[Client]) -> None:
+    """Put the settings of some clients into the plan. With any file of a client, they are Kafka's Java clients."""
+    clients = {side: [client.part for client in chosen if client.side == side] for side in OWN_KEYS}
+    if not chosen:
         reading.assumed.append(
             "No file of a client was found, so the clients are librdkafka's: producers wait for acks="
             f"{reading.value('acks')}, and consumers commit in the background what they have fetched."
@@ -87,13 +105,16 @@ def _sides(part: Part) -> list[str]:
     return sides or [side for side in OWN_KEYS if side in part.file.path.name.lower()]
 
 
-def _apply(reading: Reading, side: str, parts: Sequence[Part]) -> None:
-    own, (other,) = OWN_KEYS[side], (pattern for name, pattern in OWN_KEYS.items() if name != side)
-    rules = replace(
+def _rules(side: str) -> Rules:
+    return replace(
         RULES,
-        is_known=lambda name: bool(own.fullmatch(name) or SHARED_KEYS.fullmatch(name)),
+        is_known=lambda name: bool(OWN_KEYS[side].fullmatch(name) or SHARED_KEYS.fullmatch(name)),
         unknown=f"Kafka's Java {side} has no such setting",
     )
+
+
+def _apply(reading: Reading, side: str, parts: Sequence[Part]) -> None:
+    rules, (other,) = _rules(side), (pattern for name, pattern in OWN_KEYS.items() if name != side)
     renamed = []
     for part in parts:
         entries = {name: entry for name, entry in part.entries.items() if not other.fullmatch(name)}

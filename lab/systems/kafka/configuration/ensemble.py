@@ -7,7 +7,7 @@ from typing import Final
 from checkers.explanation.formatting import many
 from lab.settings.formats.text_files import TextFile, unwrapped_file
 from lab.systems.file_reading import ADDRESSES, NOT_TOLD, PATHS, Entry, Part, Reading, Rules, candidates, without
-from lab.systems.inventory import NodeValue, node_values
+from lab.systems.inventory import Guess, NodeValue, node_values
 from lab.systems.kafka.configuration.kinds import properties_of
 from lab.systems.kafka.configuration.nodes import CONNECT, uses_kraft, uses_zookeeper
 from lab.systems.kafka.modes import USUAL_ENSEMBLE
@@ -28,6 +28,8 @@ RULES: Final = Rules(
     },
     is_known=ENSEMBLE_SETTINGS.__contains__,
     unknown="of ZooKeeper's settings the lab applies only the timers and forceSync",
+    ignores_unknown=False,
+    harmless=r"autopurge\..*|maxClientCnxns|4lw\..*|metricsProvider\..*",
 )
 
 
@@ -97,7 +99,7 @@ def _size(reading: Reading, parts: Sequence[Part], addresses: Sequence[Entry]) -
     """Return the number of voters, and say what shows it."""
     if (told := _told_size(reading, parts, addresses)) is None:
         reading.conditions.append(f"ZooKeeper is assumed to have {USUAL_ENSEMBLE} servers, {NOT_TOLD}; add zoo.cfg.")
-        return USUAL_ENSEMBLE
+        return int(reading.guess(Guess.COORDINATORS, USUAL_ENSEMBLE))
     size, entry = told
     hint = "" if parts or reading.deployment.count(ZOOKEEPER) else "; if it has more, add its zoo.cfg"
     reading.assumed.append(f"ZooKeeper has {many(size, 'voting server')}, as {entry.where} shows{hint}.")

@@ -68,13 +68,16 @@ def kind_of(file: TextFile) -> Kind | None:
     return Kind.SERVER if kind is Kind.TOPIC and name.endswith("server.properties") else kind
 
 
-def properties_of(reading: Reading, file: TextFile) -> Part:
+def properties_of(reading: Reading, file: TextFile, *, is_of_client: bool = False) -> Part:
     """Return the settings of a file as Kafka reads them: the last value of a key counts, without blanks around it."""
     reading.used.add(file.name)
     try:
         settings = parse_properties(file.text, inline_comments=False)
     except ValueError as error:
-        reading.refuse(file.where(), str(error))
+        if is_of_client:
+            reading.cannot_read_client(file, str(error))
+        else:
+            reading.refuse(file.where(), str(error))
         settings = []
     return Part(file, {key: Entry(key, plain_value(value), file, line) for key, value, line in settings})
 

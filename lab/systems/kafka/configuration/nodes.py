@@ -100,7 +100,7 @@ def _set_mixed(reading: Reading, servers: Sequence[Part], voters: int, brokers_o
     separate = _deployed(reading, CONTROLLER) or _files(servers, CONTROLLER)
     combined = _deployed(reading, *BOTH) or max(voters - separate, _files(servers, *BOTH))
     shown = max(combined + _files(servers, BROKER), brokers_of_topic)
-    count, why = reading.node_count(shown, "as the files show", is_guess=_files(servers, BROKER) == 1)
+    count, why = reading.node_count(shown, "as the files show", is_guess=_files(servers, BROKER) == 1, is_hinted=True)
     combined = min(combined, count)
     beside = f", and {many(separate, 'separate node')}" if separate else ""
     sentence = f"The cluster has {many(count, 'broker')}, {why}. The controllers are {combined} of them{beside}."

@@ -65,6 +65,7 @@ RULES: Final = Rules(
     matters=r"(?!share\.|transaction\.)"
     r".*(replica|insync|isr|unclean|flush|session|heartbeat|quorum|retention|cleanup|rebalance|shutdown).*",
     defaults={"controlled.shutdown.enable": "true", "log.retention.check.interval.ms": "300000"},  # of undeclared ones
+    harmless=rf"broker\.rack|.*\.reporters|confluent\..*|zookeeper\..*|{'|'.join(FEATURES)}|{NOT_IN_KRAFT}",
 )
 
 

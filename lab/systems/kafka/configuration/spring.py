@@ -1,8 +1,8 @@
 """Turns Spring Boot's application.yml or application.properties into the settings of Kafka's Java clients."""
 
 import re
-from collections.abc import Collection, Sequence
-from typing import Final
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final, NamedTuple
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.spring import (
@@ -12,6 +12,7 @@ from lab.settings.formats.spring import (
 )
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import NAMES, Entry, Part, Reading
+from lab.systems.kafka.client_keys import OWN_KEYS
 from lab.systems.kafka.configuration.kinds import plain_value
 from lab.systems.kafka.signs import SIGNS
 from lab.systems.spring_applications import application_properties
@@ -39,25 +40,38 @@ MILLISECONDS: Final = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_
 BYTES: Final = {"b": 1, "kb": 2**10, "mb": 2**20, "gb": 2**30}
 
 
-def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collection[str]) -> dict[str, list[Part]]:
-    """Return the settings of the producers and the consumers of the applications, each of which is a folder.
+class Side(NamedTuple):
+    """The settings with which an application would produce or consume."""
 
-    An application has a side if it has a key for it. A side that neither has such keys nor is ``given`` by another file
-    gets the common properties of all applications.
+    side: str
+    part: Part
+    is_assumed: bool  # nothing shows that it does
+
+
+def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collection[str]) -> Iterator[Side]:
+    """Yield the producer and the consumer of each application, which is a folder.
+
+    An application has a side if it has a key for it. If none has, and that side is not ``given`` by another file, all
+    applications have it.
     """
     applications = []
     for folder in dict.fromkeys(file.path.parent for file in files):
         entries = application_properties(reading, [file for file in files if file.path.parent == folder], SIGNS)
         _note_others(reading, entries)
         applications += [(entry.file, entries) for key, entry in entries.items() if key.startswith(PREFIX)][:1]
-    clients: dict[str, list[Part]] = {}
     for side in SIDES:
-        having = [one for one in applications if any(key.startswith(f"{PREFIX}{side}.") for key in one[1])]
-        chosen = having if having or side in given else applications
-        clients[side] = [Part(file, _settings(reading, entries, side)) for file, entries in chosen]
-    for part in clients["consumer"]:  # unless told otherwise, Spring's container commits after the listener
-        part.entries.setdefault(AUTO_COMMIT, Entry(f"{PREFIX}consumer.enable-auto-commit", "false", part.file, 0))
-    return clients
+        parts = [Part(file, _settings(reading, entries, side)) for file, entries in applications]
+        has_keys = [
+            any(key.startswith(f"{PREFIX}{side}.") for key in entries)
+            or any(map(OWN_KEYS[side].fullmatch, part.entries))
+            for (_, entries), part in zip(applications, parts, strict=True)
+        ]
+        for part, is_shown in zip(parts, has_keys, strict=True):
+            if side == "consumer":  # unless told otherwise, Spring's container commits after the listener
+                part.entries.setdefault(
+                    AUTO_COMMIT, Entry(f"{PREFIX}consumer.enable-auto-commit", "false", part.file, 0)
+                )
+            yield Side(side, part, not is_shown and (any(has_keys) or side in given))
 
 
 def _settings(reading: Reading, entries: dict[str, Entry], side: str) -> dict[str, Entry]:
@@ -104,6 +118,9 @@ def _note_others(reading: Reading, entries: dict[str, Entry]) -> None:
             reading.replace(entry.key, NAMES)
         elif name.startswith("listener."):
             why = "the lab's consumers handle messages in one thread, and commit afterwards unless the client does"
-            reading.leave_out(entry.key, entry.where, why)
+            if name in ("listener.ackmode", "listener.asyncacks"):
+                reading.drop(entry.key, entry, why)
+            else:
+                reading.leave_out(entry.key, entry.where, why)
         else:
             reading.leave_out(entry.key, entry.where, "Spring passes no such property to a producer or a consumer")

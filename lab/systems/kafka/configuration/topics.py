@@ -10,7 +10,7 @@ from checkers.explanation.formatting import many
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Entry, Part, Reading, Rules, without
-from lab.systems.inventory import TopicId, signature
+from lab.systems.inventory import Description, TopicId, signature
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_value, properties_of
 from lab.systems.kafka.settings import BROKER, DECLARED, FACTOR, MIN_IN_SYNC, PARTITIONS, REPLICAS, caps_min_in_sync
 
@@ -28,6 +28,7 @@ RULES: Final = Rules(
     left_out={"it names brokers by their ids": r".*\.throttled\.replicas"},
     unknown="a topic of Kafka has no such setting",
     prefix="topic.",
+    harmless=r".*\.throttled\.replicas",
 )
 
 
@@ -37,6 +38,7 @@ class Topic(NamedTuple):
     name: str
     settings: Part
     brokers: int = 0  # how many hold its replicas, if that is known
+    is_named: bool = True  # and not only called after its file
 
 
 def topics_in(
@@ -52,13 +54,16 @@ def topics_in(
     return by_name
 
 
-def read_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None:
-    """Apply the chosen topic, and list all but Kafka's own. Those keep the replicas with which they were created,
-    whatever the servers' files say now."""
+def keep_internal_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None:
+    """Note the replicas with which Kafka's own topics were created. They keep them whatever the servers' files say."""
     for name, key in INTERNAL_FACTORS.items():
         for topic in topics.get(name, ()):
             if OWN_REPLICAS in topic.settings.entries:
                 reading.keep_for_audit(key, topic.settings.entries[OWN_REPLICAS])
+
+
+def read_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None:
+    """Apply the chosen topic, and list all but Kafka's own."""
     chosen = reading.chosen([name for name in topics if not name.startswith("_") or name == reading.topic], "topic")
     signatures = {
         TopicId(name): tuple(signature(topic.settings, _may_decide) for topic in same)
@@ -69,7 +74,13 @@ def read_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None
     def apply(into: Reading, topic: TopicId | None) -> None:
         apply_topic(into, None if topic is None else _merged(into, topics[topic.name]))
 
-    reading.apply_topic(signatures, None if chosen is None else TopicId(chosen), apply, "topic")
+    descriptions = {topic: _description(topics[topic.name]) for topic in signatures}
+    reading.apply_topic(signatures, None if chosen is None else TopicId(chosen), apply, "topic", descriptions)
+
+
+def _description(same: Sequence[Topic]) -> Description:
+    topic = max(same, key=lambda topic: (bool(topic.settings.file.deleted_by), topic.is_named))
+    return Description((topic.name,) if topic.is_named else (), topic.settings)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -164,8 +175,9 @@ def _number(reading: Reading, name: str) -> int:
 def _of_properties(reading: Reading, file: TextFile) -> Topic:
     """The topic is called as the file is, up to ".topic" or the ending, unless the file has a name."""
     entries = {SPELLINGS.get(key, key): entry for key, entry in properties_of(reading, file).entries.items()}
-    name = entries.pop("name").value if "name" in entries else file.path.stem.removesuffix(".topic")
-    return Topic(name, Part(file, entries))
+    if name := entries.pop("name", None):
+        return Topic(name.value, Part(file, entries))
+    return Topic(file.path.stem.removesuffix(".topic"), Part(file, entries), is_named=False)
 
 
 def _described(file: TextFile) -> Iterator[Topic]:

@@ -138,10 +138,12 @@ def _setting(config: Table, key: str) -> Placed:
 
 
 def _topic_files(topics: Sequence[Resource]) -> list[TextFile]:
-    return [
-        native_file(f"topics/{topic.body.place}/{at}.topic.properties", topic.spec.place, _topic(topic))
-        for at, topic in enumerate(topics)
-    ]
+    files = []
+    for number, topic in enumerate(topics):
+        file = native_file(f"topics/{topic.body.place}/{number}.topic.properties", topic.spec.place, _topic(topic))
+        is_managed = topic.body.text("metadata", "annotations", "strimzi.io/managed").lower() != "false"
+        files.append(replace(file, deleted_by="Strimzi's Topic Operator") if is_managed else file)
+    return files
 
 
 def _topic(topic: Resource) -> Iterator[Placed]:

@@ -4,6 +4,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, Final
 
 from lab.settings.formats.kubernetes_resources import Resource, Resources
@@ -43,7 +44,8 @@ def nack_streams(resources: Resources) -> Iterator[Unwrapped]:
     files = []
     for number, stream in enumerate(resources.of_operator(GROUP, "Stream")):
         config = {"name": stream.body.text("metadata", "name").as_json} | _config(stream, STREAM_DEFAULTS)
-        files.append(json_file(f"streams/{number}.json", stream.spec.place, config))
+        file = json_file(f"streams/{number}.json", stream.spec.place, config)
+        files.append(file if stream.spec.text("preventDelete").lower() == "true" else replace(file, deleted_by="NACK"))
     for number, consumer in enumerate(resources.of_operator(GROUP, "Consumer")):
         info = {"stream_name": consumer.spec.text("streamName").as_json, "config": _config(consumer, CONSUMER_DEFAULTS)}
         files.append(json_file(f"consumers/{number}.json", consumer.spec.place, info))

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from lab.settings.deployment import Deployment, Fact, NodeSet, Spread, Storage
@@ -104,7 +105,9 @@ def _definitions(objects: Sequence[Resource]) -> Iterator[TextFile]:
     """Yield a file for each resource, so that a missing argument is looked for in that resource."""
     for number, resource in enumerate(objects):
         definitions = {"queues": [], LISTS[resource.kind]: [_exported(resource)]}
-        yield json_file(f"definitions/{resource.body.place}/{number}.json", resource.spec.place, definitions)
+        file = json_file(f"definitions/{resource.body.place}/{number}.json", resource.spec.place, definitions)
+        is_kept = resource.spec.text("deletionPolicy") == "retain" or resource.spec.text("deleteIfEmpty") == "true"
+        yield file if is_kept else replace(file, deleted_by="RabbitMQ's Messaging Topology Operator")
 
 
 def _exported(resource: Resource) -> dict[str, Any]:

@@ -7,9 +7,11 @@ from typing import Any
 
 from click.testing import CliRunner
 
+from lab.audit.baseline.clusters import cluster_differences
 from lab.audit.result import Audit
 from lab.audit.sources import Choices, audits_of, audits_of_unwrapped
 from lab.commands.cli import main
+from lab.findings.finding import Finding
 from lab.systems.rocketmq.deployment.cluster import Cluster
 from lab.systems.rocketmq.deployment.described import unwrapped_cluster
 
@@ -32,6 +34,11 @@ def audited(*arguments: object) -> tuple[int, dict[str, Any]]:
     result = CliRunner().invoke(main, ["audit", *map(str, arguments), "--json"], catch_exceptions=False)
     assert result.stdout.startswith("{"), result.output
     return result.exit_code, json.loads(result.stdout)
+
+
+def regressions(new: Audit, old: Audit) -> tuple[Finding, ...]:
+    """Return what keeps a comparison from passing."""
+    return tuple(finding for finding in cluster_differences(new, old) if finding.is_error or finding.is_undecided)
 
 
 def stream(members: str) -> Edit:

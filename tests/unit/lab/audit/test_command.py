@@ -187,4 +187,4 @@ def test_a_topic_that_cannot_be_judged_fails_in_a_folder_that_the_revision_lacks
     assert audited(folder, "--baseline", "HEAD")[0] == 0
     (folder / "wide.json").write_text('{"name": "WIDE", "subjects": ["w"], "storage": "file", "num_replicas": "many"}')
     code, result = audited(folder, "--baseline", "HEAD")
-    assert (code, [one["id"] for one in result["regressions"]]) == (1, ["not-audited"])
+    assert (code, [one["id"] for one in result["not_compared"]]) == (3, ["not-audited"])

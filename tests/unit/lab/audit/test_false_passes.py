@@ -5,13 +5,12 @@ import subprocess
 import pytest
 
 from lab.audit.audit import audit_of
-from lab.audit.baseline import regressions
 from lab.audit.result import Audit
 from lab.audit.sources import Choices, audits_of
 from lab.findings.finding import Finding, Severity
 from lab.sources.choice import NoSingleCluster
 from lab.sources.reading import configuration_of
-from tests.unit.lab.audit.clusters import audited, edited
+from tests.unit.lab.audit.clusters import audited, edited, regressions
 
 
 def test_rocketmq_does_not_hide_another_system(tmp_path):

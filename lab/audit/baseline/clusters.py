@@ -1,0 +1,59 @@
+"""Compares one cluster with its former self."""
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import replace
+
+from lab.audit.baseline.guesses import no_longer_stated, with_same_guesses
+from lab.audit.baseline.regressions import changed_omissions, new_findings
+from lab.audit.baseline.rules import not_compared
+from lab.audit.baseline.topics import topic_differences
+from lab.audit.result import Audit, merged
+from lab.errors import PlanError
+from lab.findings.finding import Counted, Finding
+from lab.findings.omission import Omission, Weight, digest_of
+
+
+def cluster_differences(
+    new: Audit, old: Audit, *, zones: str | None = None, topic: str | None = None
+) -> tuple[Finding, ...]:
+    """Return the changes by which ``new`` promises less, those that were not judged, and what is gone. The options are
+    those with which it was audited."""
+    findings = [*changed_omissions(compared_omissions(new), compared_omissions(old)), *no_longer_stated(new, old)]
+    try:
+        new, old = with_same_guesses(new, old, zones)
+    except PlanError as error:
+        reason = " ".join(str(error).split())
+        findings.append(not_compared(f"no guess of the nodes or the version fits both sides: {reason}", new.title))
+    counting = {Counted.IF_VERSION_CHANGED} if new.version != old.version else set()
+    if _has_measures(new) and _has_measures(old):
+        findings += topic_differences(new, old, topic)
+    elif old.configuration is not None or new.configuration is None:  # little is known of a baseline that was refused
+        had_replicas = not old.groups or any(group.judged.subject.claims.replicas > 1 for group in old.groups)
+        counting |= {Counted.IF_NEW, Counted.BY_MEASURE, *([Counted.IF_NEW_WITH_REPLICAS] if had_replicas else ())}
+    else:
+        counting = set()
+    findings += new_findings(new.findings, old.findings, counting)
+    return merged(replace(finding, is_accepted=False) for finding in findings)
+
+
+def compared_omissions(audit: Audit) -> list[Omission]:
+    """Return the omissions of a whole cluster that count, each with a digest. One that has none stands for all files of
+    the cluster. Those of single topics are compared with their topics."""
+    omissions = audit.cluster_omissions if _has_measures(audit) else audit.omissions
+    counting = [omission for omission in omissions if omission.weight is not Weight.DEVELOPMENT]
+    if all(omission.digest for omission in counting):
+        return counting
+    of_files = digest_of(*sorted(map(digest_of, texts_of(audit))))
+    return [replace(omission, digest=omission.digest or of_files) for omission in counting]
+
+
+def texts_of(audit: Audit) -> Iterator[str]:
+    """Yield the content of the files of a cluster."""
+    for path in audit.paths:
+        with contextlib.suppress(OSError):
+            yield path.read_bytes().decode(errors="replace") if path.is_file() else ""
+
+
+def _has_measures(audit: Audit) -> bool:
+    return bool(audit.groups)

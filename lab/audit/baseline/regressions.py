@@ -1,0 +1,210 @@
+"""Finds the changes by which one topic, with one of its clients, promises less than its former self."""
+
+import contextlib
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from lab.audit.baseline.rules import IN_BASELINE, PROMISES_LESS, changed_omission
+from lab.audit.measures import SENDS_SURVIVE
+from lab.audit.result import Audit, Judged
+from lab.errors import PlanError
+from lab.events.subject import Subject
+from lab.findings.finding import Counted, Finding, Severity
+from lab.findings.omission import Omission
+from lab.findings.rule import Match
+from lab.settings.assignments import Assignment
+from lab.systems.inventory import Holder, Location
+
+
+def differences(new: Audit, old: Audit, now: Judged, before: Judged) -> Iterator[Finding]:
+    """Yield what counts of the differences between two versions of a topic, which belong to these audits."""
+    if lesser := _lesser(now, before):
+        causes = _causes(new, old, now, before, lesser)
+        yield from (_of_setting(setting, now, before, titles) for setting, titles in causes.items())
+        if rest := [title for title in lesser if not any(title in titles for titles in causes.values())]:
+            yield _of_nodes(now, before, rest)
+    for values in before.subject.unbuilt.disagreements if new.system == old.system else ():
+        yield from _on_further_nodes(old, now, before, values)
+    counting = {Counted.IF_NEW, *([Counted.IF_NEW_WITH_REPLICAS] if before.subject.claims.replicas > 1 else ())}
+    yield from new_findings(now.findings, before.findings, counting)
+    yield from _no_longer_durable(now, before)
+    yield from changed_omissions(now.omissions, before.omissions)
+
+
+def new_findings(now: Iterable[Finding], before: Iterable[Finding], counting: set[Counted]) -> Iterator[Finding]:
+    """Yield as errors the findings that are ``counting``, and that the baseline has in fewer places. They are counted,
+    since a file or a node may be renamed."""
+    sides: dict[object, tuple[list[Finding], list[Finding]]] = defaultdict(lambda: ([], []))
+    for side, findings in enumerate((now, before)):
+        for finding in findings:
+            sides[finding.replaces or finding.kind, finding.severity][side].append(finding)
+    for found, known in sides.values():
+        found = [finding for finding in found if finding.counted in counting and _is_serious(finding)]
+        if len(found) > len(known):
+            places = {(finding.problem, finding.location and finding.location.file.name) for finding in known}
+            added = [
+                finding
+                for finding in found
+                if (finding.problem, finding.location and finding.location.file.name) not in places
+            ]
+            yield from (replace(finding, is_error=True) for finding in added or found)
+
+
+def changed_omissions(now: Sequence[Omission], before: Sequence[Omission]) -> Iterator[Finding]:
+    """Yield a finding for each omission whose text only one side has. A changed one is named once."""
+    digests_now, digests_before = ({(omission.kind, omission.digest) for omission in side} for side in (now, before))
+    added = [omission for omission in now if (omission.kind, omission.digest) not in digests_before]
+    yield from map(changed_omission, added)
+    changed = {(omission.kind, omission.place.name) for omission in added}
+    for omission in before:
+        if (omission.kind, omission.digest) not in digests_now and (omission.kind, omission.place.name) not in changed:
+            yield changed_omission(omission, is_gone=True)
+
+
+def _is_serious(finding: Finding) -> bool:
+    if finding.counted is Counted.IF_NEW_WITH_REPLICAS:
+        return finding.severity <= Severity.OUTAGE
+    return finding.severity is not Severity.FACT or finding.counted is not Counted.IF_VERSION_CHANGED
+
+
+def _no_longer_durable(now: Judged, before: Judged) -> Iterator[Finding]:
+    """Yield the findings at the stores of nodes that had durable ones, even if others have got durable ones instead."""
+    nodes_now, nodes_before = (side.subject.configuration.deployment.nodes for side in (now, before))
+    durable = {nodes.name for nodes in nodes_before if nodes.storage and nodes.storage.value.outlives_pod}
+    stores = (nodes.storage for nodes in nodes_now if nodes.name in durable)
+    emptied = {str(store.place) for store in stores if store and not store.value.outlives_pod}
+    yield from (
+        finding for finding in now.findings if finding.is_error and finding.harmed_by and finding.where in emptied
+    )
+
+
+def _on_further_nodes(old: Audit, now: Judged, before: Judged, values: Sequence[Assignment]) -> Iterator[Finding]:
+    """Yield a finding if the weakest of the values in which the baseline's nodes differ has replaced a stronger one."""
+    assert old.judge is not None
+    name = before.subject.name_of(values[0].key)
+    if (weakest := before.subject.values.value(name, values[0].role)) is None:
+        return
+    default = next((value.text for value in values if not value.is_given), "")
+    (weak_now, strong_now), (weak_before, strong_before) = (
+        _holders_by_value(side.subject, name, weakest.text, default) for side in (now, before)
+    )
+    if len(weak_now) <= len(weak_before) or len(strong_now) >= len(strong_before):
+        return
+    known = {holder.part.file.name for holder in weak_before}
+    holder = next((holder for holder in weak_now if holder.part.file.name not in known), weak_now[0])
+    entry = holder.part.entries.get(holder.key)
+    place = entry.file.place(entry.line) if entry else holder.part.file.place()
+    for value in values:
+        with contextlib.suppress(PlanError):
+            stronger = old.judge(before.subject.with_values([value]))
+            if titles := _lesser(before, stronger):
+                problem = f"a further node has {before.subject.shown_value(weakest)}"
+                change = f"restore {before.subject.shown_value(value)}"
+                finding = _regression(problem, str(place), change, before, stronger, titles)
+                yield replace(finding, location=Location(place.path, place.line or None, holder.spelled))
+                return
+
+
+def _holders_by_value(subject: Subject, name: str, text: str, default: str) -> tuple[list[Holder], list[Holder]]:
+    """Return the nodes that have a value of a setting, and the others."""
+    having: list[Holder] = []
+    others: list[Holder] = []
+    for holder in {holder.part.file.name: holder for holder in subject.holders.get(name, ())}.values():
+        is_same = subject.values.declared[name].is_same(holder.part.value(holder.key, default), text)
+        (having if is_same else others).append(holder)
+    return having, others
+
+
+def _lesser(new: Judged, old: Judged) -> list[str]:
+    """Return the titles of the measures in which ``new`` promises less, without the price of an improvement."""
+    common = [title for title in new.measures if title in old.measures]
+    lesser = [title for title in common if new.measures[title].value < old.measures[title].value]
+    claims, former = new.subject.claims, old.subject.claims
+    events = {forecast.event for forecast in new.forecasts}
+    loses_less = any(new.measures[title].value > old.measures[title].value for title in events.intersection(common))
+    of_defaults = {hazard.kind for hazard in claims.outlook.hazards if new.subject.given_value(hazard.setting) is None}
+    price: set[str] = set()
+    if loses_less and claims.replicas == 2:  # a pair can only wait for both
+        price.add(SENDS_SURVIVE)
+    if claims.replicas > former.replicas == 1:  # failovers, and the defaults of a cluster, come with the replicas
+        price |= events | of_defaults
+    elif claims.replicas == 1 and loses_less:
+        price |= of_defaults
+    return [title for title in lesser if title not in price]
+
+
+def _causes(new: Audit, old: Audit, now: Judged, before: Judged, lesser: Sequence[str]) -> dict[str, list[str]]:
+    """Return each changed setting that alone lowers some of these measures, or whose return alone raises them."""
+    assert new.judge is not None
+    assert old.judge is not None
+    causes = {}
+    for name in _differing(now.subject, before.subject) if new.system == old.system else ():
+        titles = set()
+        with contextlib.suppress(PlanError):
+            titles |= {*_lesser(now, new.judge(_with_setting_of(before.subject, now.subject, name)))}
+        with contextlib.suppress(PlanError):
+            titles |= {*_lesser(old.judge(_with_setting_of(now.subject, before.subject, name)), before)}
+        if caused := [title for title in lesser if title in titles]:
+            causes[name] = caused
+    return causes
+
+
+def _differing(new: Subject, old: Subject) -> list[str]:
+    """Return the names of the settings that the user has added, removed or changed."""
+    now, before = (
+        {(subject.name_of(value.key), value.role, value.text) for value in subject.values.assignments if value.is_given}
+        for subject in (new, old)
+    )
+    return sorted({name for name, _, _ in now ^ before})
+
+
+def _with_setting_of(giver: Subject, taker: Subject, name: str) -> Subject:
+    return taker.with_values([value for value in giver.assignments if giver.name_of(value.key) == name], without=[name])
+
+
+def _of_setting(name: str, now: Judged, before: Judged, titles: Sequence[str]) -> Finding:
+    """Return the finding for a changed setting, at its line, or at its former one if it is removed."""
+    new, old = now.subject, before.subject
+    where, location = new.place_of(name)
+    value, former = new.values.value(name), old.values.value(name)
+    was_given = former is not None and former.is_given and old.name_of(former.key) == name
+    if value is not None and value.is_given and new.name_of(value.key) == name:
+        problem, where = f"{new.shown_value(value)} replaces {old.shown(name)}", str(value.origin)
+    else:
+        lacking = new.configuration.inventory.name_of(location.file) if location else ""
+        had = [(old.configuration.inventory.name_of(at.file), at.line) for at in old.locations(name) if at.line]
+        file, line = next((place for place in had if place[0] == lacking), had[0] if had else (old.where(name), 0))
+        problem, where = f"{old.shown(name)} is removed", IN_BASELINE.format(f"{file}:{line}" if line else file)
+        path = new.configuration.inventory.paths.get(file)
+        location = Location(path, None, name) if path else location
+    fixes = new.fixes({former.key: former.text}) if former is not None and was_given else ()
+    change = f"restore {old.shown(name)}" if was_given else "remove the line"
+    return replace(_regression(problem, where, change, now, before, titles), location=location, fixes=fixes)
+
+
+def _of_nodes(now: Judged, before: Judged, titles: Sequence[str]) -> Finding:
+    """Return the finding for measures that no single setting has lowered, but the version or the nodes."""
+    kinds = {now.measures[title].kind for title in titles}
+    kinds |= {kind for forecast in now.forecasts if forecast.event in titles for kind in forecast.findings}
+    known = {finding.problem for finding in before.findings}
+    causes = (finding for finding in now.findings if finding.ids & kinds and finding.problem not in known)
+    if cause := next(causes, None):
+        found = _regression(cause.problem, cause.where, cause.change, now, before, titles)
+        return replace(found, location=cause.location)
+    where, location = now.subject.place_of("")
+    problem = "the nodes or the version have changed"
+    zones = {zone.place.name for zone in now.subject.configuration.inventory.zones}
+    if gone := [zone for zone in before.subject.configuration.inventory.zones if zone.place.name not in zones]:
+        problem, where = f"{gone[0].key} is removed", IN_BASELINE.format(gone[0].place)
+    return replace(_regression(problem, where, "undo the change", now, before, titles), location=location)
+
+
+def _regression(problem: str, where: str, change: str, now: Judged, before: Judged, titles: Sequence[str]) -> Finding:
+    alike: dict[tuple[str, str], list[str]] = {}
+    for title in titles:
+        alike.setdefault((now.measures[title].text, before.measures[title].text), []).append(title)
+    cost = "; ".join(f"{', '.join(same)}: {text} (was {former})" for (text, former), same in alike.items())
+    is_outage = all(now.measures[title].kind.startswith(("fragile-", "manual-")) for title in titles)
+    severity = Severity.OUTAGE if is_outage else Severity.LOSS
+    return PROMISES_LESS.finding(Match(problem, where, severity=severity, cost=cost, change=change))

@@ -1,0 +1,64 @@
+"""The result of a comparison with a baseline."""
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any, Final
+
+from lab.errors import ExitCode
+from lab.findings.finding import Finding
+
+
+class Answer(StrEnum):
+    """What a source promises, measured by its baseline."""
+
+    NO_LESS = "no-less"
+    LESS = "less"
+    NOT_COMPARED = "not-compared"
+
+
+_EXIT_CODES: Final = {
+    Answer.NO_LESS: ExitCode.VALID,
+    Answer.LESS: ExitCode.INVALID,
+    Answer.NOT_COMPARED: ExitCode.UNKNOWN,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """All that differs between a source and its baseline, including what is accepted."""
+
+    baseline: str  # as the user has named it
+    findings: tuple[Finding, ...]
+
+    @property
+    def regressions(self) -> list[Finding]:
+        """The changes that promise less."""
+        return [finding for finding in self.findings if finding.is_error]
+
+    @property
+    def not_compared(self) -> list[Finding]:
+        """The changes that were not judged on both sides."""
+        return [finding for finding in self.findings if finding.is_undecided]
+
+    @property
+    def removed(self) -> list[Finding]:
+        """The topics, clients and clusters that are gone, and whose messages no operator deletes."""
+        return [finding for finding in self.findings if not (finding.is_error or finding.is_undecided)]
+
+    @property
+    def answer(self) -> Answer:
+        """*Less* outranks *not compared*. Accepted findings do not count."""
+        for answer, findings in ((Answer.LESS, self.regressions), (Answer.NOT_COMPARED, self.not_compared)):
+            if not all(finding.is_accepted for finding in findings):
+                return answer
+        return Answer.NO_LESS
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """0 for *no less*, 1 for *less* and 3 for *not compared*."""
+        return _EXIT_CODES[self.answer]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the comparison as plain JSON values."""
+        parts = {"regressions": self.regressions, "not_compared": self.not_compared, "removed": self.removed}
+        return {"answer": self.answer.value} | {key: [*map(Finding.to_json, part)] for key, part in parts.items()}
