@@ -50,17 +50,17 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
             yield _with_rendering(omission, listing.source, chart[0]) if chart else omission
 
 
-def _judged_lines(system: str, listing: Listing, survey: Survey) -> dict[str, set[int]]:
+def _judged_lines(system: str, listing: Listing, survey: Survey) -> dict[str, list[int]]:
     """Return by file the lines at which servers, topics and policies begin that a reader gets."""
     clusters = [cluster.unwrapped for cluster in survey.clusters if cluster.system == system]
     made = [file for cluster in clusters for file in (*cluster.servers, *cluster.topics) if file.origin]
     made += [file for cluster in survey.clusters for file in cluster.scripted]
     made += readers()[system].signs.judged_commands(listing.files, [*_exports(system, listing, survey), *made])
-    places = [file.place() for file in made]
+    places = [file.place() for file in dict.fromkeys(made)]
     places += [nodes.count.place for cluster in clusters for nodes in cluster.deployment.nodes if nodes.count]
-    lines: dict[str, set[int]] = {}
+    lines: dict[str, list[int]] = {}
     for place in places:
-        lines.setdefault(place.name, set()).add(place.line)
+        lines.setdefault(place.name, []).append(place.line)
     return lines
 
 
@@ -105,7 +105,7 @@ def _digests_of_values(listing: Listing, survey: Survey) -> dict[str, str]:
             groups.setdefault((survey.charts[file.name][0], True), []).append(file)
         elif file.name.endswith(TERRAFORM):
             groups.setdefault((posixpath.dirname(file.name), False), []).append(file)
-    digests = {}
+    digests: dict[str, str] = {}
     for (_, is_chart), files in groups.items():
         sources = [
             file for file in files if not (is_chart and "/templates/" in f"/{file.name}" and file.name.endswith(YAML))

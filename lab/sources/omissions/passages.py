@@ -3,6 +3,7 @@
 import re
 import textwrap
 from bisect import bisect_left, bisect_right
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -97,14 +98,21 @@ def passages_in(file: TextFile, mentions: Sequence[Mention], judged: Sequence[in
     which readers have taken something, in order."""
     lines = Lines(file)
     covered: set[int] = set()
-    for mention in mentions:
-        if mention.cues and not any(cue in lines.text for cue in mention.cues):
-            continue
+    matches = {
+        mention: [*lines.matches(mention.pattern)]
+        for mention in mentions
+        if not mention.cues or any(cue in lines.text for cue in mention.cues)
+    }
+    commands = Counter(line for mention in matches if mention.extent is Extent.COMMAND for line, _ in matches[mention])
+    for mention, found in matches.items():
         seen: set[range] = set()
-        for line, text in lines.matches(mention.pattern):
+        for line, text in found:
             extent = lines.extent(mention.extent, line)
-            own_lines = range(line, line + 1) if mention.extent is Extent.COMMAND else extent
-            if line in covered or extent in seen or _has_any(own_lines, judged):
+            if mention.extent is Extent.COMMAND:  # one line may have several
+                is_judged = _count_in(range(line, line + 1), judged) >= commands[line]
+            else:
+                is_judged = _count_in(extent, judged) > 0
+            if is_judged or line in covered or extent in seen:
                 continue
             seen.add(extent)
             if re.search(mention.requires, whole := lines.plain(extent), re.MULTILINE):
@@ -113,8 +121,8 @@ def passages_in(file: TextFile, mentions: Sequence[Mention], judged: Sequence[in
                 yield Passage(mention, line + 1, text, is_deciding, lines.digest(extent))
 
 
-def _has_any(lines: range, numbers: Sequence[int]) -> bool:
-    return bisect_left(numbers, lines.start + 1) < bisect_left(numbers, lines.stop + 1)
+def _count_in(lines: range, numbers: Sequence[int]) -> int:
+    return bisect_left(numbers, lines.stop + 1) - bisect_left(numbers, lines.start + 1)
 
 
 def _indentation(line: str) -> int:

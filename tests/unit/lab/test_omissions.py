@@ -90,6 +90,8 @@ def test_documents_and_unrelated_files_are_no_omissions(system):
     [
         ("kafka", "init.sh", f"{CREATE} \\\n  --replication-factor $COPIES\n", DECIDING),
         ("kafka", "init.sh", f"{CREATE} --replication-factor 3 $MORE\n", DECIDING),
+        ("kafka", "init.sh", f"{CREATE} && kafka-configs --alter --add-config retention.ms=1\n", DECIDING),
+        ("rabbitmq", "init.sh", """rabbitmqctl set_policy ha '.*' '{"ha-mode": "all"}'\n""", None),
         ("kafka", "test/init.sh", f"{CREATE} --replication-factor 1\n", DEVELOPMENT),
         ("kafka", "job.yaml", pod("command:\n- kafka-topics.sh\n- --create\n- --topic\n- refunds"), DECIDING),
         ("kafka", "Makefile", "a:\n\tkafka-configs --alter --add-config min.insync.replicas=1\n", DECIDING),
