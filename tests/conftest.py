@@ -95,11 +95,13 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> SideBySid
 
 
 @pytest.fixture(autouse=True, scope="module")
-def _empty_cache(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """Hide the servers of this machine from a file of tests without clusters, which must pass with and without them."""
+def _same_on_every_machine(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Let a file of tests without clusters depend neither on fetched servers nor on root. Without root, a command
+    would replace the process of the tests with one in a user namespace."""
     with pytest.MonkeyPatch.context() as patch:
         if not request.node.nodeid.startswith(CLUSTERS):
             patch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("empty-cache")))
+            patch.setattr("lab.cluster.privileges.userns.ensure", lambda: None)
         yield
 
 

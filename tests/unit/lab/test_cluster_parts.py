@@ -27,6 +27,7 @@ from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.networking.hosts import Hosts
 from lab.cluster.networking.nft import rules
 from lab.cluster.privileges import userns
+from lab.cluster.privileges.userns import ensure
 from lab.cluster.processes import limits
 from lab.cluster.processes.sampling import Sampler
 from lab.cluster.processes.supervisor import Supervisor, is_explained
@@ -257,15 +258,15 @@ def test_a_refusal_says_what_an_administrator_would_change(monkeypatch: pytest.M
     monkeypatch.setattr(userns, "refusal", lambda: "unshare failed; run it as root")
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     with pytest.raises(userns.NoPrivilegeError, match="neither: unshare failed; run it as root"):
-        userns.ensure()
+        ensure()
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     with pytest.raises(userns.NoPrivilegeError, match="this root may not make network namespaces"):
-        userns.ensure()
+        ensure()
 
 
 def test_who_may_make_hosts_goes_on_as_he_is(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(userns, "may_make_hosts", lambda: True)
-    userns.ensure(["/nonexistent"])
+    ensure(["/nonexistent"])
 
 
 def test_who_may_not_starts_again_inside_a_user_namespace(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -274,7 +275,7 @@ def test_who_may_not_starts_again_inside_a_user_namespace(monkeypatch: pytest.Mo
     monkeypatch.setattr(userns, "refusal", lambda: None)
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(os, "execvp", lambda _, argv: executed.append(argv))
-    userns.ensure(["lab", "run"])
+    ensure(["lab", "run"])
     assert executed == [["unshare", "--user", "--map-root-user", "--net", "--mount", "--", "lab", "run"]]
 
 

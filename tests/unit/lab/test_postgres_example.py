@@ -1,5 +1,6 @@
 """The example of PostgreSQL without a server: its plans are accepted, and its promise follows from the settings."""
 
+import os
 from pathlib import Path
 
 import pytest
@@ -24,7 +25,10 @@ EXAMPLE = Path(__file__).resolve().parents[3] / "examples/postgres"
         ("concurrent-inserts", (), 2, True),
     ],
 )
-def test_the_promise_of_a_plan(name, settings, copies, synced):
+def test_the_promise_of_a_plan(name, settings, copies, synced, monkeypatch):
+    monkeypatch.setattr(os, "geteuid", lambda: 0)  # only root may start the servers, which run as the user nobody
+    monkeypatch.setattr("lab.cluster.processes.other_user._is_mapped", lambda number, table: True)
+    monkeypatch.setattr("lab.systems.files.programs._executable", lambda *_: "/bin/sh")  # PostgreSQL may be missing
     plan = check_tables(*tables_of(EXAMPLE / f"{name}.toml", RunOptions(settings=settings))).plan
     promise = system_file_of(plan).promise(plan)
     assert (promise.copies, promise.synced, promise.needs) == (copies, synced, {"replica": copies})
