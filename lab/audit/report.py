@@ -2,10 +2,10 @@
 
 import textwrap
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from checkers.explanation.formatting import many
+from checkers.explanation.formatting import listed, many
 from checkers.report.text_tables import render_markdown
 from lab.audit.result import Audit, Audits, Group
 from lab.errors import ExitCode
@@ -13,13 +13,14 @@ from lab.findings.finding import SEVERITY_TEXT, Counted, Finding, Severity
 from lab.findings.forecast import SERVICE_TEXT, Forecast
 from lab.settings.formats.text_files import places_text
 from lab.systems.file_reading import printable
-from lab.systems.inventory import TopicId
+from lab.systems.inventory import Guess, TopicId
 
 WIDTH: Final = 80
 GROUPS_SHOWN: Final = 12
 SHOWN_OF_A_RULE: Final = 8
 OPENING_FINDINGS: Final = 8
 NOT_JUDGED: Final = "not judged"
+_OF_TOPOLOGY: Final = (Guess.MODE, Guess.NODES, Guess.COORDINATORS)
 _MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#&~@"})
 
 
@@ -110,7 +111,16 @@ def _judged_and_assumed(audit: Audit) -> dict[str, list[str]]:
     topics = len({topic.name for group in audit.groups for topic in group.topics})
     judged = [*audit.overview, *([many(topics, audit.noun)] if topics else [])]
     judged += [f"read: {places_text(audit.files, 8)}"] if audit.files else []
-    return {title: texts for title, texts in (("judged", judged), ("assumed", [*audit.conditions])) if texts}
+    assumed = [*audit.conditions, *_guess_sentences(audit.guesses)]
+    return {title: texts for title, texts in (("judged", judged), ("assumed", assumed)) if texts}
+
+
+def _guess_sentences(guesses: Mapping[Guess, str]) -> Iterator[str]:
+    """Yield what the lab has chosen for the files. The version has a sentence of its own among the conditions."""
+    if sizes := [f"the {what} ({guesses[what]})" for what in _OF_TOPOLOGY if what in guesses]:
+        yield f"The lab has guessed {listed(sizes)}."
+    if undescribed := [f"a {what}" for what in (Guess.TOPIC, Guess.CLIENT) if what in guesses]:
+        yield f"No file describes {listed(undescribed, 'or')}, so defaults are judged."
 
 
 def _section(finding: Finding) -> str:

@@ -1,6 +1,6 @@
 """The result of an audit: groups of topics with their forecasts, and the findings."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -13,7 +13,7 @@ from lab.findings.forecast import Forecast
 from lab.findings.omission import Omission
 from lab.settings.formats.text_files import places_text
 from lab.systems.configuration import Configuration
-from lab.systems.inventory import Client, TopicId
+from lab.systems.inventory import Client, Guess, TopicId
 
 
 @dataclass(frozen=True, eq=False)
@@ -116,8 +116,14 @@ class Audit:
         forecasts = (forecast for group in self.groups for forecast in group.judged.forecasts)
         return [*dict.fromkeys(value for forecast in forecasts for value in forecast.conditions)]
 
+    @property
+    def guesses(self) -> Mapping[Guess, str]:
+        """What the lab has chosen where neither a file nor an option states it."""
+        return self.configuration.inventory.guesses if self.configuration else {}
+
     def to_json(self) -> dict[str, Any]:
         """Return the audit as plain JSON values."""
+        guesses = {what.name.lower(): value for what, value in self.guesses.items()}
         topics = [str(topic) for group in self.groups for topic in group.topics]
         return {
             "findings": [finding.to_json() for finding in self.findings],
@@ -127,7 +133,7 @@ class Audit:
             "conditions": list(self.conditions),
             "groups": [group.to_json() for group in self.groups],
             "judged": {"cluster": list(self.overview), "files": list(self.files), "topics": topics},
-            "assumed": {"conditions": list(self.conditions), "values": self.assumed_values},
+            "assumed": {"conditions": list(self.conditions), "values": self.assumed_values, "guesses": guesses},
             "not_judged": [omission.to_json() for omission in self.omissions],
         }
 

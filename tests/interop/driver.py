@@ -8,8 +8,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.systems.rocketmq.apache.java_compilation import compiled
 from lab.systems.rocketmq.apache.release import Release, java
+from lab.systems.toolchains.java_compilation import compiled
 from tests.interop.processes import mortal
 
 SOURCE = Path(__file__).with_name("java") / "Cases.java"

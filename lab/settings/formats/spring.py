@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from lab.settings.formats.entries import Entry, FormatError
+from lab.settings.formats.properties import parse_properties
 from lab.settings.formats.spring_profiles import holds, with_groups
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_documents import entries_of
-from nodes.config.properties import parse_properties
 
 FILE_NAME: Final = re.compile(r"(application|bootstrap)(-.+)?\.(ya?ml|properties)")
 PLACEHOLDER: Final = re.compile(r"\$\{([\w.-]+)(?::([^{}]*))?\}")

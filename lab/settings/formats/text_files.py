@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
-from nodes.config.properties import decode_properties
+from lab.settings.formats.properties import decode_properties
 from nodes.config.settings_parser import FILE_MAX
 
 JSON_MAX: Final = 16 * FILE_MAX

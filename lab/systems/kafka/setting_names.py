@@ -12,8 +12,8 @@ from lab.systems.class_archives import ClassArchive
 from lab.systems.files.api import Settings
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.settings import DECLARED
-from lab.systems.rocketmq.apache.release import UNVERIFIED
 from lab.systems.servers import server_folder
+from lab.systems.toolchains.java_releases import UNVERIFIED
 from lab.systems.toolchains.jdk import java_program
 from lab.systems.versions import version_numbers
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from checkers.explanation.formatting import many
 from lab.settings.formats.json_files import JsonObject, json_of, objects_in
+from lab.settings.formats.nats_conf import Block, Parser
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.file_reading import (
     ADDRESSES,
@@ -30,7 +31,6 @@ from lab.systems.file_reading import (
     without,
 )
 from lab.systems.inventory import Description, Guess, TopicId, node_values, signature
-from lab.systems.nats.compose.configuration import Block, Parser
 from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
 from lab.systems.nats.signs import SIGNS
 from lab.systems.nats.units import size_in_bytes

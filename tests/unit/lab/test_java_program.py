@@ -12,11 +12,11 @@ from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
-from lab.systems.rocketmq.apache.java_compilation import compiled
 from lab.systems.rocketmq.apache.release import Release
 from lab.systems.rocketmq.clients.java.program import SOURCE, JavaWorker, java_worker, render_warning
 from lab.systems.rocketmq.description import progress, render_client
 from lab.systems.rocketmq.setting_values import values_of
+from lab.systems.toolchains.java_compilation import compiled
 
 
 def plan(mode: str = "dledger", **load: object) -> Plan:

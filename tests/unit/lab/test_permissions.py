@@ -10,8 +10,8 @@ import pytest
 from lab.cluster.clocks.host_clocks import Clocks
 from lab.cluster.privileges import permissions
 from lab.recording.rundir import RunDir
-from lab.systems.rocketmq.apache.java_compilation import compiled
 from lab.systems.rocketmq.apache.release import Release, resolve
+from lab.systems.toolchains.java_compilation import compiled
 
 
 @pytest.fixture

@@ -8,11 +8,11 @@ from enum import Enum, auto
 from typing import Final
 
 from lab.errors import SetupError
+from lab.settings.formats.properties import parse_properties
 from lab.settings.formats.text_files import TextFile
 from lab.systems.file_reading import Entry, Part, Reading
 from lab.systems.kafka.settings import UNCLEAN_INTERVAL
 from lab.systems.servers import has_client_library
-from nodes.config.properties import parse_properties
 
 SERVER_KEYS: Final = re.compile(
     r"process\.roles|(node|broker)\.id|log\.(dirs?|retention\..*|flush\..*)|zookeeper\.connect|controller\.quorum\..*"

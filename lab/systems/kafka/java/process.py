@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import SetupError
-from lab.systems.rocketmq.apache.java_compilation import compiled
-from lab.systems.rocketmq.apache.release import Release, ReleaseMissing
 from lab.systems.servers import server_folder
+from lab.systems.toolchains.java_compilation import compiled
+from lab.systems.toolchains.java_releases import Release, ReleaseMissing
 
 PROGRAM: Final = Path(__file__).with_name("KafkaClients.java")
 QUIET: Final = "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"

@@ -1,112 +1,15 @@
 """Reads the options and the configuration file of a NATS server: its users, and what no open port tells."""
 
 import contextlib
-import json
-import posixpath
 import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Any
 
+from lab.settings.formats.nats_conf import Parser
 from lab.systems.compose.drivers.definitions import Login, given_logins, mounted_texts
 from lab.systems.compose.services import Service
 from lab.systems.nats.settings import DECLARED
-
-SHARED_TOKENS: Final = r"""(?:#|//)[^\n]*|"(?:\\.|[^"\\])*"|'[^']*'|[{}\[\]]"""  # comments, strings and brackets
-KEY: Final = re.compile(SHARED_TOKENS + r"""|[^\s{}\[\],;:="']+""")
-VALUE: Final = re.compile(SHARED_TOKENS + r"""|[^\s{}\[\],;:="'][^\s}\],;]*""")
-DEPTH_MAX: Final = 32  # of blocks and included files together
-INCLUDES_MAX: Final = 100
-
-
-class Block(dict[str, Any]):
-    """A block of a configuration file, with the path and the line of each key."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.places: dict[str, tuple[str, int]] = {}
-
-
-class Parser:
-    """Reads the format of nats-server leniently. What the server would refuse is noted in ``problems``, each with its
-    path and line; ``variables`` has the keys to which values refer."""
-
-    def __init__(self, text_of: Callable[[str], str | None], environment: Mapping[str, str]) -> None:
-        self._text_of, self._environment = text_of, environment
-        self._text, self._path, self._at, self._line = "", "", 0, 1
-        self._scopes: list[dict[str, Any]] = []
-        self._includes = 0
-        self.problems: list[tuple[str, int, str]] = []
-        self.variables: set[str] = set()
-
-    def file(self, path: str, depth: int = 0) -> Block:
-        """Return the table of one file; an empty one if the file is missing."""
-        self._includes += 1
-        outer = (self._text, self._path, self._at, self._line)
-        text = self._text_of(path) if self._includes <= INCLUDES_MAX else ""
-        if text is None:
-            self.problems.append((*self._place(), f"it includes {posixpath.basename(path)}, which is not here"))
-        if self._includes > INCLUDES_MAX:
-            self.problems.append((*self._place(), f"more than {INCLUDES_MAX} files are included"))
-        self._text, self._path, self._at, self._line = text or "", path, 0, 1
-        table = self._table(depth, is_file=True)
-        self._text, self._path, self._at, self._line = outer
-        return table
-
-    def _place(self) -> tuple[str, int]:
-        return self._path, self._line
-
-    def _token(self, pattern: re.Pattern[str]) -> str:
-        while found := pattern.search(self._text, self._at):
-            self._line += self._text.count("\n", self._at, found.end())
-            self._at = found.end()
-            if not found[0].startswith(("#", "//")):
-                return found[0]
-        return ""
-
-    def _table(self, depth: int, *, is_file: bool = False) -> Block:
-        table, begin, key = Block(), self._place(), ""
-        self._scopes.append(table)
-        while depth < DEPTH_MAX and (key := self._token(KEY)) not in ("", "}"):
-            if key == "{":  # a file in the style of JSON
-                continue
-            place, value = self._place(), self._value(self._token(VALUE), depth + 1)
-            if key.lower() == "include":
-                included = self.file(posixpath.join(posixpath.dirname(self._path), str(value)), depth + 1)
-                table.update(included)
-                table.places |= included.places
-            else:
-                table[_unquoted(key).lower()], table.places[_unquoted(key).lower()] = value, place
-        if depth >= DEPTH_MAX:
-            self.problems.append((*begin, f"blocks and included files are nested more than {DEPTH_MAX} deep"))
-        elif not is_file and not key:
-            self.problems.append((*begin, "this block is not closed"))
-        elif is_file and key and self._token(KEY):
-            self.problems.append((*self._place(), "a brace before this line closes no block"))
-        self._scopes.pop()
-        return table
-
-    def _value(self, token: str, depth: int) -> Any:
-        if token == "{":
-            return self._table(depth)
-        if token == "[":
-            items = []
-            while depth < DEPTH_MAX and (token := self._token(VALUE)) not in ("", "]"):
-                items.append(self._value(token, depth + 1))
-            return items
-        if token.startswith("$"):
-            known = [scope[name] for scope in self._scopes if (name := token[1:].lower()) in scope]
-            self.variables.add(token[1:].lower())
-            return known[-1] if known else _unquoted(self._environment.get(token[1:], token))
-        return _unquoted(token)
-
-
-def _unquoted(token: str) -> str:
-    if len(token) < 2 or token[0] not in "\"'" or token[-1] != token[0]:
-        return token
-    with contextlib.suppress(ValueError):
-        return str(json.loads(token))
-    return token[1:-1]
 
 
 def configuration(path: str, text_of: Callable[[str], str | None], environment: Mapping[str, str]) -> dict[str, Any]:

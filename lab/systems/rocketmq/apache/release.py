@@ -8,7 +8,6 @@ A release has three parts, because not every version publishes all: ``client`` (
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -17,6 +16,12 @@ from xml.sax.saxutils import escape
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import Plan, names_folder
 from lab.systems.downloading import ToolFailed, cache_root, fill_cache
+from lab.systems.toolchains.java_releases import UNVERIFIED as UNVERIFIED
+from lab.systems.toolchains.java_releases import Release as Release
+from lab.systems.toolchains.java_releases import ReleaseMissing as ReleaseMissing
+from lab.systems.toolchains.java_releases import java as java
+from lab.systems.toolchains.java_releases import javac as javac
+from lab.systems.toolchains.java_releases import program as program
 from lab.systems.toolchains.jdk import fetched_jdk, java_program
 from lab.systems.toolchains.maven import COPY_GOAL as COPY_GOAL
 from lab.systems.toolchains.maven import copy_dependencies
@@ -28,9 +33,6 @@ PARTS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 USUAL_PARTS: Final = ("client", "server")
 """The parts that are downloaded unless one is named. The proxy takes 90 MB more, and 4.x has none."""
-UNVERIFIED: Final = ("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
-"""A JVM starts a quarter sooner if it does not verify the bytecode of a release, whose checksums Maven has checked."""
-
 _POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>brokerlab</groupId>
@@ -48,36 +50,6 @@ _DEPENDENCY = (
 )
 
 
-class ReleaseMissing(Exception):
-    """A release cannot run here; the message says what is missing and what to do about it.
-
-    ``ability`` is java, javac, maven, registry (not reachable) or published (there is no such release or part).
-    """
-
-    def __init__(self, ability: str, advice: str) -> None:
-        super().__init__(f"{ability}: {advice}")
-        self.ability = ability
-        self.advice = advice
-
-
-@dataclass(frozen=True, slots=True)
-class Release:
-    """A release that can run: its version, if known, and the folder of its jars."""
-
-    version: str
-    lib: Path
-
-    @property
-    def classpath(self) -> str:
-        """The argument for ``java -cp``."""
-        return f"{self.lib}/*"
-
-    @property
-    def line(self) -> int:
-        """4 or 5; it decides key names and defaults."""
-        return 4 if self.version.startswith("4.") else 5
-
-
 def bringing(version: str, part: str | None = None) -> str:
     """Return the command that downloads a release into the cache."""
     return f"lab fetch rocketmq {version}" + (f" --part {part}" if part else "")
@@ -86,25 +58,6 @@ def bringing(version: str, part: str | None = None) -> str:
 def cache_folder() -> Path:
     """Return the folder for downloaded releases."""
     return cache_root() / "rocketmq"
-
-
-def program(name: str, package: str) -> str:
-    """Return the path of java, javac or mvn. Raises ReleaseMissing if the machine lacks it."""
-    path = java_program(name)
-    if path is None:
-        ability = "maven" if name == "mvn" else name
-        raise ReleaseMissing(ability, f"{name} is not on this machine; on Debian: apt-get install {package}")
-    return path
-
-
-def java() -> str:
-    """Return the path of the Java that runs releases. Raises ReleaseMissing."""
-    return program("java", "default-jre-headless")
-
-
-def javac() -> str:
-    """Return the path of the Java compiler. Raises ReleaseMissing."""
-    return program("javac", "default-jdk-headless")
 
 
 def release(name: str, part: str) -> Release:

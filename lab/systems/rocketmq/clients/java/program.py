@@ -10,10 +10,10 @@ from lab.errors import SetupError
 from lab.generator.faults import fault_schedule
 from lab.plans.duration import NS_PER_S
 from lab.plans.plan import JAVA_CLIENT, Plan
-from lab.systems.rocketmq.apache.java_compilation import compiled
 from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, java, release
 from lab.systems.rocketmq.clients.process import PRODUCER_GROUP
 from lab.systems.rocketmq.producer_settings import producer_settings
+from lab.systems.toolchains.java_compilation import compiled
 
 SOURCE: Final = Path(__file__).with_name("Worker.java")
 PARTS: Final = tuple(sorted(path for path in SOURCE.parent.glob("*.java") if path != SOURCE))

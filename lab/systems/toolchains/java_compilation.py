@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import Final
 
 from lab.cluster.privileges.permissions import OTHERS_WRITE, make_folders
-from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, cache_folder, javac
+from lab.systems.downloading import cache_root
+from lab.systems.toolchains.java_releases import Release, ReleaseMissing, javac
 
 COMPILE_TIMEOUT_S: Final = 300.0
 
@@ -23,7 +24,7 @@ def compiled(release: Release, program: Path, *parts: Path, product: str = "Rock
     sources = (program, *parts)
     content = b"".join(source.name.encode() + b"\0" + source.read_bytes() for source in sources)
     digest = hashlib.sha256(content + f"{release.version} {release.lib}".encode()).hexdigest()[:16]
-    folder = cache_folder() / "classes" / f"{program.stem}-{release.version}-{digest}"
+    folder = cache_root() / product.lower() / "classes" / f"{program.stem}-{release.version}-{digest}"
     if folder.is_dir():
         return folder
     make_folders(folder.parent)

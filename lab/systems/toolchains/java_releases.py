@@ -1,0 +1,59 @@
+"""The jars of a server's release, and the programs of the JDK that run and compile against them."""
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from lab.systems.toolchains.jdk import java_program
+
+UNVERIFIED: Final = ("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
+"""A JVM starts a quarter sooner if it does not verify the bytecode of a release, whose checksums Maven has checked."""
+
+
+class ReleaseMissing(Exception):
+    """A release cannot run here; the message says what is missing and what to do about it.
+
+    ``ability`` is java, javac, maven, registry (not reachable) or published (there is no such release or part).
+    """
+
+    def __init__(self, ability: str, advice: str) -> None:
+        super().__init__(f"{ability}: {advice}")
+        self.ability = ability
+        self.advice = advice
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """A release that can run: its version, if known, and the folder of its jars."""
+
+    version: str
+    lib: Path
+
+    @property
+    def classpath(self) -> str:
+        """The argument for ``java -cp``."""
+        return f"{self.lib}/*"
+
+    @property
+    def line(self) -> int:
+        """Of RocketMQ, 4 or 5; it decides key names and defaults."""
+        return 4 if self.version.startswith("4.") else 5
+
+
+def program(name: str, package: str) -> str:
+    """Return the path of java, javac or mvn. Raises ReleaseMissing if the machine lacks it."""
+    path = java_program(name)
+    if path is None:
+        ability = "maven" if name == "mvn" else name
+        raise ReleaseMissing(ability, f"{name} is not on this machine; on Debian: apt-get install {package}")
+    return path
+
+
+def java() -> str:
+    """Return the path of the Java that runs releases. Raises ReleaseMissing."""
+    return program("java", "default-jre-headless")
+
+
+def javac() -> str:
+    """Return the path of the Java compiler. Raises ReleaseMissing."""
+    return program("javac", "default-jdk-headless")
