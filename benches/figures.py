@@ -5,7 +5,7 @@ from dataclasses import asdict, dataclass
 from time import perf_counter
 from typing import Any
 
-from checkers.report.text_tables import render_columns
+from checkers.text.tables import render_columns
 
 LONG_S = 5.0
 """A call that takes longer than this is timed once."""

@@ -22,7 +22,7 @@ from lab.systems.files.api import (
     Words,
 )
 from lab.systems.files.shipped_classes import shipped_system
-from lab.systems.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Habit, ProgramGuide
 
 __all__ = [
     "ByVersion",

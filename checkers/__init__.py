@@ -8,7 +8,7 @@ The names below are the stable interface (see checkers/api.py); each is imported
 
 `history` reads the recording, `facts` derives what several checks need, `checks` has the checks, `judgement` runs them,
 `run_verdict` makes the verdict, `explanation` explains it, and `report` renders it. `linearizability` judges histories
-of any system, and `audit` compares the logs of a producer and a consumer.
+of any system, and `audit` compares the logs of a producer and a consumer. `text` formats values for all of them.
 """
 
 from typing import TYPE_CHECKING, Any, Final
@@ -147,6 +147,7 @@ _NEW_PATHS = {
     "checkers.event": "checkers.history.event",
     "checkers.explain": "checkers.facts.text",
     "checkers.explanation.described_losses": "checkers.explanation.loss_explanations",
+    "checkers.explanation.formatting": "checkers.text.formatting",
     "checkers.explanation.general_verdict": "checkers.explanation.explain_verdict",
     "checkers.facts.conditions": "checkers.facts.serving_conditions",
     "checkers.facts.dumps": "checkers.facts.replica_dumps",
@@ -195,6 +196,9 @@ _NEW_PATHS = {
     "checkers.rare": "checkers.history.rare_operations",
     "checkers.registers": "checkers.checks.order.linearizable_sets_and_registers",
     "checkers.replica_log": "checkers.checks.replication.replicas_agree",
+    "checkers.report.escaping": "checkers.text.escaping",
+    "checkers.report.passwords": "checkers.text.passwords",
+    "checkers.report.text_tables": "checkers.text.tables",
     "checkers.routes": "checkers.checks.service.routes_lead_to_leaders",
     "checkers.served_log": "checkers.checks.replication.replicas_match_clients",
     "checkers.set_reads": "checkers.checks.order.linearizable_sets_and_registers",

@@ -8,7 +8,7 @@ import pytest
 
 from lab.errors import SetupError
 from lab.systems.compose.resolving import STANDALONE, compose_command
-from lab.systems.downloading import cache_root, fetch_from_conda_forge, fill_cache
+from lab.systems.downloads.downloading import cache_root, fetch_from_conda_forge, fill_cache
 from tests import stand_in_images
 
 VERSION = "5.5.1"

@@ -14,7 +14,7 @@ from typing import Final
 import click
 from msgspec.structs import replace
 
-from checkers.report.text_tables import render_columns
+from checkers.text.tables import render_columns
 from lab.batch.executors import cores
 from lab.batch.suite import FILE, Execution, Suite, TableRuns
 from lab.batch.suite_cells import Cell, CellRun, State, worst_run

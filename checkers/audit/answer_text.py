@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from checkers.audit.comparison import Comparison, Partition
 from checkers.audit.log_tables import KEY_SEPARATOR, LogTable
-from checkers.report.escaping import clipped, visible
-from checkers.report.text_tables import render_columns
+from checkers.text.escaping import clipped, visible
+from checkers.text.tables import render_columns
 
 PARTITIONS_SHOWN: Final = 40
 

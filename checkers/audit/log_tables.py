@@ -21,7 +21,7 @@ from checkers.audit.log_text import LogError, new_file, wrong_encoding_text
 from checkers.audit.other_lines import write_json_lines
 from checkers.audit.similar_ids import FOLDED
 from checkers.audit.timestamps import DateOrder, TimeFormat, detect_time_format
-from checkers.report.escaping import clipped, visible
+from checkers.text.escaping import clipped, visible
 
 ACKNOWLEDGED: Final = (
     "send_ok", "ok", "success", "succeeded", "successful", "sent", "acked", "ack", "acknowledged", "true", "yes", "1",

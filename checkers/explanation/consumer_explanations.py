@@ -20,7 +20,6 @@ from checkers.checks.consumers.unhandled_messages import (
     RECEIVED,
     REFUSED,
 )
-from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.limit_explanations import larger_limits
 from checkers.explanation.message_causes import MessageCause
 from checkers.explanation.responsible_settings import missing_settings
@@ -34,6 +33,7 @@ from checkers.facts.queue_logs import rerouted
 from checkers.history.columns import NEVER, Int
 from checkers.history.meta import Meta
 from checkers.remedy import Remedy
+from checkers.text.formatting import at, joined, many
 from checkers.verdict import Record
 
 EXPLAINED_FINDINGS: Final = ("skipped", "unfinished")

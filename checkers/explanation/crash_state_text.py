@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from checkers.explanation.formatting import at, joined
 from checkers.facts.facts import Facts
+from checkers.text.formatting import at, joined
 
 _DOUBTS: Final = {
     "posix": "is allowed by POSIX, but not expected on ext4 or XFS",

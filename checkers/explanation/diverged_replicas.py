@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from itertools import combinations, pairwise
 from typing import Final, NamedTuple
 
-from checkers.explanation.formatting import at, joined
 from checkers.explanation.loss_evidence import BEHIND_NS, Loss, proven_faults
 from checkers.explanation.loss_sentences import promised_to_programs, pronoun, sent_text
 from checkers.explanation.loss_story import LossExplanation
@@ -19,6 +18,7 @@ from checkers.facts.serving_conditions import last_effect, surely_disconnected
 from checkers.history.columns import NEVER
 from checkers.history.meta import GroupMeta
 from checkers.remedy import Remedy
+from checkers.text.formatting import at, joined
 
 SPLIT_BRAIN: Final = "split-brain"
 SPLITTING: Final = (Effect.CUTS_NETWORK, Effect.FREEZES_PROCESS)

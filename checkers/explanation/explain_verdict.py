@@ -14,7 +14,6 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.crash_state_text import crash_state_text
-from checkers.explanation.formatting import joined
 from checkers.explanation.limit_explanations import eviction_text, removal_text
 from checkers.explanation.loss_consequences import is_open, separate_consequences
 from checkers.explanation.loss_evidence import Loss
@@ -42,8 +41,9 @@ from checkers.history.columns import DRAIN, History
 from checkers.history.meta import APPLICATION, Meta
 from checkers.reasons import Reason, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy, combined
-from checkers.report.passwords import MASK
 from checkers.summary import Cause, Way
+from checkers.text.formatting import joined
+from checkers.text.passwords import MASK
 from checkers.verdict import Record, Severity, Validity
 
 LOSSES_EXPLAINED: Final = 3

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import numpy as np
 
-from checkers.explanation.formatting import at
 from checkers.explanation.loss_evidence import Loss
 from checkers.explanation.loss_sentences import sent_text
 from checkers.explanation.loss_story import LossExplanation
@@ -14,6 +13,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.message_order import passed_by_consumers, receipts
 from checkers.history.columns import NEVER
 from checkers.history.meta import GroupMeta
+from checkers.text.formatting import at
 
 
 def discarded_while_idle(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:

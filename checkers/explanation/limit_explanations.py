@@ -8,9 +8,9 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.responsible_settings import missing_settings
 from checkers.facts.facts import Facts
+from checkers.text.formatting import at, joined, many
 
 
 def eviction_text(facts: Facts) -> str:

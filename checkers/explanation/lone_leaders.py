@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from checkers.explanation.formatting import at, capitalized
 from checkers.explanation.loss_evidence import (
     Loss,
     copies_in_logs,
@@ -23,6 +22,7 @@ from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.facts.fault_windows import Window
 from checkers.facts.serving_conditions import surely_disconnected
 from checkers.history.meta import GroupMeta
+from checkers.text.formatting import at, capitalized
 
 
 def only_copy_destroyed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:

@@ -11,9 +11,9 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import CheckCode
-from checkers.explanation.formatting import joined
 from checkers.facts.facts import Facts
 from checkers.reasons import Reason, ReasonKind
+from checkers.text.formatting import joined
 from checkers.verdict import Anomaly, Record, Severity, Validity
 
 FOLLOWS: Final = {

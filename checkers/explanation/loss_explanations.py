@@ -15,7 +15,6 @@ from typing import Final
 import numpy as np
 
 from checkers.explanation.diverged_replicas import SPLIT_BRAIN, allowed_split, split_brain, unsynchronised_successor
-from checkers.explanation.formatting import at, capitalized, joined
 from checkers.explanation.idle_consumers import discarded_while_idle
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
 from checkers.explanation.lone_leaders import acknowledged_alone, only_copy_destroyed, with_lone_leader
@@ -68,6 +67,7 @@ from checkers.facts.serving_conditions import surely_down
 from checkers.facts.transactions import transactions_of
 from checkers.history.meta import APPLICATION, GroupMeta
 from checkers.remedy import Remedy, combined
+from checkers.text.formatting import at, capitalized, joined
 
 UNKNOWN: Final = "unknown"
 """The name of the cause if none is proven."""

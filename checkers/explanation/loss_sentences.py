@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import numpy as np
 
-from checkers.explanation.formatting import at, between, capitalized, joined
 from checkers.explanation.loss_evidence import (
     BEHIND_NS,
     AbsenceReason,
@@ -20,6 +19,7 @@ from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import DRAIN, OK
 from checkers.history.meta import APPLICATION
+from checkers.text.formatting import at, between, capitalized, joined
 
 
 def sent_text(loss: Loss) -> str:

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from checkers.explanation.formatting import at
 from checkers.explanation.loss_evidence import Loss, faults_in_reach
 from checkers.explanation.loss_sentences import pronoun, sent_text
 from checkers.explanation.loss_story import LossExplanation
@@ -17,6 +16,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.leaderships import leaderships
 from checkers.facts.message_order import passed_by_consumers, receipts
 from checkers.history.columns import OK, POLL
+from checkers.text.formatting import at
 
 
 def may_have_been_delivered(facts: Facts, loss: Loss) -> bool:

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 import numpy as np
 
 from checkers.check_names import CheckCode
-from checkers.explanation.formatting import many
 from checkers.facts.facts import Facts
 from checkers.facts.message_order import skipping_reads
+from checkers.text.formatting import many
 from checkers.verdict import Record, Severity
 
 

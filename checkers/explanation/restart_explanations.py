@@ -7,11 +7,11 @@ from itertools import pairwise
 
 import numpy as np
 
-from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.loss_faults import blames
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof
 from checkers.facts.restarts import FAILED_START, FailedStart, Roll, failed_starts, rolls
+from checkers.text.formatting import at, joined, many
 from checkers.verdict import Record, Severity
 
 

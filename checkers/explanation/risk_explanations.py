@@ -7,11 +7,11 @@ from typing import Final
 
 import numpy as np
 
-from checkers.explanation.formatting import joined
 from checkers.facts.facts import Facts
 from checkers.facts.fault_risks import fault_risks
 from checkers.reasons import Sentence, SentenceKind
 from checkers.risk import RiskGap, risk_sentences
+from checkers.text.formatting import joined
 
 SLOWDOWN: Final = 1.5
 """With the advised pace, the producers are so many times as fast as the consumers."""

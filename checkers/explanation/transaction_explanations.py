@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from checkers.check_names import CheckCode
-from checkers.explanation.formatting import many
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.remedy import Remedy
+from checkers.text.formatting import many
 from checkers.verdict import Record, Validity
 
 

@@ -10,7 +10,6 @@ import numpy as np
 from checkers.check_names import CheckCode, name_of
 from checkers.checks.soundness.faults_proven import has_effective_fault
 from checkers.drain_rules import DrainRule
-from checkers.explanation.formatting import at, joined, many
 from checkers.explanation.unmet_gates import unmet_gate_reasons
 from checkers.facts.drain import split_queue, unhealed
 from checkers.facts.facts import Facts
@@ -18,6 +17,7 @@ from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.restarts import rolls
 from checkers.history.columns import DRAIN
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind
+from checkers.text.formatting import at, joined, many
 from checkers.verdict import Record, Validity
 
 _COVERED: Final[Mapping[str, tuple[str, ...]]] = {

@@ -11,7 +11,6 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.soundness.history_sound import last_change, send_groups, unanswered_outside_faults
-from checkers.explanation.formatting import at, between, joined, many
 from checkers.facts.client_waits import SECOND, ClientWaits
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
@@ -19,6 +18,7 @@ from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import machine_pauses
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import DRAIN, OK
+from checkers.text.formatting import at, between, joined, many
 from checkers.verdict import Record
 
 Gate = Mapping[str, Any]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from checkers.explanation.formatting import at, capitalized, joined
 from checkers.explanation.loss_evidence import (
     Loss,
     absence_reason,
@@ -23,6 +22,7 @@ from checkers.explanation.responsible_settings import responsible_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.history.meta import GroupMeta
+from checkers.text.formatting import at, capitalized, joined
 
 UNSYNCED_NS: Final = 5_000_000_000
 """How long a replica may keep a message that it has confirmed in memory before it is synced to disk."""

@@ -11,7 +11,6 @@ from typing import Final
 
 import numpy as np
 
-from checkers.explanation.formatting import at, capitalized
 from checkers.explanation.loss_consequences import LostMessages
 from checkers.explanation.loss_faults import blames
 from checkers.facts.facts import Facts
@@ -20,6 +19,7 @@ from checkers.facts.restarts import ROLL, rolls
 from checkers.history.columns import NEVER
 from checkers.reasons import ReasonKind
 from checkers.summary import BACK, FORWARD, Way
+from checkers.text.formatting import at, capitalized
 from checkers.verdict import Record, Severity, Validity
 
 Span = tuple[int, int]

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from checkers.explanation.formatting import at, capitalized, joined
 from checkers.explanation.loss_evidence import Loss, faults_in_reach
 from checkers.explanation.loss_sentences import sent_text
 from checkers.explanation.loss_story import LossExplanation
@@ -15,6 +14,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, Effect
 from checkers.facts.risk_windows import RiskWindow, Stopped
 from checkers.history.meta import APPLICATION, GroupMeta
+from checkers.text.formatting import at, capitalized, joined
 
 LEAD_NS: Final = 200_000_000
 """The copy or the fsync of a message that was sent so shortly before a window may have fallen into it, too."""

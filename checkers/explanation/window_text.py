@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from checkers.explanation.formatting import many
 from checkers.facts.facts import Facts
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.risk_windows import Stopped
+from checkers.text.formatting import many
 
 CONDITIONS: Final = {
     Stopped.REPLICATION: "no follower could be reached",

@@ -15,7 +15,7 @@ import jinja2
 import msgspec
 from markupsafe import Markup
 
-from checkers.report.escaping import template_text
+from checkers.text.escaping import template_text
 
 _FOLDER: Final = Path(__file__).parent / "page"
 _VIEWER: Final = ("data", "text", "history/data", "history/lanes", "history/panel", "history/viewer")

@@ -12,8 +12,8 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from checkers.facts.fault_windows import Window
-from checkers.report.escaping import clipped, visible
 from checkers.report.series import Series, nice_step
+from checkers.text.escaping import clipped, visible
 
 WIDTH: Final = 1120
 LEFT: Final = 64

@@ -9,7 +9,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.leaderships import leaderships
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
 from checkers.facts.text import term_text
-from checkers.report.escaping import clipped
+from checkers.text.escaping import clipped
 
 
 def _seconds(time: int) -> float:

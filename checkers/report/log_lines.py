@@ -16,10 +16,10 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.report.escaping import clipped
-from checkers.report.passwords import masked_text
 from checkers.report.run_description import Start, secrets_of_run
 from checkers.safe_files import open_regular
+from checkers.text.escaping import clipped
+from checkers.text.passwords import masked_text
 
 SAME_MAX: Final = 200
 """How many lines of one kind are kept for each node."""

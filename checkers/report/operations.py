@@ -15,7 +15,7 @@ from checkers.explanation.loss_faults import blames
 from checkers.facts.facts import Facts
 from checkers.history.columns import FAIL, INFO, INVOKE, OK, History, Int, Mask
 from checkers.history.rare_operations import operations_of
-from checkers.report.escaping import clipped
+from checkers.text.escaping import clipped
 
 OPERATIONS_MAX: Final = 250_000
 """How many operations a page holds, about 2 MB. If a run has more, the page first leaves out reads and other

@@ -13,9 +13,9 @@ from markupsafe import Markup, escape
 
 from checkers.history.columns import History
 from checkers.history.meta import APPLICATION
-from checkers.report.escaping import clipped, visible
-from checkers.report.passwords import declare_secrets_of_plan, masked_plan, masked_tables, masked_text, secrets_in
 from checkers.safe_files import read_regular
+from checkers.text.escaping import clipped, visible
+from checkers.text.passwords import declare_secrets_of_plan, masked_plan, masked_tables, masked_text, secrets_in
 
 PLAN_BYTES: Final = 1 << 20
 SOURCE_CHARS: Final = 40_000

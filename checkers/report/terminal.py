@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from checkers.check_descriptions import meaning_of
 from checkers.check_names import CheckCode, name_of
-from checkers.report.escaping import visible_line
 from checkers.report.tables import tables
-from checkers.report.text_tables import column_widths, render_columns
 from checkers.risk import NO_RISK_CELL
 from checkers.summary import RecoveryState, outage_text, time_away
+from checkers.text.escaping import visible_line
+from checkers.text.tables import column_widths, render_columns
 from checkers.verdict import Metric, Record, Severity, Validity, Verdict
 from checkers.words import Words
 

@@ -33,8 +33,8 @@ from lab.show import Show, Silent
 from lab.sources.preview import configuration_json, configuration_text
 from lab.sources.reading import configuration_of
 from lab.stored.outcome import Outcome
-from lab.systems.configuration import Configuration
 from lab.systems.fetching import fetch_missing, fetching, may_fetch
+from lab.systems.reading.configuration import Configuration
 
 FILE: Final = "assessment.jsonl"
 MOST_CANDIDATES: Final = 8

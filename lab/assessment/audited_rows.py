@@ -17,7 +17,7 @@ from lab.events.subject import Subject
 from lab.findings.finding import Finding
 from lab.findings.forecast import Failure, Forecast, Loss, Service
 from lab.plans.plan import Plan
-from lab.systems.configuration import Configuration
+from lab.systems.reading.configuration import Configuration
 
 TIMER_SLACK: Final = 1.5
 TIMER_SLACK_S: Final = 2.0

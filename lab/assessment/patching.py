@@ -6,8 +6,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from checkers.explanation.formatting import listed
 from checkers.remedy import ChangeKind
+from checkers.text.formatting import listed
 from lab.assessment.result import AdviceStep, Candidate, Goal
 from lab.audit.accepting import with_accepted
 from lab.audit.audit import READ_SINGLY, audit_of
@@ -20,8 +20,8 @@ from lab.patches.draft import Draft, Outcome, Wanted
 from lab.patches.patch import Patch
 from lab.patches.writing import patch_of, remove_earlier, written
 from lab.settings.declared import Scope
-from lab.systems.configuration import Configuration, Named
-from lab.systems.editing import ManualStep, StepKind
+from lab.systems.reading.configuration import Configuration, Named
+from lab.systems.reading.editing import ManualStep, StepKind
 
 FIRST: Final = "advice.patch"
 SECOND: Final = "advice-2.patch"

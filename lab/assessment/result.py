@@ -21,7 +21,7 @@ from lab.findings.finding import Finding
 from lab.findings.forecast import Forecast
 from lab.patches.patch import Patch
 from lab.stored.spread import Spread
-from lab.systems.configuration import Configuration, Location
+from lab.systems.reading.configuration import Configuration, Location
 from nemesis.restarting import Handover
 
 VALID: Final = "valid"

@@ -21,7 +21,7 @@ from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import without_consumers
 from lab.settings.assignments import Layer, Origin, Origins, slots_in
 from lab.settings.declared import Scope
-from lab.systems.configuration import Configuration
+from lab.systems.reading.configuration import Configuration
 from lab.systems.registry import product_of
 
 Changes = Mapping[str, str]

@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from checkers.report.passwords import masked_command
+from checkers.text.passwords import masked_command
 from lab.audit import version_rules
 from lab.audit.judging import Judge, node_findings
 from lab.audit.omission_rules import omission_findings
@@ -20,8 +20,8 @@ from lab.plans.topology import topology_of
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place
 from lab.sources.user_files import UnappliedFiles
-from lab.systems.configuration import Configuration
-from lab.systems.inventory import Inventory, TopicId
+from lab.systems.reading.configuration import Configuration
+from lab.systems.reading.inventory import Inventory, TopicId
 from lab.systems.registry import product_named, product_of
 
 READ_SINGLY: Final = 100

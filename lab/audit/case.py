@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from checkers.explanation.formatting import listed
 from checkers.remedy import Remedy
+from checkers.text.formatting import listed
 from lab.events.subject import Subject
 from lab.findings.finding import Location
 from lab.findings.forecast import Forecast

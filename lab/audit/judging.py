@@ -29,9 +29,9 @@ from lab.plans.topology import topology_of
 from lab.settings.declared import Scope
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place, places_text
-from lab.systems.configuration import Configuration
-from lab.systems.inventory import Client, Dropped, Inventory, TopicId
 from lab.systems.product import Product
+from lab.systems.reading.configuration import Configuration
+from lab.systems.reading.inventory import Client, Dropped, Inventory, TopicId
 from lab.systems.registry import product_of
 
 CLIENTS_JUDGED_SINGLY: Final = 200

@@ -5,15 +5,15 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from checkers.explanation.formatting import listed, many
-from checkers.report.text_tables import render_markdown
+from checkers.text.escaping import printable
+from checkers.text.formatting import listed, many
+from checkers.text.tables import render_markdown
 from lab.audit.result import Audit, Audits, Group
 from lab.errors import ExitCode
 from lab.findings.finding import SEVERITY_TEXT, Counted, Finding, Severity
 from lab.findings.forecast import SERVICE_TEXT, Forecast
 from lab.settings.formats.text_files import places_text
-from lab.systems.file_reading import printable
-from lab.systems.inventory import Guess, TopicId
+from lab.systems.reading.inventory import Guess, TopicId
 
 WIDTH: Final = 80
 GROUPS_SHOWN: Final = 12

@@ -12,8 +12,8 @@ from lab.findings.finding import Finding, Severity
 from lab.findings.forecast import Forecast
 from lab.findings.omission import Omission
 from lab.settings.formats.text_files import places_text
-from lab.systems.configuration import Configuration
-from lab.systems.inventory import Client, Guess, TopicId
+from lab.systems.reading.configuration import Configuration
+from lab.systems.reading.inventory import Client, Guess, TopicId
 
 
 @dataclass(frozen=True, eq=False)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from checkers.report.passwords import masked_command
+from checkers.text.passwords import masked_command
 from lab.audit.audit import audit_of, audit_of_refused
 from lab.audit.result import Audit, Audits
 from lab.errors import PlanError
@@ -13,10 +13,10 @@ from lab.settings.assignments import assignments_in
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place
 from lab.sources.reading import SourceCluster, cluster_of_unwrapped, clusters_of, configuration_of
-from lab.systems.configuration import Configuration, Named
-from lab.systems.inventory import Inventory
+from lab.systems.reading.configuration import Configuration, Named
+from lab.systems.reading.inventory import Inventory
+from lab.systems.reading.unwrapping import Unwrapped
 from lab.systems.registry import product_of
-from lab.systems.unwrapping import Unwrapped
 
 
 @dataclass(frozen=True, slots=True)

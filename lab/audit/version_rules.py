@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from checkers.explanation.formatting import listed
+from checkers.text.formatting import listed
 from lab.audit.case import at_places, at_setting
 from lab.events.exposures import Exposure, exposures_of
 from lab.events.subject import Subject

@@ -14,7 +14,7 @@ from checkers.history.event import SEND_OK
 from checkers.history.meta import APPLICATION, PROGRAM_FINDING, with_declared
 from checkers.verdict import Severity
 from lab.recording.event import LAB, Event, event
-from lab.systems.programs import ProgramGuide
+from lab.systems.interface.programs import ProgramGuide
 
 NOT_APPLICABLE: Final = {
     **dict.fromkeys(

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.passwords import masked_command
 from checkers.safe_files import replace_file
+from checkers.text.passwords import masked_command
 from lab.background.application_history import (
     Acknowledgement,
     Finding,
@@ -27,7 +27,7 @@ from lab.recording.merge import merge_journals
 from lab.recording.rundir import RunDir
 from lab.run.lab_journal import started
 from lab.stored.outcome import Outcome, read_outcome
-from lab.systems.programs import ProgramGuide
+from lab.systems.interface.programs import ProgramGuide
 
 PROGRAMS: Final = "programs"
 """The journal with what the programs reported. The faults are in the journal of the lab."""

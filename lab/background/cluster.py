@@ -49,7 +49,7 @@ from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plans.plan import Plan
 from lab.recording.rundir import LATEST, RunDir
 from lab.show import Plain
-from lab.systems.programs import HABIT_KINDS
+from lab.systems.interface.programs import HABIT_KINDS
 from lab.systems.registry import product_of
 from nodes.client.results import CommandFailed
 from nodes.terminal import visible

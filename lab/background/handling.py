@@ -11,7 +11,7 @@ from lab.background.loss_explanation import FaultTimes, keys_text
 from lab.background.message_keys import found_too_seldom, is_among, single_keys
 from lab.background.program import Program
 from lab.background.standstill import last_fault_before_silence, standstill_text
-from lab.systems.programs import ProgramGuide
+from lab.systems.interface.programs import ProgramGuide
 
 POLL_S: Final = 0.05
 

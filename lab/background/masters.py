@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from lab.plans.topology import Group
 from lab.run.testcluster import TestCluster
-from lab.systems.contract import View, Views
+from lab.systems.interface.contract import View, Views
 from nemesis.world import LeverError, NodeState
 
 TOPIC_S: Final = 30.0

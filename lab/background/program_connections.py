@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from lab.cluster.kernel.netns import inside
-from lab.systems.programs import HABIT_KINDS, Habit
+from lab.systems.interface.programs import HABIT_KINDS, Habit
 
 KEPT_BYTES: Final = 32_768  # of each direction
 CONNECTIONS_MAX: Final = 512

@@ -15,8 +15,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.passwords import masked_text, secrets_in
 from checkers.risk import Hit
+from checkers.text.passwords import masked_text, secrets_in
 from lab.background.cluster_reset import ClusterReset
 from lab.background.control_socket import LINE_MAX, peer_uid, short_path, takes_long
 from lab.background.hosted_programs import HostedPrograms
@@ -40,7 +40,7 @@ from lab.run.local_infrastructure import PRELOAD, LocalInfrastructure
 from lab.run.meta_event import meta_value
 from lab.run.store_evidence import STORE_FAULTS
 from lab.run.testcluster import TestCluster
-from lab.systems.programs import ProgramGuide
+from lab.systems.interface.programs import ProgramGuide
 from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.effects import Effect, Effects

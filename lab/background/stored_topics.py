@@ -14,7 +14,7 @@ from typing import Any, Final
 from lab.background.masters import routed_leaders
 from lab.run.store_evidence import SHORTEST_TEXT, evidence_of_bodies
 from lab.run.testcluster import TestCluster
-from lab.systems.contract import (
+from lab.systems.interface.contract import (
     NotAcknowledgedError,
     StoredMessage,
     TopicIncompleteError,

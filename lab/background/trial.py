@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from checkers.verdict import Severity
 from lab.background.application_history import Finding
 from lab.background.cluster import Cluster

@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Final, TextIO
 from xml.etree import ElementTree
 
-from checkers.report.escaping import markdown_cell, visible, visible_line
-from checkers.report.text_tables import render_markdown
 from checkers.safe_files import is_inside, read_regular, replace_file
+from checkers.text.escaping import markdown_cell, visible, visible_line
+from checkers.text.tables import render_markdown
 from lab.batch.repeated_runs import render_rate, run_series
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.plans.plan import Plan

@@ -17,8 +17,8 @@ from typing import Any, Final, Protocol
 import msgspec
 
 from checkers.check_names import CheckCode, name_of
-from checkers.explanation.formatting import many
 from checkers.safe_files import is_inside, read_regular, replace_file
+from checkers.text.formatting import many
 from lab.batch.attempts import Attempts, Ending, plan_digest
 from lab.batch.repeatable_plans import repeatable_plan, with_hit_nodes
 from lab.batch.smaller_plans import render_faults, render_size, render_step, smaller

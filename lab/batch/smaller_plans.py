@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.generator.faults import FaultPlan, fault_schedule, written_fault
 from lab.plans.duration import NS_PER_S, Duration
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan

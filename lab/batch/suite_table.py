@@ -9,9 +9,9 @@ from typing import Final
 
 from markupsafe import Markup
 
-from checkers.report.escaping import clipped, markdown_cell, visible_line
-from checkers.report.text_tables import render_columns, render_markdown
 from checkers.safe_files import replace_file
+from checkers.text.escaping import clipped, markdown_cell, visible_line
+from checkers.text.tables import render_columns, render_markdown
 from lab.batch.suite_cells import INVALID, VALID, Cell, CellRun, State, state, worst_run
 from lab.stored.formatting import cell as render_figure
 from lab.stored.formatting import count, recovery

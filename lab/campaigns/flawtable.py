@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import click
 
-from checkers.report.text_tables import render_columns
+from checkers.text.tables import render_columns
 from checkers.verdict import Severity, Validity, Verdict
 from lab.batch.process import run
 from lab.commands.pipeline_commands import simulated_option

@@ -21,7 +21,7 @@ from typing import Final
 import click
 import psutil
 
-from checkers.report.text_tables import render_columns
+from checkers.text.tables import render_columns
 from lab.campaigns.leaks import MachineResources, list_resources
 from lab.cluster.kernel.mount_points import is_left_behind
 from lab.cluster.processes.machines import TEMPORARY

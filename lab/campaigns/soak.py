@@ -15,7 +15,7 @@ from typing import Final
 import click
 import msgspec
 
-from checkers.report.text_tables import render_columns
+from checkers.text.tables import render_columns
 from lab.batch.process import run_once
 from lab.batch.repeated_runs import batch_code
 from lab.campaigns.leaks import list_resources

@@ -15,7 +15,7 @@ from lab.errors import ExitCode, PlanError, SetupError
 from lab.plans.system_names import names_text
 
 if TYPE_CHECKING:
-    from lab.systems.configuration import Configuration
+    from lab.systems.reading.configuration import Configuration
 
 
 class _WithEvents(click.Command):
@@ -123,7 +123,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     """
     import msgspec
 
-    from checkers.report.passwords import masked_command
+    from checkers.text.passwords import masked_command
     from lab.assessment.assess import (
         Request,
         carry_out_assessment,

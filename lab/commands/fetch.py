@@ -14,7 +14,13 @@ from lab.errors import PlanError
 from lab.plans.spellings import plain_version
 from lab.plans.system_names import ENTRIES, system_named
 from lab.show import show_for
-from lab.systems.downloading import VERSION, cache_root, only_download, remove_abandoned_downloads, reporting_to
+from lab.systems.downloads.downloading import (
+    VERSION,
+    cache_root,
+    only_download,
+    remove_abandoned_downloads,
+    reporting_to,
+)
 from lab.systems.registry import product_named
 from lab.systems.servers import RELATIVES, ShippedDownload
 

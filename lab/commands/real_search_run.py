@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from checkers.explanation.formatting import many
-from checkers.report.passwords import masked_command, masked_tables, secrets_in
+from checkers.text.formatting import many
+from checkers.text.passwords import masked_command, masked_tables, secrets_in
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import DaskExecutor, LocalExecutor, cores, run_on_worker
 from lab.batch.real_search.examined_run import examine

@@ -13,13 +13,13 @@ from typing import Any, Final
 import click
 
 from checkers.explanation.explain_verdict import LOSSES_EXPLAINED
-from checkers.explanation.formatting import many
 from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
-from checkers.report.escaping import visible
 from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, own_nodes_text, render_check, render_text
 from checkers.risk import NO_RISK_CELL
 from checkers.summary import RecoveryState, Summary, outage_text, time_away
+from checkers.text.escaping import visible
+from checkers.text.formatting import many
 from checkers.verdict import Validity, Verdict
 from lab.recording.rundir import RunDir
 from lab.run.judging import summary_of

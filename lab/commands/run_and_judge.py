@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from checkers.history.event import HistoryError
-from checkers.report.passwords import masked_text, secrets_in
+from checkers.text.passwords import masked_text, secrets_in
 from checkers.verdict import Verdict
 from lab.cluster.cleanup.manifest import boot_id, owner_of
 from lab.cluster.kernel.netns import NamespaceError
@@ -34,7 +34,7 @@ from lab.run.runner import RunResult, run_plan
 from lab.show import Show, show_for
 from lab.stored.run_folders import require_run
 from lab.stored.settings import stored_plan
-from lab.systems.plan_settings import added_by_lab
+from lab.systems.interface.plan_settings import added_by_lab
 
 HISTORY = "history.jsonl.zst"
 

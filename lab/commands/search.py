@@ -132,7 +132,7 @@ def search(
 def _search_real_servers(tables: dict[str, Any], source: "Source", out: Path, *, as_json: bool, **asked: Any) -> None:
     import msgspec
 
-    from checkers.report.passwords import masked_command
+    from checkers.text.passwords import masked_command
     from lab.batch.real_search.result_text import render_text
     from lab.batch.real_search.search import Limits
     from lab.batch.termination import sigterm_as_interrupt

@@ -11,8 +11,8 @@ from typing import Any, Final
 import msgspec
 
 from checkers.check_names import name_of
-from checkers.report.escaping import clipped, visible_line
 from checkers.safe_files import replace_file
+from checkers.text.escaping import clipped, visible_line
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import cores
 from lab.batch.process import run_once

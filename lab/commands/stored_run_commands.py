@@ -29,7 +29,7 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
 
     stored_runs = write_index(out)
     if other_folders := folders_without_run(out):
-        from checkers.report.escaping import visible
+        from checkers.text.escaping import visible
 
         click.echo(
             f"lab: these folders contain no run: {visible(', '.join(str(out / name) for name in other_folders))}",

@@ -14,7 +14,7 @@ from typing import Final
 
 from lab.cluster.cleanup.manifest import owner_of
 from lab.recording.rundir import RunDir
-from lab.systems.downloading import cache_root
+from lab.systems.downloads.downloading import cache_root
 
 CLOCK_TICK_S: Final = 0.1  # the times of files come from a coarser clock
 IMAGES: Final = ("unpacked-images", "unpacked-images-root")

@@ -12,9 +12,9 @@ from typing import Final
 import msgspec
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import listed
 from checkers.outlook import Hazard, HazardKind, ScaledLimit
 from checkers.remedy import combined
+from checkers.text.formatting import listed
 from lab.errors import PlanError
 from lab.events import evidence, faults, promises
 from lab.events.event import Event, Operator, Victim

@@ -7,7 +7,7 @@ from typing import Protocol
 from checkers.remedy import Remedy
 from lab.events.claimed_advice import Claiming
 from lab.plans.plan import Plan
-from lab.systems.known_losses import KnownLoss
+from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.registry import product_named, product_of
 
 

@@ -9,7 +9,7 @@ from checkers.outlook import Bound, Purpose
 from lab.events.event import Event, Operator
 from lab.findings.finding import Finding, Severity
 from lab.findings.forecast import Failure, Forecast, Loss, Service, duration_text
-from lab.systems.known_losses import KnownLoss
+from lab.systems.interface.known_losses import KnownLoss
 
 FREQUENT_FSYNC_S: Final = 2.0
 """With such an interval a slow fsync is nearly always under way, and writes to its file wait for it."""

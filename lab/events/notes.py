@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.events.observed import DiskRequests, ObservedFault
 
 Notes = Callable[[ObservedFault, Claims], Iterator[str]]

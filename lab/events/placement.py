@@ -13,7 +13,7 @@ from lab.plans.topology import topology_of
 from lab.settings.deployment import BROKER, Spread
 from lab.settings.formats.text_files import Place, places_text
 from lab.sources.zones import ZONES_MAX, numbered_zones
-from lab.systems.inventory import NodeValue
+from lab.systems.reading.inventory import NodeValue
 
 ZONE: Final = "zone"
 HOST: Final = "host"

@@ -4,9 +4,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from checkers.explanation.formatting import many
 from checkers.explanation.window_text import CONDITIONS, counted_were, sends_clause
 from checkers.facts.risk_windows import Stopped
+from checkers.text.formatting import many
 
 
 class EvidenceKind(StrEnum):

@@ -27,8 +27,8 @@ from lab.settings.assignments import (
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import EMPTY, shown_text
-from lab.systems.configuration import Configuration
-from lab.systems.inventory import Client, Holder, Location, TopicId, Unbuilt
+from lab.systems.reading.configuration import Configuration
+from lab.systems.reading.inventory import Client, Holder, Location, TopicId, Unbuilt
 from lab.systems.registry import product_of
 
 

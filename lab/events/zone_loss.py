@@ -7,8 +7,8 @@ from functools import partial
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import listed, many
 from checkers.outlook import Purpose, Quorum
+from checkers.text.formatting import listed, many
 from lab.events import evidence, faults, promises
 from lab.events.event import Event, Operator, Victim
 from lab.events.faults import Step

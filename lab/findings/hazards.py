@@ -3,8 +3,8 @@
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import many
 from checkers.outlook import Hazard, HazardKind
+from checkers.text.formatting import many
 from lab.findings.finding import Severity
 from lab.findings.forecast import duration_text
 

@@ -10,7 +10,7 @@ from enum import Enum
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import listed, many
+from checkers.text.formatting import listed, many
 from nemesis.effects import Effect, Effects, Need
 from nemesis.vocabulary import BY_WORD, DRAWN, effects_of, kind_of
 

@@ -2,15 +2,11 @@
 
 from collections.abc import Iterator
 
+from checkers.text.escaping import printable
 from lab.monitoring.alerts import Alert, time_text
 from lab.monitoring.cluster_monitor import ClusterMonitor
 from lab.monitoring.polling import Broker, NameServer
 from nodes.client.routes import MASTER_ID
-
-
-def printable(text: str) -> str:
-    """Return the text without characters that move the cursor or begin a new line."""
-    return "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in text)
 
 
 def alert_line(alert: Alert) -> str:

@@ -8,10 +8,11 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from checkers.text.escaping import printable
 from lab.monitoring.alerts import Alert, time_text
 from lab.monitoring.cluster_monitor import ClusterMonitor
 from lab.monitoring.polling import Snapshot
-from lab.monitoring.rendering import alert_line, broker_rows, name_server_text, printable, summary
+from lab.monitoring.rendering import alert_line, broker_rows, name_server_text, summary
 from nodes.terminal import unprotected
 
 BACKLOGS_MAX = 10

@@ -2,5 +2,5 @@
 
 `draft` holds the edited copies, and keeps an edit only if the lab's reader finds the advised value and no other change.
 `edits` chooses the edit, with `containers`, `trees` and `documents` below it. `diffs` writes the patch, in which
-`public_lines` decides what may be shown. What depends on the broker is in its `lab.systems.editing.Editing`.
+`public_lines` decides what may be shown. What depends on the broker is in its `lab.systems.reading.editing.Editing`.
 """

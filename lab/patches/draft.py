@@ -18,11 +18,11 @@ from lab.settings.formats.entries import FormatError
 from lab.sources.helm import is_rendered
 from lab.sources.listing import is_stream, listing_of
 from lab.sources.reading import edited_configuration
-from lab.systems.configuration import Named
-from lab.systems.editing import Changing, Editing, ManualStep, StepKind
-from lab.systems.inventory import Holder, TopicId
+from lab.systems.reading.configuration import Named
+from lab.systems.reading.editing import Changing, Editing, ManualStep, StepKind
+from lab.systems.reading.inventory import Holder, TopicId
+from lab.systems.reading.unwrapping import Form, SourceFiles
 from lab.systems.registry import product_of
-from lab.systems.unwrapping import Form, SourceFiles
 
 
 class Wanted(NamedTuple):

@@ -8,7 +8,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from checkers.report.passwords import is_secret
+from checkers.text.passwords import is_secret
 
 LINE_MAX: Final = 400
 _SUSPECT: Final = re.compile(

@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import Final
 
 from checkers.safe_files import replace_file
+from checkers.text.escaping import printable
 from lab.errors import SetupError
 from lab.patches.diffs import binary_diff, text_diff
 from lab.patches.documents import Revision
 from lab.patches.draft import Outcome
 from lab.patches.patch import Patch
-from lab.systems.editing import ManualStep
-from lab.systems.file_reading import printable
+from lab.systems.reading.editing import ManualStep
 
 FIRST_LINE: Final = b"# Written by brokerlab.\n"
 

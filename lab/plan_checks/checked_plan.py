@@ -23,9 +23,9 @@ from lab.plans.topology import Topology, topology_of
 from lab.settings.assignments import Origins
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import shadowed_sentences
-from lab.systems.plan_settings import added_by_lab, origins_in, setting_tables, without_replaced
+from lab.systems.interface.plan_settings import added_by_lab, origins_in, setting_tables, without_replaced
+from lab.systems.interface.secret_settings import with_masked_settings
 from lab.systems.registry import product_of
-from lab.systems.secret_settings import with_masked_settings
 
 NOWHERE: Final = Source("")
 """The source of plans that a program made. Their mistakes have no file and no line."""

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from checkers.report.passwords import masked_line
+from checkers.text.passwords import masked_line
 from lab.errors import PlanError
 from lab.plans.plan import Cluster
 from lab.plans.spellings import as_meant

@@ -12,7 +12,7 @@ from lab.plans.plan import Plan
 from lab.settings.assignments import role_and_key
 from lab.settings.declared import Scope
 from lab.settings.sentences import shadowed_sentences
-from lab.systems.changes import changes_of, rolled_plans
+from lab.systems.interface.changes import changes_of, rolled_plans
 from lab.systems.registry import product_of
 from nemesis.restarting import Change
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from checkers.report.passwords import masked_text, secrets_in
+from checkers.text.passwords import masked_text, secrets_in
 from lab.errors import PlanError
 from lab.settings.assignments import Origins
 

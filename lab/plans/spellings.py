@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from checkers.report.passwords import is_secret
+from checkers.text.passwords import is_secret
 from lab.plans.mistakes import Mistake, Source
 from lab.plans.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS, system_named
 from lab.settings.assignments import SETTING_TABLES

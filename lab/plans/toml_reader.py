@@ -12,8 +12,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from checkers.report.passwords import masked_line
 from checkers.safe_files import open_regular
+from checkers.text.passwords import masked_line
 from lab.errors import PlanError
 from lab.plans.mistakes import Mistake, Source, refusal
 from lab.plans.spellings import source_as_meant

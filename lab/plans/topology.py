@@ -7,7 +7,7 @@ from string import ascii_lowercase
 
 import msgspec
 
-from checkers.explanation.formatting import many, plural
+from checkers.text.formatting import many, plural
 from lab.plans.fault_tables import spec_of
 from lab.plans.plan import BROKER, CONTROLLER, HELPER, Plan
 from lab.settings.assignments import property_text as property_text

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from checkers.report.text_tables import render_markdown
+from checkers.text.tables import render_markdown
 from lab.assessment.rendering.known_losses import remedies_text, versions_text
 from lab.events import CATALOGUE
 from lab.plans.system_names import ENTRIES
 from lab.reference.pages import FOLDER
-from lab.systems.known_losses import KnownLoss
+from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.registry import product_named
 
 _HEAD: Final = ("what is lost", "versions", "`lab run …`", "avoided by", "source")

@@ -13,7 +13,7 @@ from lab.settings.resolved import Resolved
 from lab.systems.files import api
 from lab.systems.files.optional_members import OptionalAttributes, OptionalClientMethods, OptionalMethods
 from lab.systems.files.shipped_classes import shipped_system
-from lab.systems.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Habit, ProgramGuide
 
 PROTOCOLS: Final[Mapping[str, type]] = {
     "System": api.MessageSystem,

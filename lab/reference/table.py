@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from checkers.report.text_tables import render_markdown
+from checkers.text.tables import render_markdown
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from typing import Final
 from lab.plans.topology import Group
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
-from lab.systems.contract import GroupCalls, View
+from lab.systems.interface.contract import GroupCalls, View
 from nemesis.world import LeverError
 
 POLL_S: Final = 0.25

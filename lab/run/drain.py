@@ -19,7 +19,7 @@ from lab.plans.plan import Drain as Bounds
 from lab.plans.topology import Group, Queue, Topology
 from lab.run.readiness import RoutedLeaders, replication_lag
 from lab.run.waits import Waits
-from lab.systems.contract import Declaration, View, Views
+from lab.systems.interface.contract import Declaration, View, Views
 from lab.workloads.client_process import Sentinel
 
 READY_POLL_S: Final = 0.1

@@ -12,8 +12,8 @@ from lab.run.lab_journal import LabJournal
 from lab.run.readiness import RoutedLeaders
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
-from lab.systems.contract import View, Views
-from lab.systems.dump_files import write_messages
+from lab.systems.interface.contract import View, Views
+from lab.systems.interface.dump_files import write_messages
 from nemesis.fault import Verified
 from nemesis.world import LeverError, NodeState, PortState
 

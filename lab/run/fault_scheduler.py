@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Protocol
 
 from checkers.facts.restarts import ROLL
-from checkers.report.passwords import masked_tables
+from checkers.text.passwords import masked_tables
 from lab.generator.faults import FaultPlan
 from lab.plans.fault_tables import REACTIONS
 from lab.recording.event import LAB, NEMESIS, encode_line

@@ -5,8 +5,8 @@ Plans are passed on between people: a run's folder contains its plan, and `lab r
 
 from collections.abc import Iterator
 
-from checkers.report.escaping import visible_line
-from checkers.report.passwords import masked_text
+from checkers.text.escaping import visible_line
+from checkers.text.passwords import masked_text
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import OWN_MONITOR, Plan, names_folder
 from lab.systems import product_of

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 
 from lab.plans.topology import Group
-from lab.systems.contract import System
+from lab.systems.interface.contract import System
 from lab.workloads.outcomes import Guarantee
 
 

@@ -9,15 +9,15 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.history.meta import ODD_SETTING
-from checkers.report.passwords import masked_command, masked_text
 from checkers.report.run_description import secrets_of_run
+from checkers.text.passwords import masked_command, masked_text
 from lab.cluster.privileges.sudo_user import typed_command
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plans.topology import majority
 from lab.recording.event import LAB
 from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
-from lab.systems.contract import Listing, LogPattern, View
+from lab.systems.interface.contract import Listing, LogPattern, View
 
 _TRACEBACK: Final = "Traceback (most recent call last):"
 SAMPLES_KEPT: Final = 240

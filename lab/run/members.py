@@ -8,7 +8,7 @@ from lab.plans.topology import Group, majority
 from lab.run.guarantees import SendGuarantees
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
-from lab.systems.contract import Membership, View
+from lab.systems.interface.contract import Membership, View
 from nemesis.world import Configuration, LeverError, NodeState
 
 START_S: Final = 20.0  # time limit until a node that joins answers

@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 from lab.cluster.processes.log_tails import LogTails
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
-from lab.systems.contract import Views
+from lab.systems.interface.contract import Views
 from nemesis.log_pattern import LogPattern
 from nemesis.world import Election, Lag, Sighting
 

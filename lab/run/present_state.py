@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from lab.generator.aiming import ClusterState
 from lab.plans.topology import Group
 from lab.run.testcluster import TestCluster
-from lab.systems.contract import View, Views
+from lab.systems.interface.contract import View, Views
 from nemesis.world import NodeState
 
 

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.report.escaping import visible_line
-from checkers.report.passwords import masked_plan, masked_tables, masked_text
+from checkers.text.escaping import visible_line
+from checkers.text.passwords import masked_plan, masked_tables, masked_text
 from lab.errors import NotSurveyedError, SetupError
 from lab.generator.faults import FaultPlan, fault_schedule
 from lab.plan_checks.checked_plan import check_tables, plan_to_show

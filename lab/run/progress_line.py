@@ -4,9 +4,9 @@ from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from checkers.explanation.formatting import joined
+from checkers.text.formatting import joined
 from lab.plans.topology import Group
-from lab.systems.contract import Views
+from lab.systems.interface.contract import Views
 from lab.workers.messages import Progress
 
 OVER_NS: Final = 2_000_000_000  # the rate is the mean over this time, so that it does not jump

@@ -6,10 +6,10 @@ membership. How much each of them holds (`View.amount`) is no part of this, sinc
 
 from collections.abc import Mapping, Sequence
 
-from checkers.explanation.formatting import many, plural
+from checkers.text.formatting import many, plural
 from lab.plans.topology import Group
-from lab.systems.contract import View, Views
-from lab.systems.words import Words
+from lab.systems.interface.contract import View, Views
+from lab.systems.interface.words import Words
 
 RoutedLeaders = Mapping[str, Mapping[str, str | None] | None]
 """By name server: the leader of each group, or None if the name server does not answer."""

@@ -4,7 +4,7 @@ from collections import deque
 from dataclasses import dataclass
 from typing import Final
 
-from lab.systems.contract import View, Views
+from lab.systems.interface.contract import View, Views
 from nemesis.world import Lag
 
 BEHIND_S: Final = 1.0

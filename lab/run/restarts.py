@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from checkers.facts.restarts import FAILED_START, FailedStart
-from checkers.report.passwords import masked_line, masked_text, secrets_in
+from checkers.text.passwords import masked_line, masked_text, secrets_in
 from lab.errors import LabError
 from lab.infrastructure import NodeExit
 from lab.plans.plan import Plan
@@ -22,7 +22,7 @@ from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
 from lab.run.start_logs import cause_since, log_sizes
 from lab.systems import product_of
-from lab.systems.contract import Changes, Features
+from lab.systems.interface.contract import Changes, Features
 from nemesis.effects import Need
 from nemesis.restarting import Change, Reported
 from nemesis.vocabulary import kinds_with

@@ -10,7 +10,7 @@ from lab.plans.topology import NAMESRV, PROXY, Group, controller_parts, groups_o
 from lab.run.readiness import RoutedLeaders, reasons_not_ready
 from lab.run.replica_progress import ReplicaProgress
 from lab.run.running_cluster import RunningCluster
-from lab.systems.contract import View, Views
+from lab.systems.interface.contract import View, Views
 from nemesis.effects import Effect
 from nemesis.targets import NON_LEADER
 from nemesis.world import NodeState, Part, Role, RoleReport

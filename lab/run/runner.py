@@ -54,7 +54,7 @@ from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
 from lab.show import Live, Plain, Show, Silent
 from lab.systems import product_of
-from lab.systems.contract import Views
+from lab.systems.interface.contract import Views
 from lab.workers.levers import NodesAndWorkers
 from lab.workers.messages import Begin, Guarantees, Joined, JoinGroup, JournalSize, Ready, ReportJournalSize
 from lab.workers.pool import WorkerPool

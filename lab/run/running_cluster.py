@@ -7,7 +7,7 @@ from typing import Protocol
 from lab.infrastructure import Hosts
 from lab.plans.plan import Plan
 from lab.plans.topology import Topology
-from lab.systems import contract
+from lab.systems.interface import contract
 
 
 class RunningCluster(contract.RunningCluster, Protocol):

@@ -8,7 +8,7 @@ from lab.errors import SetupError
 from lab.infrastructure import NodeNotReadyError
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
-from lab.systems.contract import NodeRole
+from lab.systems.interface.contract import NodeRole
 from nemesis.world import NodeState
 
 JOINING_S: Final = 5.0
@@ -16,7 +16,7 @@ JOINING_S: Final = 5.0
 
 
 class ClusterStartup:
-    """One start of a cluster. Implements `lab.systems.contract.Startup`."""
+    """One start of a cluster. Implements `lab.systems.interface.contract.Startup`."""
 
     def __init__(self, cluster: RunningCluster, roles: Roles) -> None:
         self._cluster = cluster

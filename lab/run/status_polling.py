@@ -12,7 +12,7 @@ from typing import Final
 
 from lab.run.lab_journal import LabJournal
 from lab.run.testcluster import TestCluster
-from lab.systems.contract import Routes, View
+from lab.systems.interface.contract import Routes, View
 from nemesis.world import NodeState
 
 STATUS_EVERY_S: Final = 0.25

@@ -27,7 +27,7 @@ from lab.container_spec import Container, MountKind
 from lab.plans.plan import Plan
 from lab.plans.topology import has_effect
 from lab.run.testcluster import TestCluster
-from lab.systems.contract import TopicUnreadError
+from lab.systems.interface.contract import TopicUnreadError
 from nemesis.effects import Effect
 from nemesis.vocabulary import kinds_with
 from nemesis.world import LeverError

@@ -29,7 +29,7 @@ from lab.run.restarts import NodeRestarts
 from lab.run.roles import Roles
 from lab.run.startup import ClusterStartup
 from lab.systems import product_of
-from lab.systems.contract import System, Views
+from lab.systems.interface.contract import System, Views
 from nemesis.active_faults import ActiveFaults
 from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
 from nemesis.world import LeverError, NodeState, Pair, World
@@ -103,11 +103,11 @@ class TestCluster:
         return self.infrastructure.network
 
     def members(self, group: Group) -> tuple[str, ...]:
-        """See `lab.systems.contract.RunningCluster`."""
+        """See `lab.systems.interface.contract.RunningCluster`."""
         return self.roles.members(group)
 
     def last_views(self, group: Group) -> Views:
-        """See `lab.systems.contract.RunningCluster`."""
+        """See `lab.systems.interface.contract.RunningCluster`."""
         last = self.roles.last
         return {node: last[node][group.name] for node in self.members(group) if group.name in last.get(node, ())}
 

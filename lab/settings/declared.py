@@ -10,7 +10,7 @@ from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
 from typing import Any, TypeAlias
 
-from checkers.report.passwords import declare_secrets
+from checkers.text.passwords import declare_secrets
 from lab.settings.assignments import Assignment, Slot, assignments_in, role_and_key
 
 Values: TypeAlias = Any

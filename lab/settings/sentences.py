@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import Any, Final
 
-from checkers.explanation.formatting import joined
-from checkers.report.passwords import MASK, masked_tables
+from checkers.text.formatting import joined
+from checkers.text.passwords import MASK, masked_tables
 from lab.settings.assignments import Assignment, Origin
 from lab.settings.read_back import Difference
 from lab.settings.resolved import Resolved

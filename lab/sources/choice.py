@@ -7,15 +7,15 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
+from checkers.text.escaping import printable
 from lab.errors import PlanError
 from lab.settings.formats.text_files import places_text
 from lab.sources.found import Found, Survey
 from lab.sources.layout import is_development
 from lab.sources.unread import Unread, UnreadForm, quoted
-from lab.systems.dump_commands import command_lines
-from lab.systems.file_reading import printable
+from lab.systems.reading.dump_commands import command_lines
+from lab.systems.reading.unwrapping import Form
 from lab.systems.registry import product_named, readers
-from lab.systems.unwrapping import Form
 
 ALL: Final = "all"
 """What --cluster takes for folders that are the nodes of one cluster."""

@@ -13,9 +13,9 @@ from lab.sources.native_files import SystemFiles
 from lab.sources.pieces import separate_dumps, unwrapped_pieces
 from lab.sources.unread import Unread, UnreadForm
 from lab.sources.unread_forms import TEMPLATE_ENDING, unknown_deployments, unread_files
-from lab.systems.file_reading import may_be_configuration
+from lab.systems.reading.file_reading import may_be_configuration
+from lab.systems.reading.unwrapping import Form
 from lab.systems.registry import readers, recognized_systems
-from lab.systems.unwrapping import Form
 
 
 def survey_of(listing: Listing, *, as_one: bool = False) -> Survey:

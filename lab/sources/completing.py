@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.passwords import declare_secrets
+from checkers.text.passwords import declare_secrets
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options, default_tables, option_origins, parse_properties
@@ -18,11 +18,11 @@ from lab.settings.declared import Declarations
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import deviation_sentences
 from lab.sources.versions import current_release
-from lab.systems.configuration import Configuration, Location
-from lab.systems.modes import mode_named
-from lab.systems.plan_settings import origins_in
+from lab.systems.interface.modes import mode_named
+from lab.systems.interface.plan_settings import origins_in
+from lab.systems.interface.secret_settings import secret_keys
+from lab.systems.reading.configuration import Configuration, Location
 from lab.systems.registry import product_named
-from lab.systems.secret_settings import secret_keys
 
 _OF_ONE_RUN: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
 """The keys of a plan that an assessment sets for each event."""

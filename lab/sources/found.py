@@ -8,8 +8,8 @@ from lab.settings.formats.text_files import TextFile
 from lab.sources.layout import environment_of_topics, is_development, is_named_for_development, nearness
 from lab.sources.listing import YAML
 from lab.sources.unread import Unread
+from lab.systems.reading.unwrapping import Form, Unwrapped
 from lab.systems.registry import readers
-from lab.systems.unwrapping import Form, Unwrapped
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -22,7 +22,7 @@ from lab.sources.unread import (
     systems_where,
     unbuilt_in,
 )
-from lab.systems.versions import version_numbers
+from lab.systems.interface.versions import version_numbers
 
 CHART: Final = "Chart.yaml"
 HELMFILES: Final = ("helmfile.yaml", "helmfile.yml", "helmfile.yaml.gotmpl", "helmfile.d")

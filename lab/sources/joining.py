@@ -7,8 +7,8 @@ from dataclasses import replace
 from lab.settings.formats.text_files import TextFile
 from lab.sources.found import Found, clusters_concerned, is_for_development, nearest_clusters
 from lab.sources.layout import is_document
+from lab.systems.reading.unwrapping import Form, Unwrapped
 from lab.systems.registry import readers
-from lab.systems.unwrapping import Form, Unwrapped
 
 
 def with_dumps_joined(clusters: Sequence[Found]) -> list[Found]:

@@ -16,8 +16,8 @@ from lab.errors import PlanError
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import BACKUPS, TextFile, decoded_file, text_file
 from lab.sources.layout import environment_of_folder
+from lab.systems.reading.unwrapping import SourceFiles
 from lab.systems.registry import product_named, readers, recognized_systems
-from lab.systems.unwrapping import SourceFiles
 
 STDIN: Final = Path("-")
 MIB: Final = 1 << 20

@@ -13,9 +13,9 @@ from lab.sources.layout import is_development
 from lab.sources.listing import Listing, is_compose
 from lab.sources.omissions.forms import form_clause, next_step_for
 from lab.sources.unread import UnreadForm, is_manifest
-from lab.systems.file_reading import may_be_configuration
+from lab.systems.reading.file_reading import may_be_configuration
+from lab.systems.reading.unwrapping import Form
 from lab.systems.registry import readers, recognized_systems
-from lab.systems.unwrapping import Form
 
 NAMED_MAX: Final = 5
 

@@ -13,8 +13,8 @@ from lab.sources.joining import joined, with_dumps_joined
 from lab.sources.layout import environment_of_topics, is_development, is_stage, nearness
 from lab.sources.server_groups import server_groups
 from lab.sources.unread import plain_text
+from lab.systems.reading.unwrapping import Form, Unwrapped
 from lab.systems.registry import readers
-from lab.systems.unwrapping import Form, Unwrapped
 
 
 class SystemFiles:

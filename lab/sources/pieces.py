@@ -8,8 +8,8 @@ from lab.settings.formats.text_files import TextFile
 from lab.sources.found import Found
 from lab.sources.layout import home_of, is_development
 from lab.sources.listing import YAML, is_compose, mounted_names
+from lab.systems.reading.unwrapping import Form, SourceFiles, Unwrapped
 from lab.systems.registry import product_named, readers
-from lab.systems.unwrapping import Form, SourceFiles, Unwrapped
 
 
 def unwrapped_pieces(files: Sequence[TextFile], environments: Mapping[str, str]) -> Iterator[Found]:

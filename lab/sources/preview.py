@@ -3,11 +3,11 @@
 from pathlib import Path
 from typing import Any
 
-from checkers.report.passwords import masked_tables
+from checkers.text.escaping import printable
+from checkers.text.passwords import masked_tables
 from lab.plans.plan import Cluster
 from lab.plans.planfile import tables_text
-from lab.systems.configuration import Configuration
-from lab.systems.file_reading import printable
+from lab.systems.reading.configuration import Configuration
 
 
 def configuration_text(configuration: Configuration) -> str:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from checkers.claims import Claims
+from checkers.text.escaping import printable
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plan_checks.options import RunOptions, parse_properties
@@ -35,12 +36,12 @@ from lab.sources.user_files import (
 )
 from lab.sources.versions import fetched_instead_of, former_major_release, nearest_releases
 from lab.sources.zones import with_zones
-from lab.systems.configuration import Configuration, Named
 from lab.systems.fetching import obtain_server
-from lab.systems.file_reading import NODES_MAX, printable
-from lab.systems.inventory import Inventory
+from lab.systems.reading.configuration import Configuration, Named
+from lab.systems.reading.file_reading import NODES_MAX
+from lab.systems.reading.inventory import Inventory
+from lab.systems.reading.unwrapping import Unwrapped
 from lab.systems.registry import product_named
-from lab.systems.unwrapping import Unwrapped
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
+from checkers.text.escaping import printable
 from lab.findings.omission import Omission
 from lab.plans.mistakes import Mistake, Source, refusal
 from lab.sources.choice import NoSingleCluster, dump_lines
@@ -12,7 +13,6 @@ from lab.sources.found import Found, Survey
 from lab.sources.layout import is_development
 from lab.sources.listing import Listing, is_stream
 from lab.sources.unread import named_systems, quoted
-from lab.systems.file_reading import printable
 from lab.systems.registry import readers
 
 UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read

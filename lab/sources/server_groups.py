@@ -8,7 +8,7 @@ from typing import Final
 from lab.settings.formats.text_files import TextFile
 from lab.sources.layout import home_of
 from lab.sources.unread import plain_text
-from lab.systems.signs import Signs
+from lab.systems.reading.signs import Signs
 
 SERVERS_OF_A_HOST: Final = 2  # such as a server and its Sentinel; a folder with more is a cluster of its own
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from lab.settings.deployment import BROKER, Fact, NodeSet, Storage
-from lab.systems.file_reading import Reading
+from lab.systems.reading.file_reading import Reading
 
 KINDS: Final = {Storage.POD: "ephemeral storage", Storage.MEMORY: "a volume in memory", Storage.CONTAINER: "no volume"}
 UNTRIED: Final = {

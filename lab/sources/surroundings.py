@@ -3,7 +3,7 @@
 from lab.sources.found import Found, Survey
 from lab.sources.layout import environment_of_folder, is_development, nearness
 from lab.sources.listing import Listing
-from lab.systems.unwrapping import Surroundings
+from lab.systems.reading.unwrapping import Surroundings
 
 
 def surroundings_of(cluster: Found, listing: Listing, survey: Survey) -> Surroundings:

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final
 
 from lab.settings.formats.text_files import TextFile
+from lab.systems.reading.signs import Signs
 from lab.systems.registry import readers
-from lab.systems.signs import Signs
 
 _MANIFEST: Final = re.compile(r"""(?m)^[ \t-]{0,4}["']?apiVersion["']? *:""")
 

@@ -20,7 +20,7 @@ from lab.sources.unread import (
     systems_where,
     unbuilt_in,
 )
-from lab.systems.mentions import NOTHING
+from lab.systems.reading.mentions import NOTHING
 from lab.systems.registry import readers
 
 TEMPLATE_ENDING: Final = re.compile(r"\.(?:j2|jinja2?|tpl|tmpl|gotmpl|ctmpl|tftpl|template|erb|epp|mustache|hbs)$")

@@ -7,6 +7,7 @@ from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Final
 
+from checkers.text.escaping import printable
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions, parse_properties, version_named
 from lab.plans.mistakes import Mistake, Source, refusal, without_tokens
@@ -26,12 +27,12 @@ from lab.sources.surroundings import surroundings_of
 from lab.sources.unread import plain_text, quoted
 from lab.sources.unread_forms import SCRIPT
 from lab.sources.versions import current_release, version_in_names
-from lab.systems.configuration import Configuration
-from lab.systems.file_reading import NODES_MAX, Reading, printable
-from lab.systems.inventory import Guess, Inventory
-from lab.systems.modes import mode_refusal
+from lab.systems.interface.modes import mode_refusal
+from lab.systems.reading.configuration import Configuration
+from lab.systems.reading.file_reading import NODES_MAX, Reading
+from lab.systems.reading.inventory import Guess, Inventory
+from lab.systems.reading.unwrapping import Form, Gap, Lack
 from lab.systems.registry import product_named, readers
-from lab.systems.unwrapping import Form, Gap, Lack
 
 COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 NO_BREAK: Final = "\N{NO-BREAK SPACE}"

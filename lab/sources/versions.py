@@ -10,9 +10,9 @@ from lab.sources.found import Found
 from lab.sources.layout import environments_of
 from lab.sources.listing import Listing
 from lab.sources.unread import plain_text
-from lab.systems.downloading import VERSION, cache_root
+from lab.systems.downloads.downloading import VERSION, cache_root
+from lab.systems.interface.versions import version_numbers
 from lab.systems.registry import product_named, readers
-from lab.systems.versions import version_numbers
 
 _CHART: Final = re.compile(r"chart|helm")
 """A chart is named like a release, and has a version of its own."""

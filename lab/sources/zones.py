@@ -10,7 +10,7 @@ from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
 from lab.settings.deployment import BROKER
-from lab.systems.configuration import Configuration
+from lab.systems.reading.configuration import Configuration
 from lab.systems.registry import product_of
 
 ZONES_MAX: Final = 64

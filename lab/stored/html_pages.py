@@ -8,8 +8,8 @@ from urllib.parse import quote
 import jinja2
 
 from checkers.report.assets import assets
-from checkers.report.escaping import template_text
 from checkers.safe_files import open_regular
+from checkers.text.escaping import template_text
 from lab.stored.formatting import count, recovery
 
 MARK: Final = '<meta name="generator" content="brokerlab">'

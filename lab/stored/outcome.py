@@ -9,9 +9,9 @@ import msgspec
 
 from checkers.check_names import CheckCode, name_of
 from checkers.history import older_verdicts
-from checkers.report.escaping import markdown_cell
 from checkers.safe_files import read_regular
 from checkers.summary import RECOVERY_VERSION, Interval, RecoveryState, Summary, worst_recovery
+from checkers.text.escaping import markdown_cell
 
 SURVIVAL: Final = CheckCode.ACKNOWLEDGED_SURVIVE
 RECOVERY: Final = CheckCode.RECOVERY_TIME

@@ -9,8 +9,8 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.passwords import declare_secrets_of_plan, masked_tables
 from checkers.safe_files import read_regular
+from checkers.text.passwords import declare_secrets_of_plan, masked_tables
 from lab.errors import PlanError
 from lab.plans.plan import JAVA_CLIENT, Cluster, Plan
 from lab.plans.plan_from_tables import plan_from_tables

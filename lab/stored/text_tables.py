@@ -8,8 +8,8 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import Final
 
-from checkers.report.escaping import visible, visible_line
-from checkers.report.text_tables import column_widths, render_columns
+from checkers.text.escaping import visible, visible_line
+from checkers.text.tables import column_widths, render_columns
 from lab.stored.comparison import Comparison
 from lab.stored.formatting import NOTHING, ago, count, recovery
 from lab.stored.index_page import INDEX

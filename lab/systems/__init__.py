@@ -1,5 +1,5 @@
 """The systems under test, each in a folder of its own. The `registry` finds them; the lab uses all of them through
-`product` before a cluster exists, and through `contract` while it runs."""
+`product` before a cluster exists, and through `interface.contract` while it runs."""
 
 from __future__ import annotations
 

@@ -13,8 +13,8 @@ from typing import Final
 from lab.errors import SetupError
 from lab.plans.plan import Plan
 from lab.show import Show
-from lab.systems.changes import changes_of
-from lab.systems.downloading import Needed, only_download, reporting_to
+from lab.systems.downloads.downloading import Needed, only_download, reporting_to
+from lab.systems.interface.changes import changes_of
 from lab.systems.registry import product_named, product_of
 from lab.systems.toolchains.jdk import fetched_jdk, java_program
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
-from lab.systems.modes import Mode, mode_chosen_by, mode_named
+from lab.systems.interface.modes import Mode, mode_chosen_by, mode_named
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -21,14 +21,14 @@ if TYPE_CHECKING:
     from lab.settings.declared import Declarations
     from lab.settings.resolved import Resolved
     from lab.systems.compose.drivers.interface import Driver
-    from lab.systems.contract import System
-    from lab.systems.downloading import Download, Needed
-    from lab.systems.dump_commands import DumpCommand
-    from lab.systems.editing import Editing
-    from lab.systems.file_reading import Reader
+    from lab.systems.downloads.downloading import Download, Needed
     from lab.systems.files.system_file import SystemFile
-    from lab.systems.known_losses import KnownLoss
-    from lab.systems.unwrapping import Unwrapper
+    from lab.systems.interface.contract import System
+    from lab.systems.interface.known_losses import KnownLoss
+    from lab.systems.reading.dump_commands import DumpCommand
+    from lab.systems.reading.editing import Editing
+    from lab.systems.reading.file_reading import Reader
+    from lab.systems.reading.unwrapping import Unwrapper
     from nemesis.catalogue import FaultSpec
     from nemesis.restarting import Change
 
@@ -225,7 +225,7 @@ class Running(Protocol):
         """Return a text that changes when the programs of a checked plan are rebuilt, so that a batch does not continue
         with the results of others. The default is for servers in a folder that the plan names as their version."""
         from lab.plans.plan import names_folder
-        from lab.systems.program_files import digest_of_programs
+        from lab.systems.downloads.program_files import digest_of_programs
 
         version = plan.cluster.version
         return digest_of_programs([str(Path(version).absolute())]) if version and names_folder(version) else ""
@@ -263,7 +263,7 @@ class Rolling(PlanMaking, Servers, Protocol):
 
     def changed(self, plan: Plan, change: Change) -> Plan:
         """Return the plan of nodes that have got a change. Nothing is checked."""
-        from lab.systems.changes import changed_plan
+        from lab.systems.interface.changes import changed_plan
 
         return changed_plan(plan, change, self.resolved_settings(plan).declared, self.table_of_setting)
 

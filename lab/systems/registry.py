@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
     from lab.plans.plan import Plan
     from lab.settings.formats.text_files import TextFile
-    from lab.systems.file_reading import Reader
     from lab.systems.product import Product
+    from lab.systems.reading.file_reading import Reader
 
 
 def product_of(plan: Plan) -> Product:

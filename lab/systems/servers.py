@@ -12,10 +12,10 @@ from typing import Final
 
 from lab.errors import LabError, PlanError, SetupError
 from lab.plans.system_names import SHIPPED_SYSTEMS
-from lab.systems.client_libraries import install_library
-from lab.systems.downloading import VERSION, Download, Server, cache_root, fill_cache
+from lab.systems.downloads.client_libraries import install_library
+from lab.systems.downloads.downloading import VERSION, Download, Server, cache_root, fill_cache
+from lab.systems.downloads.users_servers import OWN_VERSION, linked_version
 from lab.systems.toolchains.jdk import fetched_jdk, has_java
-from lab.systems.users_servers import OWN_VERSION, linked_version
 
 SERVERS: Final[Mapping[str, Server]] = {
     name: importlib.import_module(f"lab.systems.{name}.download").SERVER for name in SHIPPED_SYSTEMS

@@ -5,7 +5,7 @@ import shlex
 import pytest
 
 from lab.errors import SetupError
-from lab.systems.downloading import run_tool
+from lab.systems.downloads.downloading import run_tool
 from lab.systems.kafka.setting_names import jvm
 from lab.systems.rabbitmq.server import COOKIE
 from lab.systems.rocketmq.apache import release

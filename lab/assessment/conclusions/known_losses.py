@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.assessment.result import Candidate, Exposure
-from lab.systems.known_losses import KnownLoss
+from lab.systems.interface.known_losses import KnownLoss
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,9 +6,9 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from checkers.explanation.formatting import many, sentence
-from checkers.report.escaping import template_text
 from checkers.safe_files import replace_file
+from checkers.text.escaping import template_text
+from checkers.text.formatting import many, sentence
 from lab.assessment.conclusions.advice import steps_of
 from lab.assessment.rendering import (
     differences,

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from checkers.explanation.formatting import listed, many, sentence
 from checkers.remedy import Remedy
+from checkers.text.formatting import listed, many, sentence
 from lab.assessment.conclusions.comparison import differences, recommendation
 from lab.assessment.conclusions.known_losses import protective_settings, unavoidable
 from lab.assessment.conclusions.table import Harm, Table, harm_of

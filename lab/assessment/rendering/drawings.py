@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.assessment.result import Candidate, Timeline
 
 TIMELINE_WIDTH: Final = 200

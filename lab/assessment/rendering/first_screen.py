@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from checkers.explanation.formatting import capitalized, listed, many, sentence
+from checkers.text.formatting import capitalized, listed, many, sentence
 from lab.assessment.conclusions.table import Result, Table, result_of
 from lab.assessment.conclusions.verdict import Ground, headline_of
 from lab.assessment.rendering import summary

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from checkers.explanation.formatting import listed, many, sentence
+from checkers.text.formatting import listed, many, sentence
 from lab.assessment.conclusions.known_losses import SharedLoss, added_by_upgrade, losses_by_system
 from lab.assessment.rendering.phrases import quoted
 from lab.assessment.result import Assessment, Candidate
-from lab.systems.known_losses import KnownLoss
+from lab.systems.interface.known_losses import KnownLoss
 
 MEANING: Final = (
     "The lab has reproduced these losses, some only with other settings than yours. A version in which a loss was "

@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from checkers.report.escaping import visible_line
+from checkers.text.escaping import visible_line
 from lab.assessment.progress import Progress, RowProgress, Stage
 from lab.assessment.rendering.phrases import MARKS
 from lab.assessment.rendering.screen import HEAD, render_row, row_cells

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from urllib.parse import quote
 
-from checkers.report.escaping import markdown_cell, visible_line
-from checkers.report.text_tables import render_markdown
+from checkers.text.escaping import markdown_cell, visible_line
+from checkers.text.tables import render_markdown
 from lab.assessment.conclusions.advice import steps_of
 from lab.assessment.rendering import phrases, steps, summary
 from lab.assessment.rendering import tradeoffs as costs

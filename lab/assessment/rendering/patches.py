@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from checkers.report.escaping import visible_line
+from checkers.text.escaping import visible_line
 from lab.assessment.rendering.terminal_text import wrapped
 from lab.patches.patch import Patch
 

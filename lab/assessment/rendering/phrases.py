@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
-from checkers.explanation.formatting import listed, many, sentence
 from checkers.facts.group_outages import GroupOutage
 from checkers.summary import Interval
+from checkers.text.formatting import listed, many, sentence
 from lab.assessment.conclusions.downtime import downtime_of
 from lab.assessment.conclusions.table import Result, Table, excludes_loss, result_of
 from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Assessment, Candidate, Change, Row

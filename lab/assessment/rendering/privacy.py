@@ -8,7 +8,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.passwords import MASK, is_secret, masked_arguments, masked_text
+from checkers.text.passwords import MASK, is_secret, masked_arguments, masked_text
 from lab.assessment.result import Assessment, Change
 
 _KEPT: Final = ("report", "folder", "page", "tables", "origins", "latency_cost", "loss")

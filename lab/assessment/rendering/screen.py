@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from checkers.explanation.formatting import joined
-from checkers.report.escaping import visible_line
+from checkers.text.escaping import visible_line
+from checkers.text.formatting import joined
 from lab.assessment.conclusions.advice import steps_of
 from lab.assessment.conclusions.table import Table, result_of
 from lab.assessment.rendering import first_screen, phrases, steps, summary

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from checkers.explanation.formatting import capitalized, listed, sentence
 from checkers.remedy import ChangeKind
+from checkers.text.formatting import capitalized, listed, sentence
 from lab.assessment.conclusions.advice import Remainder, effect_of_advice, remainders_of, steps_of
 from lab.assessment.conclusions.known_losses import avoided_by_advice
 from lab.assessment.rendering.phrases import NAMED, advice_text, named_events, quoted, when

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from checkers.explanation.formatting import capitalized, listed, many, sentence
+from checkers.text.formatting import capitalized, listed, many, sentence
 from lab.assessment.conclusions.advice import AdviceState, advice_state, remedy_of_rows, steps_of
 from lab.assessment.conclusions.downtime import downtime_of
 from lab.assessment.conclusions.table import Harm, Table, harm_of

@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from checkers.report.escaping import visible_line
+from checkers.text.escaping import visible_line
 
 USUAL_WIDTH: Final = 80
 NARROWEST: Final = 40

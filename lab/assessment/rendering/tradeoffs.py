@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from checkers.explanation.formatting import listed, many
+from checkers.text.formatting import listed, many
 from lab.assessment.conclusions.downtime import downtime_of
 from lab.assessment.conclusions.table import Result, Table, result_of
 from lab.assessment.rendering.phrases import NAMED

@@ -9,9 +9,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from checkers.explanation.formatting import joined, listed
 from checkers.reasons import SentenceKind
 from checkers.remedy import SPREAD, Remedy, combined, is_of_topology
+from checkers.text.formatting import joined, listed
 from lab.assessment.result import INVALID, VALID, Advice, Change
 from lab.assessment.trials.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of, removed_by_limit
 from lab.assessment.variant import Changes, Variant

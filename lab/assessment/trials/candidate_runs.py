@@ -34,7 +34,7 @@ from lab.plans.planfile import write_plan
 from lab.settings.assignments import role_and_key
 from lab.stored.outcome import Outcome
 from lab.stored.spread import Spread
-from lab.systems.configuration import Configuration, Location
+from lab.systems.reading.configuration import Configuration, Location
 from lab.systems.registry import product_of
 
 INTERRUPTED: Final = "The assessment ended before this event."

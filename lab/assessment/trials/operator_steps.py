@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.events.faults import OPERATOR
 from lab.events.observed import ObservedFault
 from lab.stored.outcome import Outcome

@@ -10,10 +10,10 @@ import msgspec
 from checkers.check_descriptions import meaning_of
 from checkers.claims import Claims
 from checkers.explanation.consumer_explanations import BY_LIMIT
-from checkers.explanation.formatting import first_clause, many
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.summary import RecoveryState, outage_text
+from checkers.text.formatting import first_clause, many
 from lab.assessment.result import (
     CONSUMERS,
     INVALID,

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.explanation.formatting import many
 from checkers.summary import worst_recovery
+from checkers.text.formatting import many
 from lab.assessment.result import INVALID, VALID
 from lab.assessment.trials.rows import lost_in, with_evidence
 from lab.assessment.trials.standstills import unexplained_gap_s

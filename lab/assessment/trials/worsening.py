@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
-from checkers.explanation.formatting import many
 from checkers.summary import Interval, outage_text
+from checkers.text.formatting import many
 from lab.assessment.result import CONSUMERS, INVALID, NOT_TRIED, PRODUCERS, VALID, Row, Worse, Worsening
 
 WORSE_FACTOR: Final = 2.0

@@ -10,8 +10,8 @@ from lab.audit.result import Audit
 from lab.errors import PlanError
 from lab.findings.finding import Finding
 from lab.sources.reading import clusters_of
-from lab.systems.inventory import Guess
-from lab.systems.versions import version_numbers
+from lab.systems.interface.versions import version_numbers
+from lab.systems.reading.inventory import Guess
 
 USUAL_COORDINATORS: Final = 3
 _TO_STATE: Final = {

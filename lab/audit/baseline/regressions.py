@@ -14,7 +14,7 @@ from lab.findings.finding import Counted, Finding, Severity
 from lab.findings.omission import Omission
 from lab.findings.rule import Match
 from lab.settings.assignments import Assignment
-from lab.systems.inventory import Holder, Location
+from lab.systems.reading.inventory import Holder, Location
 
 
 def differences(new: Audit, old: Audit, now: Judged, before: Judged) -> Iterator[Finding]:

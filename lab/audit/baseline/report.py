@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.audit.baseline.result import Answer, Comparison
 from lab.audit.report import finding_lines, findings_table, limited, marked, wrapped
 from lab.audit.result import Audits

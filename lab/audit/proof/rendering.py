@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.report.text_tables import render_columns, render_markdown
+from checkers.text.escaping import printable
+from checkers.text.tables import render_columns, render_markdown
 from lab.audit.proof.rows import HEAD, Row
 from lab.audit.report import marked
 from lab.findings.finding import SEVERITY_TEXT, Finding
-from lab.systems.file_reading import printable
 from lab.systems.rocketmq.deployment.cluster import Cluster
 from lab.systems.rocketmq.deployment.overview import overview
 

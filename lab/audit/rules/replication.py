@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from checkers.explanation.formatting import listed
 from checkers.outlook import Purpose
 from checkers.remedy import REPLICAS, Remedy
+from checkers.text.formatting import listed
 from lab.audit.case import Case, as_assumed, at_setting
 from lab.events.subject import Subject
 from lab.findings.finding import Counted, Severity

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from checkers.explanation.formatting import many
 from checkers.outlook import Purpose
+from checkers.text.formatting import many
 from lab.audit.case import Case, at_setting
 from lab.audit.rules.replication import THREE_NODES
 from lab.findings.finding import Counted, Severity

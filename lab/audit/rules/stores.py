@@ -12,7 +12,7 @@ from lab.findings.finding import Severity
 from lab.findings.forecast import WITH_CONTAINER, Failure
 from lab.findings.rule import Match, Rule
 from lab.settings.deployment import BROKER, NodeSet, Storage
-from lab.systems.unwrapping import Form
+from lab.systems.reading.unwrapping import Form
 
 _TEMPORARY: Final = re.compile(r"(?:(?:/private)?(?:/var)?/tmp|/dev/shm|(?:/var)?/run(?!/media))(?:/.*)?")
 _ROLES_WITH_DATA: Final = (BROKER, "controller", "zookeeper")

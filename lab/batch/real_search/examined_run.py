@@ -16,9 +16,9 @@ from msgspec.structs import replace
 
 from checkers.check_names import CheckCode, name_of
 from checkers.reasons import Reason, ReasonKind, SentenceKind, check_sentence
-from checkers.report.escaping import clipped
 from checkers.safe_files import read_regular
 from checkers.summary import ENDLESS_STALLS
+from checkers.text.escaping import clipped
 from lab.batch.real_search.log_lines import STORE, log_kinds
 from lab.batch.repeatable_plans import injections, repeatable_plan
 from lab.errors import PlanError

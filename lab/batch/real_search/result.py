@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from checkers.explanation.formatting import many
 from checkers.reasons import SentenceKind
+from checkers.text.formatting import many
 from lab.batch.real_search.examined_run import Category, ExaminedRun, FaultEvent
 from lab.batch.real_search.findings import Group
 from lab.batch.real_search.log_lines import kind_of_line

@@ -6,9 +6,9 @@ import shlex
 from collections.abc import Collection
 from pathlib import Path
 
-from checkers.report.escaping import markdown_cell, visible
-from checkers.report.passwords import MASK
 from checkers.safe_files import replace_file
+from checkers.text.escaping import markdown_cell, visible
+from checkers.text.passwords import MASK
 from lab.batch.real_search import result_text
 from lab.batch.real_search.result import Finding, RealSearchResult, Subject
 from lab.batch.real_search.shown_result import without_folders, without_secrets

@@ -4,8 +4,8 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from checkers.explanation.formatting import many
-from checkers.report.escaping import clipped, visible_line
+from checkers.text.escaping import clipped, visible_line
+from checkers.text.formatting import many
 from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
 from lab.batch.real_search.result import Doubt, Finding, RealSearchResult, Subject, Tried
 from lab.cluster.privileges.sudo_user import lab_command

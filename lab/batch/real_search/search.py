@@ -8,9 +8,9 @@ from functools import partial
 from itertools import chain, count
 from typing import Final
 
-from checkers.explanation.formatting import many
 from checkers.reasons import SentenceKind
-from checkers.report.escaping import clipped
+from checkers.text.escaping import clipped
+from checkers.text.formatting import many
 from lab.batch.attempts import Ending, plan_digest
 from lab.batch.executors import Executor
 from lab.batch.real_search.examined_run import Category

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.report.passwords import masked_plan, masked_tables, masked_text
+from checkers.text.passwords import masked_plan, masked_tables, masked_text
 from lab.batch.real_search.result import RealSearchResult
 
 UNCHANGED: Final = ("page", "plan", "markdown", "folder", "report", "category", "check", "system")

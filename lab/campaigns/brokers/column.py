@@ -6,8 +6,8 @@ from pathlib import Path
 
 import msgspec
 
-from checkers.explanation.formatting import sentence
 from checkers.safe_files import replace_file
+from checkers.text.formatting import sentence
 from lab.assessment.conclusions.table import Result, Table, result_of
 from lab.assessment.rendering import phrases, steps
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Goal, Row, Worse

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from checkers.report.text_tables import render_markdown
+from checkers.text.tables import render_markdown
 from lab.assessment.rendering.steps import LABELS
 from lab.campaigns.brokers.clusters import CLUSTERS, Cluster
 from lab.campaigns.brokers.column import Cell, Column

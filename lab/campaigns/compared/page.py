@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from checkers.report.terminal import loss_text, recovery_text
-from checkers.report.text_tables import render_markdown
 from checkers.summary import RecoveryState, outage_text
+from checkers.text.tables import render_markdown
 from checkers.words import Words
 from lab.campaigns.compared.cells import Cell, Comparison
 from lab.campaigns.compared.results import Result

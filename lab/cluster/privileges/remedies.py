@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from checkers.report.passwords import masked_command
+from checkers.text.passwords import masked_command
 from lab.cluster.kernel.netns import in_user_namespace
 from lab.cluster.privileges.sudo_user import OPTION, typed_command, with_sudo
 

@@ -17,9 +17,9 @@ from lab.sources.omissions.forms import dump_step, files_digest
 from lab.sources.omissions.passages import Passage, passages_in
 from lab.sources.unread import quoted
 from lab.sources.unread_forms import TERRAFORM
-from lab.systems.mentions import Extent
+from lab.systems.reading.mentions import Extent
+from lab.systems.reading.unwrapping import Form
 from lab.systems.registry import readers
-from lab.systems.unwrapping import Form
 
 
 def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterator[Omission]:

@@ -13,7 +13,7 @@ from lab.findings.omission import digest_of
 from lab.settings.formats.text_files import TextFile
 from lab.sources.listing import YAML
 from lab.sources.unread import plain_text
-from lab.systems.mentions import Extent, Mention
+from lab.systems.reading.mentions import Extent, Mention
 
 _DOCUMENT_START: Final = re.compile(r"---|- apiversion:")
 _VALUE_OF_VARIABLE: Final = re.compile(r"\s*value(?:from)?:")

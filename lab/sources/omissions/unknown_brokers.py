@@ -9,7 +9,7 @@ from lab.settings.formats.text_files import TextFile
 from lab.sources.helm import CHART
 from lab.sources.listing import YAML
 from lab.sources.omissions.passages import Lines
-from lab.systems.mentions import Extent
+from lab.systems.reading.mentions import Extent
 
 PRODUCTS: Final = {
     "Redpanda": r"redpanda",

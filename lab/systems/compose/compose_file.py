@@ -5,8 +5,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.explanation.formatting import joined
 from checkers.remedy import is_of_topology, topology_step
+from checkers.text.formatting import joined
 from lab.errors import NotSurveyedError, PlanError
 from lab.plans.plan import HELPER, Plan
 from lab.plans.topology import property_text

@@ -11,12 +11,12 @@ from typing import Final
 
 import msgspec
 
-from checkers.explanation.formatting import joined, plural
+from checkers.text.formatting import joined, plural
 from lab.cluster.privileges.permissions import make_folders
 from lab.plans.plan import BROKER, HELPER
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.project import Project
-from lab.systems.downloading import cache_root
+from lab.systems.downloads.downloading import cache_root
 
 SILENT: Final = "it starts a server, and no port answers"
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 from typing import Final
 from urllib.parse import quote, unquote
 
-from checkers.report.passwords import MASK, SHORTEST, is_secret
+from checkers.text.passwords import MASK, SHORTEST, is_secret
 from lab.systems.compose.services import Service
 
 _VALUE: Final = r"""(?:"([^"\n]+)"|'([^'\n]+)'|([^\s"',;]+))"""

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from lab.plans.topology import Topology
     from lab.recording.rundir import RunDir
     from lab.systems.compose.compose_file import ComposeFile
-    from lab.systems.contract import System
+    from lab.systems.interface.contract import System
     from lab.systems.product import Survey
     from nemesis.restarting import Change
 
@@ -113,8 +113,8 @@ class ComposeProduct(FileProduct):
             raise SetupError(f"roll: {error}") from None
 
     def foreign_programs(self, plan: Plan) -> list[str]:
-        from lab.systems.changes import changes_of
         from lab.systems.compose.other_images import ORIGINAL
+        from lab.systems.interface.changes import changes_of
 
         versions = dict.fromkeys(change.version for _, change in changes_of(plan))
         images = [f"the image {version} in a roll" for version in versions if version not in ("", ORIGINAL)]

@@ -11,7 +11,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.explanation.formatting import joined
+from checkers.text.formatting import joined
 from lab.cluster.containers.bundle import refusal_of, rights_of
 from lab.cluster.containers.images import MissingImageError, load_image
 from lab.container_spec import Container, Endpoint, Image, MountKind

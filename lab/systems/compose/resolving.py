@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import yaml
 
-from checkers.explanation.formatting import joined
+from checkers.text.formatting import joined
 from lab.errors import PlanError, SetupError
 from lab.plans.topology import property_text
 

@@ -13,10 +13,10 @@ import psutil
 from lab.cluster.containers.layers import resolved
 from lab.errors import SetupError
 from lab.infrastructure import Hosts, NodeProcesses, RunsContainers
-from lab.systems.client_libraries import installer
 from lab.systems.compose.drivers.interface import Driver, NotReadyError, Survey
 from lab.systems.compose.project import Project
 from lab.systems.compose.services import FILE_BYTES_MAX, RunningService
+from lab.systems.downloads.client_libraries import installer
 from lab.systems.files.call_thread import CallThread
 from lab.systems.servers import SERVERS
 

@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from checkers.explanation.formatting import joined
+from checkers.text.formatting import joined
 from lab.cluster.containers.runtime import require_runtime
 from lab.cluster.kernel.netns import NamespaceError
 from lab.cluster.kernel.parent_thread import ParentThread

@@ -28,10 +28,10 @@ from lab.systems.compose.needed_services import is_job, is_of_product
 from lab.systems.compose.running_services import RunningServices
 from lab.systems.compose.start_order import StartOrder, exit_text
 from lab.systems.compose.survey import LIMIT_S, POLL_S
-from lab.systems.contract import Startup
 from lab.systems.files.adapter import STATUS_S, SystemOfFile
 from lab.systems.files.api import Node
 from lab.systems.files.system_file import ALL_FILES, system_file_of
+from lab.systems.interface.contract import Startup
 from nemesis.effects import Effect
 from nemesis.world import PortState
 
@@ -47,7 +47,7 @@ def can_cut_power() -> bool:
 
 
 class SystemOfServices(SystemOfFile):
-    """Implements `lab.systems.contract.System` for a plan whose system is a compose file."""
+    """Implements `lab.systems.interface.contract.System` for a plan whose system is a compose file."""
 
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> None:
         file = system_file_of(plan)

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import plural
+from checkers.text.formatting import plural
 from lab.cluster.networking.port_probe import probe_port
 from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
@@ -21,20 +21,6 @@ from lab.plans.planfile import without_consumers
 from lab.plans.system_names import untested_text
 from lab.plans.topology import Group, Queue, Topology, disk_of, partition_name
 from lab.recording.rundir import RunDir
-from lab.systems.contract import (
-    Abilities,
-    Declaration,
-    NodeRole,
-    ReplicaDump,
-    RunningCluster,
-    Startup,
-    StoredMessage,
-    TopicIncompleteError,
-    TopicUnreadError,
-    View,
-    Views,
-)
-from lab.systems.dump_files import write_messages
 from lab.systems.files.api import Node, NoSuchTopic, NotStored, Status, Stored
 from lab.systems.files.application_topics import FileEmptying, FilePrograms, FileSending
 from lab.systems.files.changes import FileChanges
@@ -51,6 +37,20 @@ from lab.systems.files.programs import node_spec, program_of, refused_faults
 from lab.systems.files.system_file import CallFailedError, system_file_of
 from lab.systems.files.transactional_clients import OPEN_S, TransactionalClients
 from lab.systems.files.transactors import write_inputs
+from lab.systems.interface.contract import (
+    Abilities,
+    Declaration,
+    NodeRole,
+    ReplicaDump,
+    RunningCluster,
+    Startup,
+    StoredMessage,
+    TopicIncompleteError,
+    TopicUnreadError,
+    View,
+    Views,
+)
+from lab.systems.interface.dump_files import write_messages
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.outcomes import Guarantee
 from lab.workloads.transactions import input_topic
@@ -70,7 +70,7 @@ LIBRARY_LOG: Final = "library.log"
 
 
 class SystemOfFile:
-    """Implements `lab.systems.contract.System`. The constructor raises PlanError for a mistake in the file."""
+    """Implements `contract.System`. The constructor raises PlanError for a mistake in the file."""
 
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> None:
         self._plan = plan

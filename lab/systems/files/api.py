@@ -17,9 +17,9 @@ from lab.container_spec import Container
 from lab.settings.assignments import Assignment, Layer, Origin
 from lab.settings.declared import Declarations
 from lab.settings.resolved import Context, Resolved
-from lab.systems.modes import Mode as Mode
-from lab.systems.versions import version_numbers
-from lab.systems.words import Words as Words
+from lab.systems.interface.modes import Mode as Mode
+from lab.systems.interface.versions import version_numbers
+from lab.systems.interface.words import Words as Words
 
 POSITION_LIMIT: Final = 2**40
 """Positions are smaller than this, because the checkers pack a position and a message into one 64-bit number."""

@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from lab.errors import PlanError
 from lab.plans.plan import Plan
-from lab.systems.contract import NotAcknowledgedError, StoredMessage
 from lab.systems.files.api import Node, NotStored
 from lab.systems.files.connection import Connection
 from lab.systems.files.system_file import CallFailedError, SystemFile
-from lab.systems.programs import Habit, ProgramGuide
+from lab.systems.interface.contract import NotAcknowledgedError, StoredMessage
+from lab.systems.interface.programs import Habit, ProgramGuide
 from nemesis.world import LeverError
 
 DELETE_S: Final = 60.0

@@ -6,8 +6,8 @@ from typing import Final, cast
 from msgspec.structs import replace
 
 from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
-from checkers.explanation.formatting import many
 from checkers.remedy import RemedyTable
+from checkers.text.formatting import many
 from lab.plans.plan import TRANSACTIONAL, Plan
 from lab.plans.topology import majority
 from lab.systems.files.api import Promise

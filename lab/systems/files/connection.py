@@ -6,7 +6,7 @@ from functools import partial
 from inspect import isawaitable
 from typing import Any, Final
 
-from checkers.report.escaping import visible_line
+from checkers.text.escaping import visible_line
 from lab.systems.files.api import POSITION_LIMIT, Client, NeverComplete, Node, NotStored, Stored
 from lab.systems.files.call_thread import CallsInLoop, CallThread
 from lab.systems.files.system_file import CLIENT_METHODS, OPTIONAL_CLIENT_METHODS, CallFailedError, SystemFile

@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from checkers.claims import Claims
-from checkers.explanation.formatting import many
-from checkers.report.passwords import masked_tables
+from checkers.text.formatting import many
+from checkers.text.passwords import masked_tables
 from lab.errors import PlanError
 from lab.plans.plan import TRANSACTIONAL, Plan
 from lab.plans.topology import Topology, majority

@@ -15,8 +15,8 @@ import msgspec
 
 from lab.plans.plan import Load
 from lab.plans.topology import Queue
-from lab.systems.contract import RunningCluster
 from lab.systems.files.consumers import RECEIVE_S
+from lab.systems.interface.contract import RunningCluster
 from lab.workloads.client_process import Sentinel
 
 POLL_S: Final = 0.1
@@ -103,7 +103,7 @@ def _values(event: Event) -> Iterator[str]:
 
 
 class GroupProgress:
-    """Implements `lab.systems.contract.ConsumerGroups` by following the journals in a folder."""
+    """Implements `lab.systems.interface.contract.ConsumerGroups` by following the journals in a folder."""
 
     def __init__(
         self,

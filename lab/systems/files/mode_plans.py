@@ -12,7 +12,7 @@ from lab.plans.plan import BROKER, DLEDGER, Plan
 from lab.settings.assignments import key_of, role_and_key, slots_in
 from lab.settings.declared import Declarations
 from lab.systems.files.api import Role
-from lab.systems.modes import Mode, absent_roles, mode_named, mode_refusal
+from lab.systems.interface.modes import Mode, absent_roles, mode_named, mode_refusal
 
 
 def named_mode(plan: Plan) -> str:

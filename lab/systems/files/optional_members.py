@@ -9,7 +9,7 @@ from typing import Protocol
 
 from lab.settings.declared import Declarations
 from lab.systems.files.api import Consumer, MessageSystem, Mode, Node, Role, Settings, Stored, Transactor, Words
-from lab.systems.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Habit, ProgramGuide
 
 
 class OptionalAttributes(Protocol):

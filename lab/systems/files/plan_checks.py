@@ -17,9 +17,9 @@ from lab.plans.topology import Topology, topology_of
 from lab.settings.assignments import ROLE_TABLES, key_of, role_and_key, slots_in
 from lab.settings.declared import Scope
 from lab.systems.files.mode_plans import mode_mistakes, named_mode, with_mode_defaults
-from lab.systems.plan_settings import setting_tables
+from lab.systems.interface.plan_settings import setting_tables
+from lab.systems.interface.secret_settings import with_masked_settings
 from lab.systems.product import NEEDS_OWN_NODES
-from lab.systems.secret_settings import with_masked_settings
 from lab.workloads.flaws import ClientFlaw
 from lab.workloads.transactions import INPUTS_MAX, MESSAGES, input_count
 from nemesis.catalogue import CatalogueError, kind_of, parse, without_pattern

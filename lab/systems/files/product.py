@@ -13,8 +13,8 @@ from lab.plans.plan import BROKER, DIGEST_KEY
 from lab.settings.assignments import assignments_in
 from lab.settings.resolved import Resolved
 from lab.systems.files.mode_plans import mode_mistakes, remove_other_modes, with_mode_defaults
-from lab.systems.modes import Mode, mode_chosen_by
-from lab.systems.plan_settings import context_of, setting_tables
+from lab.systems.interface.modes import Mode, mode_chosen_by
+from lab.systems.interface.plan_settings import context_of, setting_tables
 from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Product, Review
 
 if TYPE_CHECKING:
@@ -29,14 +29,14 @@ if TYPE_CHECKING:
     from lab.settings.assignments import Origins
     from lab.settings.declared import Declarations
     from lab.systems.compose.drivers.interface import Driver
-    from lab.systems.contract import System
-    from lab.systems.downloading import Download, Needed
-    from lab.systems.dump_commands import DumpCommand
-    from lab.systems.editing import Editing
-    from lab.systems.file_reading import Reader
+    from lab.systems.downloads.downloading import Download, Needed
     from lab.systems.files.system_file import SystemFile
-    from lab.systems.known_losses import KnownLoss
-    from lab.systems.unwrapping import Unwrapper
+    from lab.systems.interface.contract import System
+    from lab.systems.interface.known_losses import KnownLoss
+    from lab.systems.reading.dump_commands import DumpCommand
+    from lab.systems.reading.editing import Editing
+    from lab.systems.reading.file_reading import Reader
+    from lab.systems.reading.unwrapping import Unwrapper
     from nemesis.restarting import Change
 
 
@@ -97,8 +97,8 @@ class FileProduct(Product):
         return system_file_of(plan)
 
     def programs_digest(self, plan: Plan) -> str:
+        from lab.systems.downloads.program_files import digest_of_programs
         from lab.systems.files.programs import program_words
-        from lab.systems.program_files import digest_of_programs
 
         return digest_of_programs(program_words(self.system_file(plan), plan))
 
@@ -144,7 +144,7 @@ class ShippedProduct(FileProduct):
         return ShippedDownload(self._name)
 
     def needed_downloads(self, plan: Plan, version: str) -> list[Needed]:
-        from lab.systems.downloading import Needed
+        from lab.systems.downloads.downloading import Needed
 
         return [Needed(self._name, version)]
 
@@ -192,7 +192,7 @@ class ShippedProduct(FileProduct):
         return import_module(module).EDITING if find_spec(module) else None
 
     def unwrappers(self) -> Sequence[Unwrapper]:
-        from lab.systems.unwrapping import unwrappers_in
+        from lab.systems.reading.unwrapping import unwrappers_in
 
         return unwrappers_in(f"lab.systems.{self._name}")
 

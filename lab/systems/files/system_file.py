@@ -17,8 +17,8 @@ from types import ModuleType
 from typing import Any, Final, TypeVar
 
 from checkers.remedy import MODE, Remedy
-from checkers.report.escaping import visible_line
-from checkers.report.passwords import masked_text, secrets_in
+from checkers.text.escaping import visible_line
+from checkers.text.passwords import masked_text, secrets_in
 from lab.errors import LabError, PlanError, SetupError
 from lab.plans.plan import BROKER, DIGEST_KEY, SHIPPED_SYSTEMS, Plan
 from lab.plans.synonyms import nearest
@@ -26,15 +26,15 @@ from lab.plans.topology import PROXY, has_effect, property_text
 from lab.settings.assignments import Assignment, Layer, Origin, Origins, assignments_in
 from lab.settings.declared import Declarations, TopicKind
 from lab.settings.resolved import Resolved
-from lab.systems.changes import changed_plan, rolled_plans, with_features
 from lab.systems.files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
 from lab.systems.files.call_thread import NoReturnError
 from lab.systems.files.mode_plans import named_mode, roles_in
 from lab.systems.files.shipped_classes import system_in_mode
 from lab.systems.files.weakest_promise import weakest_promise
-from lab.systems.modes import Mode, mode_named
-from lab.systems.plan_settings import context_of, setting_tables
-from lab.systems.words import Words
+from lab.systems.interface.changes import changed_plan, rolled_plans, with_features
+from lab.systems.interface.modes import Mode, mode_named
+from lab.systems.interface.plan_settings import context_of, setting_tables
+from lab.systems.interface.words import Words
 from nemesis.effects import Need
 from nemesis.targets import WORDS as TARGET_WORDS
 

@@ -15,7 +15,7 @@ from lab.plans.system_names import OWN_NODES
 from lab.recording.rundir import LATEST
 from lab.systems.files.shipped_classes import check_shipped
 from lab.systems.files.system_file import shipped_file
-from lab.systems.modes import mode_named, mode_refusal
+from lab.systems.interface.modes import mode_named, mode_refusal
 from lab.systems.registry import product_named
 
 STARTER: Final = "starter"

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError, SetupError
-from lab.systems.downloading import Server, ToolFailed, UsersServer
+from lab.systems.downloads.downloading import Server, ToolFailed, UsersServer
+from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka.settings import DEFAULT_VERSION
 from lab.systems.toolchains.maven import copy_dependencies
-from lab.systems.versions import version_numbers
 
 KAFKA_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>

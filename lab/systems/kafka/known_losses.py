@@ -3,7 +3,7 @@
 from typing import Final
 
 from checkers.remedy import Remedy
-from lab.systems.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss
+from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss
 
 KNOWN_LOSSES: Final = (
     KnownLoss(

@@ -2,8 +2,8 @@
 
 from typing import Final
 
+from lab.systems.interface.modes import Mode
 from lab.systems.kafka.settings import CONTROLLER, ENSEMBLE_SETTINGS, KRAFT, ZOOKEEPER, ZOOKEEPER_SESSION
-from lab.systems.modes import Mode
 
 USUAL_ENSEMBLE: Final = 3
 NOT_IN_KRAFT: Final = r"zookeeper\..*|inter\.broker\.protocol\.version|log\.message\.format\.version"

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from lab.settings.declared import Scope
 from lab.systems.files.api import Settings
+from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.kafka.settings import DECLARED
-from lab.systems.programs import Habit, ProgramGuide
 
 REQUEST_HEAD: Final = struct.Struct(">ihhih")  # size, API, version, correlation id, length of the client's id
 PRODUCE, CREATE_TOPICS = 0, 19

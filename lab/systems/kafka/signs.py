@@ -3,7 +3,7 @@
 from typing import Final
 
 from lab.systems.kafka.scripted_topics import scripted_topics
-from lab.systems.mentions import (
+from lab.systems.reading.mentions import (
     GAP,
     Extent,
     Mention,
@@ -13,7 +13,7 @@ from lab.systems.mentions import (
     resources,
     start_options,
 )
-from lab.systems.signs import Signs
+from lab.systems.reading.signs import Signs
 
 _CLIENT_KEYS: Final = (
     r"(?<!commit[._]required[._])acks|(?:(?<=producer[._])|(?<=\s))retries|enable[._-]?(?:idempotence|auto[._-]?commit)"

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from lab.systems.files.api import Node, NoSuchTopic, Program, Promise, Role, Settings, Status, Words
+from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.kafka import programs, reassignment, topics, zookeeper
 from lab.systems.kafka.clients import Client as Client
 from lab.systems.kafka.clients import Member, client_settings, java_client, options
@@ -25,7 +26,6 @@ from lab.systems.kafka.setting_checks import check_settings
 from lab.systems.kafka.settings import DECLARED, JAVA, PORTS, ZOOKEEPER
 from lab.systems.kafka.transactions import Transactor
 from lab.systems.kafka.voters import voters_of
-from lab.systems.programs import Habit, ProgramGuide
 
 
 class System:

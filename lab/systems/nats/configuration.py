@@ -8,11 +8,14 @@ import re
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any, Final
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.nats_conf import Block, Parser
 from lab.settings.formats.text_files import TextFile, places_text
-from lab.systems.file_reading import (
+from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
+from lab.systems.nats.signs import SIGNS
+from lab.systems.nats.units import size_in_bytes
+from lab.systems.reading.file_reading import (
     ADDRESSES,
     LOGGING,
     NAMES,
@@ -30,10 +33,7 @@ from lab.systems.file_reading import (
     may_be_json,
     without,
 )
-from lab.systems.inventory import Description, Guess, TopicId, node_values, signature
-from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
-from lab.systems.nats.signs import SIGNS
-from lab.systems.nats.units import size_in_bytes
+from lab.systems.reading.inventory import Description, Guess, TopicId, node_values, signature
 
 USUAL_NODES: Final = 3
 STORE_KEYS: Final = ("jetstream.store_dir", "jetstream.storedir", "jetstream.store", "store_dir", "storedir")

@@ -3,9 +3,9 @@
 from pathlib import Path
 from typing import Final
 
-from lab.systems.downloading import Server, UsersServer
+from lab.systems.downloads.downloading import Server, UsersServer
+from lab.systems.downloads.users_servers import printed_version, program_at
 from lab.systems.toolchains.go import install_module
-from lab.systems.users_servers import printed_version, program_at
 
 
 def _build(version: str, scratch: Path) -> None:

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.editing import JSON, RESTART, Changing, Editing, ManualStep, Member, StepKind, running
-from lab.systems.inventory import TopicId
 from lab.systems.nats.manifests.nack import DURATIONS, SPELLINGS
 from lab.systems.nats.settings import CONSUMER_FIELDS
+from lab.systems.reading.editing import JSON, RESTART, Changing, Editing, ManualStep, Member, StepKind, running
+from lab.systems.reading.inventory import TopicId
 
 _OF_CONSUMERS: Final = (*CONSUMER_FIELDS, "inactive_threshold", "num_replicas", "mem_storage")
 _FIXED: Final = ("storage", "persist_mode", "retention", "ack_policy", "deliver_policy", "mem_storage")

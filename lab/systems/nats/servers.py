@@ -14,12 +14,12 @@ from lab.systems.files.api import (
     Node,
     Program,
 )
+from lab.systems.interface.versions import version_numbers
 from lab.systems.nats.connections import CLIENT_PORT, MONITORING_PORT
 from lab.systems.nats.options import checked_values, similar
 from lab.systems.nats.settings import JETSTREAM_SETTINGS
 from lab.systems.nats.units import SECOND, nanoseconds
 from lab.systems.servers import server_folder
-from lab.systems.versions import version_numbers
 
 ROUTE_PORT: Final = 6222
 SYSTEM_LOGIN: Final = {"user": "operator", "password": "brokerlab"}  # of the account that alone may remove a server

@@ -4,9 +4,9 @@ from typing import Final
 
 from lab.settings.declared import Declarations, Deviation, Setting
 from lab.settings.resolved import Resolved
+from lab.systems.interface.versions import version_numbers
 from lab.systems.nats.download import SERVER
 from lab.systems.nats.units import SECOND, api_value, nanoseconds, size_in_bytes
-from lab.systems.versions import version_numbers
 
 REPLICAS_MAX: Final = 5
 JETSTREAM_SETTINGS: Final = ("sync_interval", "max_file_store", "max_memory_store", "max_outstanding_catchup")

@@ -2,14 +2,14 @@
 
 from typing import Final
 
-from lab.systems.mentions import (
+from lab.systems.reading.mentions import (
     GAP,
     client_settings,
     command,
     declaration,
     resources,
 )
-from lab.systems.signs import Signs
+from lab.systems.reading.signs import Signs
 
 _MENTIONS: Final = (
     resources(r"jetstream\.nats\.io", "account"),

@@ -20,6 +20,7 @@ from lab.systems.files.api import (
     Status,
     Words,
 )
+from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.nats import programs
 from lab.systems.nats.clients import Client, Consumer, join_group, open_client
 from lab.systems.nats.connections import CLIENT_PORT, connect, monitoring, request
@@ -30,7 +31,6 @@ from lab.systems.nats.servers import SYSTEM_LOGIN, server_program, why_unsupport
 from lab.systems.nats.settings import DECLARED
 from lab.systems.nats.status import status_of, stream_and_servers, stream_state
 from lab.systems.nats.store import stored_messages
-from lab.systems.programs import Habit, ProgramGuide
 
 __all__ = ["Client", "Consumer", "System"]
 

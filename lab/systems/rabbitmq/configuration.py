@@ -5,11 +5,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.errors import SetupError
 from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import TextFile
-from lab.systems.file_reading import (
+from lab.systems.interface.versions import release_for
+from lab.systems.rabbitmq.exported_policies import has_mirroring_policy
+from lab.systems.rabbitmq.mirrors import HA_MODE
+from lab.systems.rabbitmq.queues import Definitions, apply_queue, definitions_of, is_definitions
+from lab.systems.rabbitmq.scripted_policies import assumption, scripted_definitions
+from lab.systems.rabbitmq.server import is_in_schema, schema_keys
+from lab.systems.rabbitmq.signs import SIGNS
+from lab.systems.rabbitmq.spring import read_clients
+from lab.systems.reading.file_reading import (
     ADDRESSES,
     LOGGING,
     NAMES,
@@ -22,16 +30,8 @@ from lab.systems.file_reading import (
     Rules,
     candidates,
 )
-from lab.systems.inventory import NodeValue, node_values
-from lab.systems.rabbitmq.exported_policies import has_mirroring_policy
-from lab.systems.rabbitmq.mirrors import HA_MODE
-from lab.systems.rabbitmq.queues import Definitions, apply_queue, definitions_of, is_definitions
-from lab.systems.rabbitmq.scripted_policies import assumption, scripted_definitions
-from lab.systems.rabbitmq.server import is_in_schema, schema_keys
-from lab.systems.rabbitmq.signs import SIGNS
-from lab.systems.rabbitmq.spring import read_clients
+from lab.systems.reading.inventory import NodeValue, node_values
 from lab.systems.servers import server_folder
-from lab.systems.versions import release_for
 
 USUAL_NODES: Final = 3
 CONF_MARK: Final = re.compile(

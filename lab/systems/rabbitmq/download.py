@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
-from lab.systems.downloading import Server, UsersServer, run_tool
+from lab.systems.downloads.downloading import Server, UsersServer, run_tool
 from lab.systems.toolchains.conda import fetch_from_conda_forge
 
 PACKAGE: Final = "rabbitmq-server"

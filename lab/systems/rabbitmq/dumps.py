@@ -8,12 +8,12 @@ from lab.settings.deployment import Fact, NodeSet
 from lab.settings.formats.command_output import JsonDocument, Output
 from lab.settings.formats.erlang_terms import Term, term_at
 from lab.settings.formats.text_files import Place
-from lab.systems.dump_reading import ONLY_RELEVANT, Dump, Values, unwrap_dumps, without_minor_defaults
-from lab.systems.file_reading import may_be_configuration
 from lab.systems.rabbitmq.dump_commands import DEFINITIONS, ENVIRONMENT, STATUS
 from lab.systems.rabbitmq.queues import is_definitions
 from lab.systems.rabbitmq.settings import DECLARED, DEFAULT_GROUP_SIZE, DEFAULT_QUEUE_VERSION, PARTITION_HANDLING
-from lab.systems.unwrapping import Lack, SourceFiles, Unwrapped
+from lab.systems.reading.dump_reading import ONLY_RELEVANT, Dump, Values, unwrap_dumps, without_minor_defaults
+from lab.systems.reading.file_reading import may_be_configuration
+from lab.systems.reading.unwrapping import Lack, SourceFiles, Unwrapped
 
 _SAME_NAME: Final = (
     PARTITION_HANDLING, "consumer_timeout", "default_queue_type", "heartbeat", "cluster_keepalive_interval",

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.editing import JSON, RESTART, Changing, Editing, ManualStep, Member, Shape, StepKind, running
 from lab.systems.rabbitmq.modes import MIRRORING
 from lab.systems.rabbitmq.policies import PREFIX, QUEUE_TYPE
 from lab.systems.rabbitmq.queue_setup import ONLY_CLASSIC
 from lab.systems.rabbitmq.settings import GROUP_SIZE, PARTITION_HANDLING
+from lab.systems.reading.editing import JSON, RESTART, Changing, Editing, ManualStep, Member, Shape, StepKind, running
 
 _IN_CODE: Final = {
     "confirms": "Let producers wait for publisher confirms, and send again without one",

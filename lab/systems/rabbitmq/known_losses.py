@@ -3,7 +3,7 @@
 from typing import Final
 
 from checkers.remedy import Remedy
-from lab.systems.known_losses import BY_DESIGN, KnownLoss, Versions
+from lab.systems.interface.known_losses import BY_DESIGN, KnownLoss, Versions
 from lab.systems.rabbitmq.modes import MIRRORED
 
 QUORUM_QUEUE: Final = Remedy({"topic.x-queue-type": "quorum"})

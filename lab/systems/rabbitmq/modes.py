@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.modes import Mode
+from lab.systems.interface.modes import Mode
 
 QUORUM: Final = "quorum"
 MIRRORED: Final = "mirrored"

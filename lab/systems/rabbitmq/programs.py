@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
-from lab.systems.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Habit, ProgramGuide
 
 GREETING: Final = b"AMQP\x00\x00\x09\x01"
 FRAME_HEAD: Final = struct.Struct(">BHI")  # type, channel, size

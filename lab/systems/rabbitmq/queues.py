@@ -6,12 +6,10 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.findings.omission import digest_of
 from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.text_files import TextFile
-from lab.systems.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
-from lab.systems.inventory import Description, TopicId
 from lab.systems.rabbitmq.exported_policies import (
     NO_SECOND_QUEUE,
     QueueOfPolicy,
@@ -26,6 +24,8 @@ from lab.systems.rabbitmq.modes import MIRRORED, QUEUE_TYPES
 from lab.systems.rabbitmq.policies import MIRRORING_REMOVED, is_number, policy_value
 from lab.systems.rabbitmq.promise import ignores_overflow
 from lab.systems.rabbitmq.queue_setup import ONLY_CLASSIC
+from lab.systems.reading.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
+from lab.systems.reading.inventory import Description, TopicId
 
 DEFINITIONS_MARK: Final = re.compile(r'"(?:rabbit(?:mq)?_version"\s*:|(?:vhosts|queues)"\s*:\s*\[)')
 TYPE: Final = "x-queue-type"

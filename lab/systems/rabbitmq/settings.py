@@ -6,12 +6,12 @@ from typing import Final
 
 from lab.settings.declared import Candidates, Computed, Declarations, Deviation, Setting
 from lab.settings.resolved import Resolved
+from lab.systems.interface.versions import version_numbers
 from lab.systems.rabbitmq import policies
 from lab.systems.rabbitmq.download import SERVER
 from lab.systems.rabbitmq.mirrors import can_be_mirrored, is_mirrored
 from lab.systems.rabbitmq.modes import MIRRORED, QUEUE_TYPES
 from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_number, is_quorum
-from lab.systems.versions import version_numbers
 
 GROUP_SIZE: Final = "topic.x-quorum-initial-group-size"
 DEFAULT_GROUP_SIZE: Final = "quorum_queue.initial_cluster_size"

@@ -2,7 +2,8 @@
 
 from typing import Final
 
-from lab.systems.mentions import (
+from lab.systems.rabbitmq.scripted_policies import scripted_definitions
+from lab.systems.reading.mentions import (
     GAP,
     Extent,
     Mention,
@@ -12,8 +13,7 @@ from lab.systems.mentions import (
     resources,
     start_options,
 )
-from lab.systems.rabbitmq.scripted_policies import scripted_definitions
-from lab.systems.signs import Signs
+from lab.systems.reading.signs import Signs
 
 _CLIENT_KEYS: Final = r"publisher[._-]?confirm(?:s|[._-]?type)|acknowledge[._-]?mode|auto[._-]?ack|delivery[._-]?mode"
 _MENTIONS: Final = (

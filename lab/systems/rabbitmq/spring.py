@@ -6,10 +6,10 @@ from typing import Final
 
 from lab.settings.formats.spring import FILE_NAME, Properties, filled_value
 from lab.settings.formats.text_files import TextFile
-from lab.systems.file_reading import ADDRESSES, SECURITY, Entry, Part, Reading, Rules, without
-from lab.systems.inventory import Client, signature
 from lab.systems.rabbitmq.signs import SIGNS
-from lab.systems.spring_applications import application_properties
+from lab.systems.reading.file_reading import ADDRESSES, SECURITY, Entry, Part, Reading, Rules, without
+from lab.systems.reading.inventory import Client, signature
+from lab.systems.reading.spring_applications import application_properties
 
 PREFIX: Final = "spring.rabbitmq."
 CONFIRM_TYPE: Final = f"{PREFIX}publisher-confirm-type"

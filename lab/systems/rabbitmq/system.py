@@ -16,7 +16,7 @@ import aio_pika
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Node, NoSuchTopic, Program, Promise, Settings, Status, Words
-from lab.systems.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.rabbitmq import (
     empty_node,
     erlang,

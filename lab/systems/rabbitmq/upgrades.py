@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.versions import version_numbers
+from lab.systems.interface.versions import version_numbers
 
 DRAIN: Final = "ok = rabbit_maintenance:drain(), true"
 FEATURE_FLAGS: Final = """

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any, Protocol, TypeVar, cast, runtime_checkable
 
 from lab.infrastructure import NodeSpec
-from lab.systems.contract import Listing as Listing
-from lab.systems.contract import LogPattern as LogPattern
+from lab.systems.interface.contract import Listing as Listing
+from lab.systems.interface.contract import LogPattern as LogPattern
 from lab.systems.rocketmq.log_entries import LogEntry
 from nemesis.world import ProofTimeouts
 

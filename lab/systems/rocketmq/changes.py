@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from lab.plans.plan import Plan
 from lab.plans.topology import Topology
-from lab.systems.changes import later_plans
+from lab.systems.interface.changes import later_plans
 from lab.systems.registry import product_of
 from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.claims import claims_of
@@ -26,7 +26,7 @@ def weakest_plan(plan: Plan) -> Plan:
 
 
 class NodeChanges:
-    """Implements `lab.systems.contract.Changes`."""
+    """Implements `lab.systems.interface.contract.Changes`."""
 
     def __init__(self, topology: Topology, nodes: PythonSystem) -> None:
         self._topology = topology

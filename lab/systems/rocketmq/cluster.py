@@ -13,8 +13,9 @@ from lab.plans.plan import BROKER, CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, 
 from lab.plans.system_names import untested_text
 from lab.plans.topology import BROKER_PORT, NAMESRV, PROXY, PROXY_PORT, Group, Topology, majority
 from lab.recording.rundir import RunDir
-from lab.systems.contract import Abilities, Declaration, NodeRole, Startup, View, Views
-from lab.systems.programs import ProgramGuide
+from lab.systems.interface.contract import Abilities, Declaration, NodeRole, Startup, View, Views
+from lab.systems.interface.programs import ProgramGuide
+from lab.systems.interface.words import Words
 from lab.systems.rocketmq.calls import ReadsStores
 from lab.systems.rocketmq.changes import NodeChanges, weakest_plan
 from lab.systems.rocketmq.claims import claims_of
@@ -31,7 +32,6 @@ from lab.systems.rocketmq.setting_values import resolved, values_of
 from lab.systems.rocketmq.startup import set_up
 from lab.systems.rocketmq.topics import Topics
 from lab.systems.rocketmq.views import view_of
-from lab.systems.words import Words
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.outcomes import Guarantee
 
@@ -53,7 +53,7 @@ def nodes_of(plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> Py
 
 
 class RocketMQ:
-    """Implements `lab.systems.contract.System`, and `ElectionLogs`."""
+    """Implements `lab.systems.interface.contract.System`, and `ElectionLogs`."""
 
     has_leaders = True
 

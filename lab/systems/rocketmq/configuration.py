@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Final
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.errors import PlanError, SetupError
 from lab.findings.omission import Weight
 from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
@@ -13,7 +13,7 @@ from lab.plans.plan import Cluster as PlannedCluster
 from lab.settings.assignments import Layer, Origin
 from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import Place, TextFile, places_text
-from lab.systems.file_reading import (
+from lab.systems.reading.file_reading import (
     ADDRESSES,
     NAMES,
     OTHER_HOSTS,

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from lab.plans.plan import Plan
 from lab.plans.topology import Group, Queue, Topology
-from lab.systems.contract import RunningCluster
+from lab.systems.interface.contract import RunningCluster
 from lab.systems.rocketmq.calls import NodeStatus, System
 from lab.systems.rocketmq.dump import Dump
 from lab.workloads.client_process import Sentinel
@@ -19,7 +19,7 @@ POLL_S: Final = 0.05
 
 
 class ConsumerGroupState:
-    """Implements `lab.systems.contract.ConsumerGroups`. ``dumps`` has the replicas' dumps when the drain has ended."""
+    """Implements `contract.ConsumerGroups`. ``dumps`` has the replicas' dumps when the drain has ended."""
 
     def __init__(self, plan: Plan, topology: Topology, nodes: System, dumps: Mapping[str, Dump]) -> None:
         self._plan = plan

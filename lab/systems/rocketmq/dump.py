@@ -15,8 +15,8 @@ import zstandard
 from lab.plans.topology import Group
 from lab.recording.event import encode_line
 from lab.recording.merge import ZSTD_LEVEL
-from lab.systems.contract import ReplicaDump, View
-from lab.systems.dump_files import DIGEST_BYTES, file_digest
+from lab.systems.interface.contract import ReplicaDump, View
+from lab.systems.interface.dump_files import DIGEST_BYTES, file_digest
 from lab.systems.rocketmq.calls import NodeStatus, RecordCalls
 from lab.systems.rocketmq.dledger import node_of
 from lab.systems.rocketmq.log_entries import LogEntry
@@ -69,7 +69,7 @@ class Index:
 
 
 class ReplicaLogs:
-    """Implements `lab.systems.contract.Replicas`. ``dumps`` has the last dump of each node."""
+    """Implements `lab.systems.interface.contract.Replicas`. ``dumps`` has the last dump of each node."""
 
     def __init__(self, nodes: RecordCalls) -> None:
         self._nodes = nodes

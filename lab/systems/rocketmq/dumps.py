@@ -8,13 +8,13 @@ from typing import Final, NamedTuple
 from lab.settings.deployment import Fact
 from lab.settings.formats.command_output import Output
 from lab.settings.formats.text_files import Place, TextFile, places_text
-from lab.systems.dump_reading import ONLY_RELEVANT, Dump, Values, text_of, unwrap_dumps, without_minor_defaults
+from lab.systems.reading.dump_reading import ONLY_RELEVANT, Dump, Values, text_of, unwrap_dumps, without_minor_defaults
+from lab.systems.reading.unwrapping import Lack, SourceFiles, Unwrapped
 from lab.systems.rocketmq.configuration import NAME_SERVER_KEYS, READER, RULES
 from lab.systems.rocketmq.deployment.broker_file import RELEVANT_KEYS
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS
 from lab.systems.rocketmq.dump_commands import BROKERS, CLUSTER_LIST, CONTROLLERS
 from lab.systems.rocketmq.settings import DECLARED
-from lab.systems.unwrapping import Lack, SourceFiles, Unwrapped
 
 HEADING: Final = re.compile(r"(?m)^[ \t]*+={6,}+(?:My Master: [^=\n]*+=++Slave: |Master: )?([^=\s]+:\d+)={6,}")
 SETTING: Final = re.compile(r"(?m)^[ \t]*+(\w++)[ \t]*+=(.*)")

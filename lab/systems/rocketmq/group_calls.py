@@ -1,14 +1,14 @@
 """The admin calls with which an operator takes a group of RocketMQ's brokers out of service."""
 
 from lab.plans.plan import Plan
-from lab.systems.contract import View
+from lab.systems.interface.contract import View
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from nemesis.broker_groups import ABSENT, READ_ONLY, WRITABLE
 from nodes.client.routes import PERM_WRITE
 
 
 class RocketMQGroups:
-    """Implements `lab.systems.contract.GroupCalls`."""
+    """Implements `lab.systems.interface.contract.GroupCalls`."""
 
     def __init__(self, plan: Plan, nodes: PythonSystem) -> None:
         self._load = plan.load

@@ -3,7 +3,7 @@
 from typing import Final
 
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE
-from lab.systems.modes import Mode
+from lab.systems.interface.modes import Mode
 
 MASTER_SLAVE_KEYS: Final = ("brokerRole", "inSyncReplicas")
 

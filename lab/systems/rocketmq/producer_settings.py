@@ -8,9 +8,9 @@ from lab.plans.mistakes import Mistake
 from lab.plans.plan import PINNED, Plan
 from lab.plans.synonyms import nearest
 from lab.settings.declared import Scope
+from lab.systems.interface.versions import version_numbers
 from lab.systems.rocketmq.setting_values import resolved
 from lab.systems.rocketmq.settings import ATTEMPT_TIMEOUT, AVOIDS_FAILED, OF_PRODUCERS, RETRIES_WEAK
-from lab.systems.versions import version_numbers
 
 DEFAULT_RETRIES: Final = 2  # DefaultMQProducer.retryTimesWhenSendFailed
 ATTEMPT_TIMEOUT_SINCE: Final = (5, 3, 3)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, LIBRARY, MASTER_SLAVE, ROCKETMQ, names_folder
-from lab.systems.modes import Mode, mode_chosen_by
+from lab.systems.interface.modes import Mode, mode_chosen_by
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 from lab.systems.rocketmq.modes import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR
 from lab.systems.rocketmq.modes import MASTER_SLAVE_KEYS as MASTER_SLAVE_KEYS
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from lab.recording.rundir import RunDir
     from lab.settings.assignments import Origins
     from lab.settings.resolved import Resolved
-    from lab.systems.contract import System
-    from lab.systems.downloading import Needed
+    from lab.systems.downloads.downloading import Needed
+    from lab.systems.interface.contract import System
     from nemesis.catalogue import FaultSpec
 
 SPARES: Final = 2
@@ -102,7 +102,7 @@ class RocketMQProduct(Product):
         return replace(plan, versions=versions, load=load)
 
     def needed_downloads(self, plan: Plan, version: str) -> list[Needed]:
-        from lab.systems.downloading import Needed
+        from lab.systems.downloads.downloading import Needed
 
         needed = []
         if version and self.download() is not None:
@@ -130,7 +130,7 @@ class RocketMQProduct(Product):
         return replace(plan, cluster=replace(plan.cluster, spares=SPARES))
 
     def foreign_programs(self, plan: Plan) -> list[str]:
-        from lab.systems.changes import later_plans
+        from lab.systems.interface.changes import later_plans
 
         versions = dict.fromkeys(stage.cluster.version for stage in (plan, *later_plans(plan, self.changed)))
         return [

@@ -6,7 +6,7 @@ from typing import Final
 
 from lab.plans.plan import AS_IT_WAS, EMPTY, SAME, SWITCH, Plan
 from lab.plans.topology import Topology
-from lab.systems.contract import RunningCluster
+from lab.systems.interface.contract import RunningCluster
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
 from lab.systems.rocketmq.setting_values import values_of
 from nemesis.world import LeverError, NodeState
@@ -15,7 +15,7 @@ TERMINATE_S: Final = 5.0
 
 
 class SlavePromotion:
-    """Implements `lab.systems.contract.Promotion`."""
+    """Implements `lab.systems.interface.contract.Promotion`."""
 
     def __init__(self, plan: Plan, topology: Topology, nodes: System) -> None:
         self._plan = plan

@@ -8,7 +8,7 @@ from lab.plans.topology import NAMESRV, PROXY
 from lab.settings.assignments import Origins, assignments_in
 from lab.settings.declared import Scope
 from lab.settings.resolved import Context, Resolved
-from lab.systems.plan_settings import context_of, setting_tables
+from lab.systems.interface.plan_settings import context_of, setting_tables
 from lab.systems.rocketmq import own_settings
 from lab.systems.rocketmq.settings import DECLARED
 

@@ -8,7 +8,7 @@ from typing import Final
 from lab.plans.plan import CONTROLLER, MASTER_SLAVE
 from lab.plans.topology import NAMESRV
 from lab.settings.declared import ByVersion, Declarations, Deviation, Setting
-from lab.systems.versions import version_numbers
+from lab.systems.interface.versions import version_numbers
 
 DEFAULT_VERSION: Final = "5.3.3"
 NAMES_IN_4: Final = {"haMaxGapNotInSync": "haSlaveFallbehindMax"}

@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from lab.systems.mentions import (
+from lab.systems.reading.mentions import (
     GAP,
     NOTHING,
     Extent,
@@ -11,7 +11,7 @@ from lab.systems.mentions import (
     command,
     declaration,
 )
-from lab.systems.signs import Member, Signs
+from lab.systems.reading.signs import Member, Signs
 
 
 def _member(text: str) -> Member | None:

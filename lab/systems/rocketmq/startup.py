@@ -5,7 +5,7 @@ from typing import Final
 
 from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import Group, Topology, groups_of_faults
-from lab.systems.contract import Startup
+from lab.systems.interface.contract import Startup
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.rocketmq.views import count_caught_up
 from nemesis.effects import Effect

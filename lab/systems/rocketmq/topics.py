@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.infrastructure import Hosts
 from lab.plans.topology import Topology
-from lab.systems.contract import StoredMessage, TopicUnknownError, TopicUnreadError
+from lab.systems.interface.contract import StoredMessage, TopicUnknownError, TopicUnreadError
 from lab.systems.rocketmq.own_nodes import CLUSTER, PythonSystem
 from nemesis.world import LeverError
 from nodes.broker.topic_names import system_topics

@@ -6,7 +6,7 @@ commit position.
 
 from typing import Any, Final
 
-from lab.systems.contract import View
+from lab.systems.interface.contract import View
 from lab.systems.rocketmq.calls import NodeStatus
 
 STATUS_FIELDS: Final = (

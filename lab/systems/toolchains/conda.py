@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.errors import SetupError
-from lab.systems.client_libraries import install_library
-from lab.systems.downloading import ToolFailed, cache_root, fill_cache, run_tool, tool_output
+from lab.systems.downloads.client_libraries import install_library
+from lab.systems.downloads.downloading import ToolFailed, cache_root, fill_cache, run_tool, tool_output
 
 CHANNEL: Final = "conda-forge"
 CLIENTS: Final = ("micromamba", "mamba", "conda")

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import SetupError
-from lab.systems.downloading import run_tool
+from lab.systems.downloads.downloading import run_tool
 from lab.systems.toolchains.conda import conda_settings, fetched_tool, network_variables
 
 NEEDED_RELEASE: Final = re.compile(r"(?:requires go >= |module requires Go |invalid go version ')(\d+\.\d+(?:\.\d+)?)")

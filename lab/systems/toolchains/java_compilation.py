@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.cluster.privileges.permissions import OTHERS_WRITE, make_folders
-from lab.systems.downloading import cache_root
+from lab.systems.downloads.downloading import cache_root
 from lab.systems.toolchains.java_releases import Release, ReleaseMissing, javac
 
 COMPILE_TIMEOUT_S: Final = 300.0

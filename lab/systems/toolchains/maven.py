@@ -7,7 +7,7 @@ from typing import Final
 from urllib.parse import unquote, urlsplit
 from xml.sax.saxutils import escape
 
-from lab.systems.downloading import run_tool, tool_output
+from lab.systems.downloads.downloading import run_tool, tool_output
 from lab.systems.toolchains.conda import conda_settings, network_variables, tool_folder
 from lab.systems.toolchains.jdk import HOME, fetched_jdk, machines_program
 

@@ -8,11 +8,11 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.errors import SetupError
 from lab.settings.deployment import BROKER
 from lab.settings.formats.text_files import TextFile, places_text
-from lab.systems.file_reading import (
+from lab.systems.reading.file_reading import (
     ADDRESSES,
     LOGGING,
     NAMES,
@@ -29,7 +29,7 @@ from lab.systems.file_reading import (
     included_file,
     without,
 )
-from lab.systems.inventory import Description, Guess, NodeValue, TopicId, node_values
+from lab.systems.reading.inventory import Description, Guess, NodeValue, TopicId, node_values
 from lab.systems.servers import server_folder
 from lab.systems.valkey.modes import WITH_SENTINELS, WITHOUT_SENTINELS
 from lab.systems.valkey.settings import (

@@ -5,9 +5,9 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from lab.systems.downloading import Server, UsersServer
+from lab.systems.downloads.downloading import Server, UsersServer
+from lab.systems.downloads.users_servers import printed_version, program_at
 from lab.systems.toolchains.conda import fetch_from_conda_forge
-from lab.systems.users_servers import printed_version, program_at
 
 PROGRAMS: Final = ("valkey-server", "redis-server")
 

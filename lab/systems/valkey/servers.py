@@ -12,12 +12,12 @@ from lab.systems.files.api import (
     Node,
     Program,
 )
+from lab.systems.interface.versions import version_numbers
 from lab.systems.servers import server_folder
 from lab.systems.valkey.connections import PING, PORT, SENTINEL_PORT
 from lab.systems.valkey.manual_failover import ROLE_FILE, follower_command, write_role
 from lab.systems.valkey.options import OF_THE_LABS_CLIENTS, sentinel_options, server_options, similar, values_of
 from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, SENTINEL, has_sentinels
-from lab.systems.versions import version_numbers
 
 REDIS: Final = "redis-"  # in front of a version, for Redis in place of Valkey
 

@@ -5,9 +5,9 @@ from typing import Any, Final
 
 from lab.settings.declared import Declarations, Deviation, Scope, Setting, TopicKind
 from lab.settings.resolved import Resolved
+from lab.systems.interface.versions import version_numbers
 from lab.systems.valkey.download import SERVER
 from lab.systems.valkey.modes import WITH_SENTINELS, WITHOUT_SENTINELS
-from lab.systems.versions import version_numbers
 
 SENTINEL: Final = "sentinel"
 OF_A_MASTER: Final = (

@@ -2,13 +2,13 @@
 
 from typing import Final
 
-from lab.systems.mentions import (
+from lab.systems.reading.mentions import (
     GAP,
     NOTHING,
     command,
     start_options,
 )
-from lab.systems.signs import Signs
+from lab.systems.reading.signs import Signs
 
 _DECIDING: Final = (
     r"appendonly|appendfsync|no-appendfsync|save\b|maxmemory|min-(?:replicas|slaves)|(?:replica|slave)(?:of|-priority)"

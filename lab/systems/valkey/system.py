@@ -24,7 +24,7 @@ from lab.systems.files.api import (
     Status,
     Words,
 )
-from lab.systems.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.valkey import programs
 from lab.systems.valkey.clients import Client, Consumer, ListClient, messages
 from lab.systems.valkey.connections import (

@@ -1,6 +1,6 @@
 """Tables as text: what stands in them, in which column."""
 
-from checkers.report.text_tables import render_columns, render_markdown
+from checkers.text.tables import render_columns, render_markdown
 
 
 def test_columns_are_aligned_without_blanks_at_the_ends_of_lines():

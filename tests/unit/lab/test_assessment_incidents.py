@@ -19,7 +19,7 @@ from lab.events.forecasts import forecast_of
 from lab.findings.forecast import Loss, Service
 from lab.run.disk_watch import DiskWatch
 from lab.stored.outcome import Outcome
-from lab.systems.configuration import Configuration
+from lab.systems.reading.configuration import Configuration
 from nemesis.disk_levers import DiskUse
 from nemesis.targets import resolve
 from nemesis.world import Part, Role, RoleReport

@@ -11,8 +11,8 @@ from lab.assessment.variant import COMMON_LOAD
 from lab.events.catalogue import EVENTS
 from lab.events.claimed_advice import stops_sends
 from lab.stored.outcome import Outcome
-from lab.systems.configuration import Configuration
 from lab.systems.product import Review
+from lab.systems.reading.configuration import Configuration
 from lab.systems.rocketmq.apache import product
 from lab.systems.rocketmq.apache.jvm_programs import compiler_options
 from lab.systems.rocketmq.apache.release import Release

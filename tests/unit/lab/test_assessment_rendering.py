@@ -12,7 +12,7 @@ from lab.assessment.rendering.summary import open_questions, three_answers, verd
 from lab.assessment.rendering.tradeoffs import tradeoffs
 from lab.assessment.result import Advice, Change, Worse, Worsening
 from lab.stored.spread import Spread
-from lab.systems.configuration import Location
+from lab.systems.reading.configuration import Location
 from tests.assessments import (
     ACKS,
     FLUSH,

@@ -10,7 +10,7 @@ from checkers.summary import Cause
 from lab.assessment.conclusions.verdict import Ground, headline_of
 from lab.assessment.result import Result
 from lab.stored.outcome import RECOVERY, Check
-from lab.systems.program_files import digest_of_programs
+from lab.systems.downloads.program_files import digest_of_programs
 from tests.released.programs import typed
 from tests.unit.lab import test_assess
 from tests.unit.lab.test_assess import SURVIVED, assess

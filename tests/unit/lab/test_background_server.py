@@ -13,7 +13,7 @@ from lab.background.control_socket import ask, newest_cluster
 from lab.background.server import Server, _private_socket
 from lab.errors import PlanError, SetupError
 from lab.recording.rundir import RunDir
-from lab.systems.contract import Abilities
+from lab.systems.interface.contract import Abilities
 from nemesis.world import ProofTimeouts
 from tests.unit.nemesis.fake_world import HOSTS, FakeWorld
 

@@ -7,9 +7,9 @@ import pytest
 
 from lab.background import messages, stored_topics
 from lab.errors import UnprovenError
-from lab.systems.contract import StoredMessage, TopicUnknownError, TopicUnreadError, View
+from lab.systems.interface.contract import StoredMessage, TopicUnknownError, TopicUnreadError, View
+from lab.systems.interface.words import Words
 from lab.systems.rocketmq.topics import read_queue
-from lab.systems.words import Words
 from nodes.client.pull_consumer import PullConsumer
 from nodes.client.results import PullStatus
 

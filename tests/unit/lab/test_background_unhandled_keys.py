@@ -9,7 +9,7 @@ from lab.background.cluster import Cluster
 from lab.background.loss_explanation import FaultTimes
 from lab.background.program_output import Acknowledged
 from lab.errors import UnprovenError
-from lab.systems.programs import ProgramGuide
+from lab.systems.interface.programs import ProgramGuide
 
 
 def program(name, keys, *, ended=False):

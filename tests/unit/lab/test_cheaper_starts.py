@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from lab.systems.class_archives import ClassArchive
+from lab.systems.downloads.class_archives import ClassArchive
 from lab.systems.kafka.formatted_stores import formatting_command
 
 DUMP = 'for word; do case $word in *ListFile=*) from=${word#*=};; *ArchiveFile=*) cp "$from" "${word#*=}";; esac; done'

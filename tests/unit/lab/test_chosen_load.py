@@ -8,8 +8,8 @@ import pytest
 from lab.assessment.chosen_load import with_load
 from lab.assessment.variant import common_load
 from lab.errors import PlanError
-from lab.systems.configuration import Configuration
 from lab.systems.files.call_thread import CallsInLoop, NoReturnError
+from lab.systems.reading.configuration import Configuration
 
 PLAN = [Configuration("plan", {"load": {"rate": 70}})]
 

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from lab.errors import SetupError
-from lab.systems import client_libraries
 from lab.systems.compose.running_services import needing_library
+from lab.systems.downloads import client_libraries
 
 
 @pytest.mark.parametrize(("driver", "requirement"), [("nats", "'nats-py>=2.15,<3'"), ("mine.py", "absent_library")])

@@ -8,7 +8,7 @@ from typing import Any, cast
 
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
-from lab.systems.contract import View
+from lab.systems.interface.contract import View
 from lab.systems.rocketmq.calls import NodeStatus
 from lab.systems.rocketmq.consumer_group_state import ConsumerGroupState
 from lab.systems.rocketmq.dump import Dump

@@ -15,7 +15,7 @@ from lab.plans.topology import Group, Queue, Topology, topology_of
 from lab.run.drain import STEPS, DrainPhase, Outcome, render_step
 from lab.run.readiness import RoutedLeaders, reasons_not_ready
 from lab.run.waits import Waits
-from lab.systems.contract import View, Views
+from lab.systems.interface.contract import View, Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.cluster import WORDS
 from lab.systems.rocketmq.dump import Dump, committed

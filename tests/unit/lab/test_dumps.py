@@ -9,11 +9,11 @@ from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions
 from lab.sources.choice import Choice, NoSingleCluster
 from lab.sources.user_files import users_cluster
-from lab.systems.dump_commands import command_lines
 from lab.systems.kafka import dump_commands as kafka
 from lab.systems.kafka.settings import FEATURES
 from lab.systems.nats import dump_commands as nats
 from lab.systems.rabbitmq import dump_commands as rabbitmq
+from lab.systems.reading.dump_commands import command_lines
 from lab.systems.registry import product_named
 from lab.systems.rocketmq import dump_commands as rocketmq
 from lab.systems.valkey import dump_commands as valkey

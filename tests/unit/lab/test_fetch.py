@@ -11,8 +11,9 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from lab.systems import client_libraries, servers
-from lab.systems.downloading import cache_root, fill_cache, remove_abandoned_downloads, reporting_to, run_tool
+from lab.systems import servers
+from lab.systems.downloads import client_libraries
+from lab.systems.downloads.downloading import cache_root, fill_cache, remove_abandoned_downloads, reporting_to, run_tool
 
 BUILDS = 'echo "go: downloading $3"; mkdir "$GOBIN"; head -c 2000000 /dev/zero > "$GOBIN/nats-server"'
 HANGS = 'mkdir "$GOBIN"; touch "$GOBIN/half" "$TMPDIR/work"; sleep 600 & echo $$ $! > "$BEGUN"; wait'

@@ -13,11 +13,11 @@ from lab.errors import PlanError, SetupError
 from lab.plan_checks.options import RunOptions, apply_options, version_named
 from lab.plans.planfile import build_plan
 from lab.show import Silent
-from lab.systems.downloading import ToolFailed, cache_root, only_download, reporting_to
+from lab.systems.downloads.downloading import ToolFailed, cache_root, only_download, reporting_to
 from lab.systems.fetching import OFFLINE, fetch_missing, fetching, obtain_server
+from lab.systems.interface.versions import version_numbers
 from lab.systems.servers import server_folder
 from lab.systems.toolchains import conda, jdk, maven
-from lab.systems.versions import version_numbers
 
 BUILDS = '/bin/mkdir "$GOBIN"; : > "$GOBIN/nats-server"'
 

@@ -11,8 +11,8 @@ import pytest
 from lab.commands.system_trial import WrongMethodError, try_contract
 from lab.errors import SetupError
 from lab.run.drain_target import DrainTarget
-from lab.systems.contract import TopicUnreadError
 from lab.systems.files.clients import FileProcess
+from lab.systems.interface.contract import TopicUnreadError
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import Guarantee
 from lab.workloads.reading import read_loop

@@ -9,8 +9,8 @@ from lab.assessment.variant import COMMON_LOAD, Variant
 from lab.events.exposures import exposures_of
 from lab.plans.system_names import ENTRIES
 from lab.reference.chapter_tables import updated_chapters
-from lab.systems.configuration import Configuration
 from lab.systems.product import Review
+from lab.systems.reading.configuration import Configuration
 from lab.systems.registry import product_named
 from lab.systems.rocketmq.apache.release import Release
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.report import passwords
+from checkers.text import passwords
 from lab.plans.planfile import tables_text
 from lab.plans.system_names import SHIPPED_SYSTEMS
 from lab.settings.assignments import slot_of

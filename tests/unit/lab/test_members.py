@@ -16,7 +16,7 @@ from lab.run.guarantees import SendGuarantees
 from lab.run.members import Members
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
-from lab.systems.contract import Views
+from lab.systems.interface.contract import Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.views import view_of
 from nemesis.world import LeverError, NodeState

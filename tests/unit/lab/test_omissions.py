@@ -9,7 +9,7 @@ import pytest
 from lab.errors import PlanError
 from lab.findings.omission import Omitted, Weight
 from lab.sources.reading import clusters_of, configuration_of
-from lab.systems.configuration import Named
+from lab.systems.reading.configuration import Named
 
 EXAMPLES = Path(__file__).parents[3] / "examples/audit"
 DECIDING, MINOR, DEVELOPMENT = Weight.DECIDING, Weight.MINOR, Weight.DEVELOPMENT

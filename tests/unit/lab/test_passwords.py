@@ -3,7 +3,7 @@
 import pytest
 from click.testing import CliRunner
 
-from checkers.report.passwords import is_secret, masked_command, masked_plan, masked_tables, masked_text
+from checkers.text.passwords import is_secret, masked_command, masked_plan, masked_tables, masked_text
 from lab.batch.real_search.shown_result import without_folders
 from lab.commands.cli import main
 from lab.plans.planfile import tables_text

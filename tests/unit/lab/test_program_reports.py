@@ -20,7 +20,7 @@ from lab.background.application_history import (
 from lab.background.application_report import ApplicationRecording
 from lab.recording.event import NEMESIS
 from lab.systems.files.application_topics import FilePrograms
-from lab.systems.programs import ProgramGuide
+from lab.systems.interface.programs import ProgramGuide
 
 S = 1_000_000_000
 CLUSTER = {

@@ -2,7 +2,7 @@
 
 from lab.plans.topology import Group
 from lab.run.progress_line import ProgressLine, leaders_of
-from lab.systems.contract import View
+from lab.systems.interface.contract import View
 from lab.workers.messages import Progress
 
 S = 1_000_000_000

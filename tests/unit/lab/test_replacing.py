@@ -16,8 +16,8 @@ from lab.run.members import Members
 from lab.run.operator_actions import Operator
 from lab.run.roles import Roles
 from lab.run.testcluster import TestCluster
-from lab.systems.contract import Abilities, Membership
-from lab.systems.words import Words
+from lab.systems.interface.contract import Abilities, Membership
+from lab.systems.interface.words import Words
 from nemesis.world import LeverError, NodeState, PortState, ProofTimeouts
 
 GROUP = Group("broker-a", ("broker-a-0", "broker-a-1", "broker-a-2"), ("broker-a-3", "broker-a-4"))

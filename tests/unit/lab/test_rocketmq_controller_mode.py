@@ -19,6 +19,7 @@ from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
 from lab.run.readiness import reasons_not_ready
+from lab.systems.interface.words import Words
 from lab.systems.rocketmq.apache import controller_mode, property_keys, system
 from lab.systems.rocketmq.apache.controller_mode import switches_in
 from lab.systems.rocketmq.apache.controller_port import newest, read_epochs, read_in_sync, read_quorum
@@ -30,7 +31,6 @@ from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
 from lab.systems.rocketmq.plan_checks.releases import check_controlled
 from lab.systems.rocketmq.setting_values import values_of, with_defaults
 from lab.systems.rocketmq.views import view_of
-from lab.systems.words import Words
 from nemesis.world import LeverError
 from nodes.remoting.command import Command, request
 from tests.unit.nodes.failover_support import VirtualLoop

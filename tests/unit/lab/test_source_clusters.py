@@ -8,7 +8,7 @@ from lab.errors import PlanError
 from lab.findings.omission import Weight
 from lab.sources.choice import Choice, NoSingleCluster
 from lab.sources.reading import clusters_of, configuration_of, edited_configuration
-from lab.systems.configuration import Named
+from lab.systems.reading.configuration import Named
 
 NATS = "jetstream {\n  sync_interval: always\n}\ncluster {\n  routes = [nats://a:1, nats://b:1, nats://c:1]\n}\n"
 CACHE = "services:\n  cache:\n    image: redis:7\n"

@@ -15,7 +15,7 @@ from lab.sources import listing, reading
 from lab.sources.choice import NoSingleCluster
 from lab.sources.reading import configuration_of
 from lab.sources.unread import UnreadForm
-from lab.systems.downloading import cache_root
+from lab.systems.downloads.downloading import cache_root
 
 SYNCED = "appendonly yes\nappendfsync always\n"
 UNSYNCED = "appendonly no\n"

@@ -10,7 +10,7 @@ from lab.infrastructure import NodeNotReadyError
 from lab.plans.plan import Plan
 from lab.run.roles import Roles
 from lab.run.startup import ClusterStartup
-from lab.systems.contract import Abilities, NodeRole
+from lab.systems.interface.contract import Abilities, NodeRole
 from nemesis.world import NodeState
 
 

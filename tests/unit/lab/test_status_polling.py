@@ -11,7 +11,7 @@ from lab.recording.merge import read_journal
 from lab.run.lab_journal import LabJournal
 from lab.run.status_polling import StatusPoller
 from lab.run.testcluster import TestCluster
-from lab.systems.contract import Listing, Routes, Views
+from lab.systems.interface.contract import Listing, Routes, Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.views import view_of
 from nemesis.world import NodeState

@@ -14,8 +14,8 @@ from lab.background.messages import Lost, Messages
 from lab.background.stored_topics import other_topics, read_topic, store_doubts
 from lab.commands.background_cluster import answer_text
 from lab.errors import UnprovenError
-from lab.systems.contract import StoredMessage, TopicUnreadError, View
-from lab.systems.words import Words
+from lab.systems.interface.contract import StoredMessage, TopicUnreadError, View
+from lab.systems.interface.words import Words
 from tests.unit.lab.file_clusters import with_cluster
 
 BROKERS = ("a", "b", "c")

@@ -31,12 +31,12 @@ from lab.run.drain import drain_bounds
 from lab.run.store_evidence import holds
 from lab.run.system_copy import with_copied_system_file
 from lab.stored.settings import stored_plan
-from lab.systems.contract import View
 from lab.systems.files.adapter import SystemOfFile
 from lab.systems.files.api import NotStored
 from lab.systems.files.clients import FileProcess, numbered
 from lab.systems.files.node_calls import CALLS_MAX
 from lab.systems.files.system_file import CallFailedError, SystemFile
+from lab.systems.interface.contract import View
 from lab.systems.registry import product_of
 from lab.systems.servers import SERVERS, server_folder
 from lab.workloads.client_process import Sentinel

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from checkers.explanation.formatting import plural
+from checkers.text.formatting import plural
 from nemesis.partition import Partition, Shape
 from nemesis.targets import TargetError, has_leader, resolve
 from nemesis.world import NodeState, Part, Role, RoleReport

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.report import escaping
+from checkers.text import escaping
 from nodes import terminal
 from nodes.log import EventLog
 from tests.unit.terminals import on_a_terminal

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
 from typing import Final, NamedTuple
 
-from checkers.explanation.formatting import capitalized, joined
+from checkers.text.formatting import capitalized, joined
 from lab.systems.compose.services import Service
 
 ENTRIES_MAX: Final = 200  # of a mounted folder; one with more holds data

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.settings.assignments import assignments_in
 from lab.settings.resolved import Context, Resolved
 from lab.systems.compose.drivers.definitions import PASSWORD_HINT
@@ -18,6 +18,7 @@ from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey,
 from lab.systems.compose.drivers.probing import first_answer, proxies, require_twins, service_at
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.files.api import Node, Settings
+from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka.compose import requests
 from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT
 from lab.systems.kafka.compose.passwords import logins
@@ -40,7 +41,6 @@ from lab.systems.kafka.settings import (
     caps_min_in_sync,
     is_on,
 )
-from lab.systems.versions import version_numbers
 
 PROGRAM: Final = r"java|kafka|redpanda"
 SURVEYED: Final = (FACTOR, MIN_IN_SYNC, UNCLEAN, FLUSH, *FAILOVER_TIMERS)  # those from which the promise follows

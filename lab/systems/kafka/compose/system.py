@@ -10,6 +10,7 @@ from lab.systems.compose.drivers.interface import Member, Survey
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import Service
 from lab.systems.files.api import REPLICA, Node, Promise, Role, Settings
+from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka import system as shipped
 from lab.systems.kafka.compose.passwords import logins
 from lab.systems.kafka.compose.requests import create_topic
@@ -18,7 +19,6 @@ from lab.systems.kafka.protocol import active_controller
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, ZOOKEEPER_SESSION
 from lab.systems.kafka.topics import placement, topic_config
 from lab.systems.kafka.voters import Voters
-from lab.systems.versions import version_numbers
 
 
 class KafkaInContainers(shipped.System):

@@ -4,16 +4,26 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.settings.formats.text_files import TextFile, unwrapped_file
-from lab.systems.file_reading import ADDRESSES, NOT_TOLD, PATHS, Entry, Part, Reading, Rules, candidates, without
-from lab.systems.inventory import Guess, NodeValue, node_values
+from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka.configuration.kinds import properties_of
 from lab.systems.kafka.configuration.nodes import CONNECT, uses_kraft, uses_zookeeper
 from lab.systems.kafka.modes import USUAL_ENSEMBLE
 from lab.systems.kafka.settings import CONTROLLER, ENSEMBLE_SETTINGS, KRAFT, ZOOKEEPER, ZOOKEEPER_SERVERS
 from lab.systems.kafka.signs import SIGNS
-from lab.systems.versions import version_numbers
+from lab.systems.reading.file_reading import (
+    ADDRESSES,
+    NOT_TOLD,
+    PATHS,
+    Entry,
+    Part,
+    Reading,
+    Rules,
+    candidates,
+    without,
+)
+from lab.systems.reading.inventory import Guess, NodeValue, node_values
 
 MARK: Final = re.compile(r"(?m)^[ \t]*(?:(?:tickTime|clientPort|syncLimit)[ \t]*=|server\.\d+[ \t]*=.*:\d+:\d+)")
 MEMBER: Final = re.compile(r"server\.\d+")

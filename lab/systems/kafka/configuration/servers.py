@@ -5,23 +5,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.settings.formats.text_files import TextFile, unwrapped_file
 from lab.settings.resolved import Resolved
-from lab.systems.file_reading import (
-    ADDRESSES,
-    NAMES,
-    OTHER_HOSTS,
-    PATHS,
-    RUNS_CODE,
-    SECURITY,
-    Entry,
-    Part,
-    Reading,
-    Rules,
-    without,
-)
-from lab.systems.inventory import NodeValue, node_values
 from lab.systems.kafka.configuration.ensemble import read_mode
 from lab.systems.kafka.configuration.kinds import known_by, properties_of
 from lab.systems.kafka.configuration.nodes import (
@@ -43,6 +29,20 @@ from lab.systems.kafka.settings import (
     MIN_IN_SYNC,
     ZOOKEEPER,
 )
+from lab.systems.reading.file_reading import (
+    ADDRESSES,
+    NAMES,
+    OTHER_HOSTS,
+    PATHS,
+    RUNS_CODE,
+    SECURITY,
+    Entry,
+    Part,
+    Reading,
+    Rules,
+    without,
+)
+from lab.systems.reading.inventory import NodeValue, node_values
 
 TIERED: Final = "remote.log.storage.system.enable"
 DEFAULT_STORE: Final = "/tmp/kafka-logs"

@@ -11,11 +11,11 @@ from lab.settings.formats.spring import (
     uniform_key,
 )
 from lab.settings.formats.text_files import TextFile
-from lab.systems.file_reading import NAMES, Entry, Part, Reading
 from lab.systems.kafka.client_keys import OWN_KEYS
 from lab.systems.kafka.configuration.kinds import plain_value
 from lab.systems.kafka.signs import SIGNS
-from lab.systems.spring_applications import application_properties
+from lab.systems.reading.file_reading import NAMES, Entry, Part, Reading
+from lab.systems.reading.spring_applications import application_properties
 
 PREFIX: Final = "spring.kafka."
 AUTO_COMMIT: Final = "enable.auto.commit"

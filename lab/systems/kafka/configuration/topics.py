@@ -6,13 +6,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from checkers.explanation.formatting import many
+from checkers.text.formatting import many
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import TextFile
-from lab.systems.file_reading import Entry, Part, Reading, Rules, without
-from lab.systems.inventory import Description, TopicId, signature
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_value, properties_of
 from lab.systems.kafka.settings import BROKER, DECLARED, FACTOR, MIN_IN_SYNC, PARTITIONS, REPLICAS, caps_min_in_sync
+from lab.systems.reading.file_reading import Entry, Part, Reading, Rules, without
+from lab.systems.reading.inventory import Description, TopicId, signature
 
 OWN_REPLICAS: Final = REPLICAS.removeprefix("topic.")
 SPELLINGS: Final = {

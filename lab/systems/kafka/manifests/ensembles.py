@@ -17,11 +17,11 @@ from lab.settings.formats.entries import FormatError
 from lab.settings.formats.kubernetes_files import workloads_in
 from lab.settings.formats.kubernetes_resources import Resources
 from lab.settings.formats.placed_texts import Placed, defaults, whole_text
-from lab.systems.container_clusters import grouped, with_sources
-from lab.systems.container_servers import Server, property_of
 from lab.systems.kafka.configuration.nodes import CONNECT
 from lab.systems.kafka.settings import CONTROLLER, ENSEMBLE_SETTINGS, ZOOKEEPER
-from lab.systems.unwrapping import Form, SourceFiles, Unwrapped
+from lab.systems.reading.container_clusters import grouped, with_sources
+from lab.systems.reading.container_servers import Server, property_of
+from lab.systems.reading.unwrapping import Form, SourceFiles, Unwrapped
 
 IMAGE: Final = re.compile(r"(.*[-_])?zookeeper|k8szk")
 PROGRAM: Final = re.compile(r"zookeeper-server-start(\.sh)?|zkServer\.sh")

@@ -15,11 +15,11 @@ from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.pod_facts import ZONE, with_pod_facts
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table
-from lab.systems.container_clusters import grouped, operator_clusters, topics_alone, with_strays
-from lab.systems.container_servers import version_in
 from lab.systems.kafka.manifests.images import MAJORS
 from lab.systems.kafka.settings import BROKER, CONTROLLER, ZOOKEEPER
-from lab.systems.unwrapping import Form, Unwrapped
+from lab.systems.reading.container_clusters import grouped, operator_clusters, topics_alone, with_strays
+from lab.systems.reading.container_servers import version_in
+from lab.systems.reading.unwrapping import Form, Unwrapped
 
 GROUP: Final = "kafka.strimzi.io"
 STRIMZI: Final = "Strimzi"

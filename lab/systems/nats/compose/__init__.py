@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from checkers.explanation.formatting import joined, many
+from checkers.text.formatting import joined, many
 from lab.systems.compose.drivers.definitions import PASSWORD_HINT, all_of, listed, sentence, shown_path
 from lab.systems.compose.drivers.interface import Driver, Member, NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.drivers.probing import PROBE_S, command_of, proxies, require_twins

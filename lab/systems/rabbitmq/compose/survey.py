@@ -9,7 +9,7 @@ from typing import Any, Final
 import aio_pika
 from aio_pika.exceptions import AMQPError
 
-from checkers.explanation.formatting import joined
+from checkers.text.formatting import joined
 from lab.systems.compose.drivers.definitions import PASSWORD_HINT
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.needed_services import is_excluded

@@ -12,10 +12,10 @@ from lab.settings.formats.placed_texts import Placed, defaults, json_file, nativ
 from lab.settings.formats.pod_facts import with_pod_facts
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table, json_of_value
-from lab.systems.container_clusters import grouped, operator_clusters, topics_alone, with_strays
-from lab.systems.container_servers import image_version
 from lab.systems.rabbitmq.manifests.images import MAJORS, erlang_options
-from lab.systems.unwrapping import Form, Unwrapped
+from lab.systems.reading.container_clusters import grouped, operator_clusters, topics_alone, with_strays
+from lab.systems.reading.container_servers import image_version
+from lab.systems.reading.unwrapping import Form, Unwrapped
 
 GROUP: Final = "rabbitmq.com"
 OPERATOR: Final = "RabbitMQ's operator"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import names_folder
-from lab.systems.downloading import VERSION, Download
+from lab.systems.downloads.downloading import VERSION, Download
 from lab.systems.rocketmq.apache import release
 from lab.systems.rocketmq.settings import DEFAULT_VERSION
 from lab.systems.toolchains.jdk import java_program

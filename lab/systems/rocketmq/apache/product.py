@@ -13,8 +13,8 @@ from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import AS_JAVA, DLEDGER, ROCKETMQ, Plan
 from lab.settings.declared import Declarations
-from lab.systems.known_losses import KnownLoss
-from lab.systems.modes import Mode
+from lab.systems.interface.known_losses import KnownLoss
+from lab.systems.interface.modes import Mode
 from lab.systems.product import ARCHIVED_START, RELEASE_TIME_LIMIT, Choices, IdleFeature, Review
 from lab.systems.rocketmq.apache.download import ReleaseDownload
 from lab.systems.rocketmq.apache.jvm_programs import TIMER_WHEEL
@@ -27,10 +27,10 @@ from lab.systems.rocketmq.settings import DECLARED
 if TYPE_CHECKING:
     from lab.findings.rule import Rule
     from lab.systems.compose.drivers.interface import Driver
-    from lab.systems.dump_commands import DumpCommand
-    from lab.systems.editing import Editing
-    from lab.systems.file_reading import Reader
-    from lab.systems.unwrapping import Unwrapper
+    from lab.systems.reading.dump_commands import DumpCommand
+    from lab.systems.reading.editing import Editing
+    from lab.systems.reading.file_reading import Reader
+    from lab.systems.reading.unwrapping import Unwrapper
     from nemesis.restarting import Change
 
 DEPRECATED: Final = "Apache has deprecated DLedger for brokers in 5.5.1, and recommends controllers instead."
@@ -97,7 +97,7 @@ class ApacheRocketMQ(RocketMQProduct):
         return EDITING
 
     def unwrappers(self) -> Sequence[Unwrapper]:
-        from lab.systems.unwrapping import unwrappers_in
+        from lab.systems.reading.unwrapping import unwrappers_in
 
         return unwrappers_in("lab.systems.rocketmq")
 
@@ -139,7 +139,7 @@ class ApacheRocketMQ(RocketMQProduct):
         return (wheel, METRICS_WAIT) if _has_setting(plan, METRICS_WAIT.setting) else (wheel,)
 
     def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
-        from lab.systems.class_archives import ClassArchive
+        from lab.systems.downloads.class_archives import ClassArchive
 
         ClassArchive(java(), release_of(plan).lib).make(node_folders, say)
 

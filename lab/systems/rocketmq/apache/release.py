@@ -15,7 +15,7 @@ from xml.sax.saxutils import escape
 
 from lab.errors import PlanError, SetupError
 from lab.plans.plan import Plan, names_folder
-from lab.systems.downloading import ToolFailed, cache_root, fill_cache
+from lab.systems.downloads.downloading import ToolFailed, cache_root, fill_cache
 from lab.systems.toolchains.java_releases import UNVERIFIED as UNVERIFIED
 from lab.systems.toolchains.java_releases import Release as Release
 from lab.systems.toolchains.java_releases import ReleaseMissing as ReleaseMissing

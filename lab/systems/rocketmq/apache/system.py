@@ -20,7 +20,7 @@ from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology
 from lab.recording.rundir import RunDir
-from lab.systems.class_archives import ClassArchive
+from lab.systems.downloads.class_archives import ClassArchive
 from lab.systems.rocketmq.apache.jvm_programs import compiler_options, java_program
 from lab.systems.rocketmq.apache.property_keys import translated
 from lab.systems.rocketmq.apache.release import Release, java, release_of

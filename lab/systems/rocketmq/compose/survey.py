@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from checkers.explanation.formatting import joined
+from checkers.text.formatting import joined
 from lab.plans.plan import CONTROLLER as CONTROLLER_MODE
 from lab.plans.plan import DLEDGER, MASTER_SLAVE
 from lab.systems.compose.drivers.definitions import PASSWORD_HINT

@@ -14,7 +14,7 @@ from lab.plans.topology import majority
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
 from lab.systems.files.api import Node, NoSuchTopic, Promise, Role, Status
-from lab.systems.programs import ProgramGuide
+from lab.systems.interface.programs import ProgramGuide
 from lab.systems.rocketmq.apache import controller_port, raft_port
 from lab.systems.rocketmq.cluster import DLEDGER_WORDS, WORDS
 from lab.systems.rocketmq.compose.calls import Calls, calls_with

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from lab.settings.formats.text_files import TextFile
+from lab.systems.reading.unwrapping import Surroundings
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, keys_in
 from lab.systems.rocketmq.deployment.cluster import Client
 from lab.systems.rocketmq.deployment.source_files import clients_in_programs
-from lab.systems.unwrapping import Surroundings
 from nodes.client.config import ClientConfigError, parse_name_servers
 
 _MENTION: Final = re.compile(r"name-?_?s(?:erve|rv)|mqbroker|mqproxy", re.IGNORECASE)

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from lab.settings.deployment import Deployment, Fact
 from lab.settings.formats.text_files import Place, TextFile, unwrapped_file
+from lab.systems.reading.unwrapping import Form, Unwrapped
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
-from lab.systems.unwrapping import Form, Unwrapped
 
 ONLY_SOME_SETTINGS = (
     "Only the settings about replication, flushing and addresses are known; others have their defaults."

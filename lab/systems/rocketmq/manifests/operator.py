@@ -16,10 +16,10 @@ from lab.settings.formats.kubernetes_resources import CONFIG_MAP, Resource, Reso
 from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
 from lab.settings.formats.pod_facts import with_pod_facts
 from lab.settings.formats.yaml_tables import Table
-from lab.systems.container_clusters import operator_clusters
-from lab.systems.container_servers import image_version
+from lab.systems.reading.container_clusters import operator_clusters
+from lab.systems.reading.container_servers import image_version
+from lab.systems.reading.unwrapping import Form, Unwrapped
 from lab.systems.rocketmq.manifests.images import CONTROLLER, MAJORS, NAMESRV
-from lab.systems.unwrapping import Form, Unwrapped
 
 GROUP: Final = "rocketmq.apache.org"
 OPERATOR: Final = "RocketMQ's operator"

@@ -9,7 +9,7 @@ from lab.settings.deployment import BROKER, Ready
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, common_length, defaults, text_of
 from lab.settings.formats.shell_commands import split_words
-from lab.systems.container_servers import Images, Server
+from lab.systems.reading.container_servers import Images, Server
 
 SENTINEL: Final = "sentinel"
 MAJORS: Final = range(3, 12)

@@ -8,9 +8,9 @@ from lab.settings.formats.kubernetes_resources import Resource, Resources, count
 from lab.settings.formats.placed_texts import defaults, native_file
 from lab.settings.formats.pod_facts import with_pod_facts
 from lab.settings.formats.yaml_tables import Table
-from lab.systems.container_clusters import operator_clusters
-from lab.systems.container_servers import image_version
-from lab.systems.unwrapping import Form, Unwrapped
+from lab.systems.reading.container_clusters import operator_clusters
+from lab.systems.reading.container_servers import image_version
+from lab.systems.reading.unwrapping import Form, Unwrapped
 from lab.systems.valkey.manifests.images import MAJORS, SENTINEL
 
 OPERATOR: Final = "Spotahome's operator"

@@ -16,7 +16,7 @@ from lab.commands.cli import main
 from lab.events import EVENTS
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.sources.reading import configuration_of
-from lab.systems.configuration import Configuration
+from lab.systems.reading.configuration import Configuration
 from tests.unit.lab.audit.clusters import EXAMPLES, SYSTEMS, audited, consumer, edited
 
 ALWAYS = ("*.conf", "store_dir", "sync_interval: always\nstore_dir")

@@ -17,8 +17,8 @@ from lab.patches.diffs import text_diff
 from lab.patches.documents import Document, Revision
 from lab.patches.draft import Draft, Wanted
 from lab.sources.reading import configuration_of
-from lab.systems.configuration import Named
-from lab.systems.editing import StepKind
+from lab.systems.reading.configuration import Named
+from lab.systems.reading.editing import StepKind
 from tests.stateful_sets import stateful_set
 from tests.unit.lab.audit.clusters import audited, edited
 

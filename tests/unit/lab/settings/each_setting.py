@@ -6,7 +6,7 @@ from the plans that `plans_with` yields. The claims and the result are checked h
 
 from copy import deepcopy
 
-from checkers.report.passwords import MASK
+from checkers.text.passwords import MASK
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plans.planfile import tables_text
 from lab.settings.assignments import Layer, slot_of

@@ -14,10 +14,11 @@ from lab.settings.assignments import Layer
 from lab.settings.declared import Scope
 from lab.settings.read_back import differences
 from lab.sources.reading import configuration_of
-from lab.systems.class_archives import ClassArchive
+from lab.systems.downloads.class_archives import ClassArchive
 from lab.systems.files.api import NoSuchTopic
 from lab.systems.files.programs import node_of
 from lab.systems.files.system_file import system_file_of
+from lab.systems.interface.plan_settings import origins_in
 from lab.systems.kafka import clients, features, read_back, servers, topics, zookeeper
 from lab.systems.kafka.client_keys import OWN_KEYS
 from lab.systems.kafka.protocol import TOPIC_RESOURCE, Answer, Config, Partition, compact
@@ -32,7 +33,6 @@ from lab.systems.kafka.settings import (
     REPLICAS,
     UNCLEAN,
 )
-from lab.systems.plan_settings import origins_in
 from tests.unit.lab.settings.each_setting import plans_with
 
 SEPARATE = Path(__file__).parents[3] / "inputs/settings/kafka-separate-controllers"

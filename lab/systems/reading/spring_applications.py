@@ -8,8 +8,8 @@ from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.entries import Entry, FormatError
 from lab.settings.formats.spring import Document, active_documents, active_profiles, documents_in, filled_value, merged
 from lab.settings.formats.text_files import TextFile
-from lab.systems.file_reading import Reading
-from lab.systems.signs import Signs
+from lab.systems.reading.file_reading import Reading
+from lab.systems.reading.signs import Signs
 
 _DEVELOPMENT: Final = re.compile(r"dev|devel|develop|development|local|tests?|testing|junit|e2e|ci|demo|sandbox")
 _DEPLOYED: Final = re.compile(r"prod|production|prd|live|staging|stage")

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from checkers.remedy import Remedy
-from lab.systems.versions import version_numbers
+from lab.systems.interface.versions import version_numbers
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
-from checkers.report.escaping import visible_line
+from checkers.text.escaping import visible_line
 
 GAP: Final = "  "
 BELOW: Final = "    "

@@ -10,8 +10,8 @@ from lab.plans.mistakes import Source, value_at
 from lab.plans.plan import Plan
 from lab.settings.assignments import SETTING_TABLES, Layer, Origin, Slot, slots_in
 from lab.settings.resolved import Context, Resolved
-from lab.systems.modes import Mode, name_in_force
-from lab.systems.versions import version_numbers
+from lab.systems.interface.modes import Mode, name_in_force
+from lab.systems.interface.versions import version_numbers
 
 
 def setting_tables(plan: Plan) -> dict[str, dict[str, Any]]:

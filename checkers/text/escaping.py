@@ -32,6 +32,11 @@ def visible_line(text: str) -> str:
     return visible(text).replace("\n", "\\u000a").replace("\t", "\\u0009")
 
 
+def printable(text: str) -> str:
+    """Return a text of the same length in which no character can control a terminal or begin a new line."""
+    return "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in text)
+
+
 def markdown_cell(text: str) -> str:
     """Return a text escaped for a cell of a Markdown table."""
     flat = " ".join(visible(text).split()).replace("&", "&amp;").replace("<", "&lt;")

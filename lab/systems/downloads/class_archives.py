@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.cluster.privileges.permissions import OTHERS_WRITE, make_folders
-from lab.systems.downloading import cache_root, scratch_folder
+from lab.systems.downloads.downloading import cache_root, scratch_folder
 
 DUMP_TIMEOUT_S: Final = 180.0
 DUMP_OPTIONS: Final = ("-XX:+UnlockDiagnosticVMOptions", "-Xshare:dump", "-XX:+UseSerialGC", "-Xmx512m")

@@ -16,8 +16,8 @@ from checkers.claims import Claims
 from lab.infrastructure import Clock, NodeProcesses, NodeSpec
 from lab.plans.plan import Plan
 from lab.plans.topology import Group, Queue
-from lab.systems.programs import Habit, ProgramGuide
-from lab.systems.words import Words
+from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.interface.words import Words
 from lab.workloads.client_process import Sentinel
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.outcomes import Guarantee

@@ -5,11 +5,11 @@ from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
-from checkers.report.passwords import masked_command
+from checkers.text.passwords import masked_command
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import TextFile
 from lab.settings.resolved import Resolved
-from lab.systems.inventory import TopicId
+from lab.systems.reading.inventory import TopicId
 
 JSON: Final = ""
 """Stands for the kind of resource where a topic or a consumer is an object in a JSON file."""

@@ -8,7 +8,7 @@ import sys
 import sysconfig
 from pathlib import Path
 
-from lab.systems.downloading import run_tool, scratch_folder
+from lab.systems.downloads.downloading import run_tool, scratch_folder
 
 
 def install_library(module: str, requirement: str) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from lab.plans.synonyms import nearest
-from lab.systems.versions import version_numbers
+from lab.systems.interface.versions import version_numbers
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,7 @@ from lab.findings.omission import Omission
 from lab.settings.deployment import Deployment
 from lab.settings.formats.containers import Container
 from lab.settings.formats.text_files import TextFile
-from lab.systems.dump_commands import DumpCommand
+from lab.systems.reading.dump_commands import DumpCommand
 
 MODULES: Final = ("dumps", "manifests")
 """The modules or packages in the folder of a system that may have an `Unwrapper` called ``unwrap``."""

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lab.settings.formats.text_files import TextFile
-from lab.systems.mentions import NOTHING, Mention
+from lab.systems.reading.mentions import NOTHING, Mention
 
 
 class Member(NamedTuple):

@@ -13,7 +13,7 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from checkers.report.passwords import is_secret
+from checkers.text.passwords import is_secret
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.assignments import (
     Assignment,
@@ -33,7 +33,9 @@ from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
 from lab.settings.formats.text_files import TextFile, places_text, text_file
 from lab.settings.resolved import Context, Resolved
-from lab.systems.inventory import (
+from lab.systems.interface.modes import Mode, mode_named, name_in_force
+from lab.systems.interface.versions import release_for, version_numbers
+from lab.systems.reading.inventory import (
     Client,
     Description,
     Dropped,
@@ -44,10 +46,8 @@ from lab.systems.inventory import (
     TopicId,
     TopicReading,
 )
-from lab.systems.modes import Mode, mode_named, name_in_force
-from lab.systems.signs import Signs
-from lab.systems.unwrapping import Surroundings
-from lab.systems.versions import release_for, version_numbers
+from lab.systems.reading.signs import Signs
+from lab.systems.reading.unwrapping import Surroundings
 
 ADDRESSES: Final = "Addresses and ports"
 NAMES: Final = "Names and ids"
@@ -591,11 +591,6 @@ def included_file(reading: Reading, including: TextFile, target: str) -> TextFil
 def may_be_json(file: TextFile) -> bool:
     """Return whether a file is meant to be JSON. One with a comment in front is, too, and gets a refusal."""
     return file.name.lower().endswith(".json") or file.text.lstrip().startswith(("{", "["))
-
-
-def printable(text: str) -> str:
-    """Return a text in which no character of somebody's file can control a terminal."""
-    return "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in text)
 
 
 def without(part: Part, names: Collection[str]) -> Part:

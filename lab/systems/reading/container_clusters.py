@@ -16,8 +16,8 @@ from lab.settings.formats.kubernetes_files import workloads_in
 from lab.settings.formats.kubernetes_resources import Resource, Resources
 from lab.settings.formats.placed_texts import common_length
 from lab.settings.formats.text_files import TextFile, places_text
-from lab.systems.container_servers import Images, Server
-from lab.systems.unwrapping import Form, SourceFiles, Unwrapped
+from lab.systems.reading.container_servers import Images, Server
+from lab.systems.reading.unwrapping import Form, SourceFiles, Unwrapped
 
 WORKLOADS_MAX: Final = 500
 """Of one system in one environment."""

@@ -10,7 +10,7 @@ from lab.plans.plan import Plan
 from lab.settings.assignments import PREFIXED_TABLES
 from lab.settings.declared import Declarations
 from lab.settings.resolved import Resolved
-from lab.systems.plan_settings import setting_tables
+from lab.systems.interface.plan_settings import setting_tables
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect
 from nemesis.restarting import Change

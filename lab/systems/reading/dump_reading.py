@@ -9,10 +9,10 @@ from lab.settings.deployment import Deployment, Fact, NodeSet
 from lab.settings.formats.command_output import Output, outputs_among
 from lab.settings.formats.text_files import Place, TextFile, places_text, unwrapped_file
 from lab.settings.resolved import Resolved
-from lab.systems.dump_commands import DumpCommand
-from lab.systems.file_reading import candidates
-from lab.systems.unwrapping import Form, Gap, Lack, SourceFiles, Unwrapped
-from lab.systems.versions import version_numbers
+from lab.systems.interface.versions import version_numbers
+from lab.systems.reading.dump_commands import DumpCommand
+from lab.systems.reading.file_reading import candidates
+from lab.systems.reading.unwrapping import Form, Gap, Lack, SourceFiles, Unwrapped
 
 Values = dict[str, Fact[str]]
 """The settings of one node or topic by their names."""

@@ -10,9 +10,9 @@ from lab.settings.declared import Scope, TopicKind
 from lab.settings.deployment import Deployment
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import ShownSetting, shadowed_sentences, shown_settings
-from lab.systems.inventory import Guess, Inventory
-from lab.systems.inventory import Location as Location
-from lab.systems.unwrapping import Form
+from lab.systems.reading.inventory import Guess, Inventory
+from lab.systems.reading.inventory import Location as Location
+from lab.systems.reading.unwrapping import Form
 
 Origin = Location  # its released name
 

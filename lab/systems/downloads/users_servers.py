@@ -13,7 +13,7 @@ from string import ascii_lowercase
 from typing import Final
 
 from lab.errors import PlanError
-from lab.systems.downloading import VERSION, UsersServer, cache_root, fill_cache
+from lab.systems.downloads.downloading import VERSION, UsersServer, cache_root, fill_cache
 
 OWN_VERSION: Final = re.compile(rf"{VERSION.pattern}\+own-[a-z]+")
 ANSWER_S: Final = 60.0

@@ -2,12 +2,12 @@
 
 from msgspec.structs import replace
 
-from checkers.report.passwords import declare_secrets
+from checkers.text.passwords import declare_secrets
 from lab.plans.plan import Plan
 from lab.settings.assignments import assignments_in, role_and_key
 from lab.settings.declared import Declarations
-from lab.systems.changes import changes_of
-from lab.systems.plan_settings import setting_tables
+from lab.systems.interface.changes import changes_of
+from lab.systems.interface.plan_settings import setting_tables
 
 
 def secret_keys(plan: Plan, declared: Declarations) -> set[str]:

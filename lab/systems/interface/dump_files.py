@@ -9,7 +9,7 @@ import zstandard
 
 from lab.recording.event import encode_line
 from lab.recording.merge import ZSTD_LEVEL
-from lab.systems.contract import ReplicaDump
+from lab.systems.interface.contract import ReplicaDump
 from lab.workloads.values import value_in, whole_body
 
 DIGEST_BYTES: Final = 8

@@ -1,0 +1,1 @@
+"""Turns values into text for screens and pages: numbers, lists, tables, and untrusted or secret strings."""

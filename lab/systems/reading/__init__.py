@@ -1,0 +1,1 @@
+"""What the systems' readers of configuration files, manifests and dumps share."""
