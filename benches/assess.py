@@ -3,13 +3,14 @@
 import json
 import subprocess
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import click
+import msgspec
 
 from benches.bench import Bench, Session
 from benches.figures import Figure
@@ -19,6 +20,7 @@ from lab.batch.machine_load import machine_load
 from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.errors import ExitCode, LabError
 from lab.interpreter import python_command
+from lab.recording.phases import Phase, Phases, Use
 from lab.sources.reading import configuration_of
 
 GOALS_S: Final = {"nats": 240.0, "valkey": 240.0, "kafka": 720.0, "rocketmq": 480.0}
@@ -41,8 +43,8 @@ def _measure(system: str, session: Session) -> Iterator[Figure]:
     yield Figure(f"{system}: CPU time of the machine", whole["cpu_s"], "s", compared_to=busy)
     yield Figure(f"{system}: first row", min(run["end_s"] for run in runs), "s")
     yield Figure(f"{system}: sum of {len(runs)} runs", sum(map(_length_s, runs)), "s")
-    yield Figure(f"{system}: of that in faults", sum(run["faults_s"] for run in runs), "s")
     yield Figure(f"{system}: of that alone", sum(_length_s(run) for run in runs if not run["had_company"]), "s")
+    yield from _phases(system, runs, whole["cpus"])
     for run in sorted(runs, key=lambda run: run["begin_s"]):
         course = f"from {run['begin_s']:.0f} s; faults {run['faults_s']:.0f} s; {run['verdict']}"
         yield Figure(f"{system}: {run['name']}", _length_s(run), "s", compared_to=course)
@@ -51,6 +53,15 @@ def _measure(system: str, session: Session) -> Iterator[Figure]:
     if system in ELECTION_SPREADS_S and not session.options["no_comparison"]:
         serial = _assessment(session, f"{system}-serial", system, "--jobs", "1", "--no-advice")
         yield from _agreement(system, whole, serial, session)
+
+
+def _phases(system: str, runs: Sequence[Measurement], cpus: float) -> Iterator[Figure]:
+    """Yield the time that all runs spent in each phase, and the least time in which these CPUs can do their work."""
+    of_runs = [msgspec.convert(run.get("phases", {}), Phases) for run in runs]
+    totals = {phase: sum((phases.get(phase, Use()) for phases in of_runs), Use()) for phase in Phase}
+    for phase, use in totals.items():
+        yield Figure(f"{system}: all runs, {phase}", use.s, "s", compared_to=f"{use.cpu_s:.0f} s of CPU time")
+    yield Figure(f"{system}: CPU time of the runs for each CPU", sum(totals.values(), Use()).cpu_s / cpus, "s")
 
 
 def _agreement(system: str, whole: Measurement, serial: Measurement, session: Session) -> Iterator[Figure]:
@@ -127,6 +138,7 @@ def _runs(result: Mapping[str, Any], began: float) -> Iterator[dict[str, Any]]:
                 if fault["kind"] != "promote"
             ),
             "had_company": run["had_company"],
+            "phases": outcome.get("phases", {}),
         }
 
 

@@ -1,12 +1,13 @@
-"""Decides whether one more run fits on this machine, from what all its processes use at present."""
+"""Decides whether one more run fits on this machine, from its present load and the use of earlier runs."""
 
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lab.batch.machine_load import MachineLoad, machine_load
+from lab.recording.phases import Phase, Phases, Use
 
 USABLE_SHARE: Final = 0.9
 """Of the CPUs. The rest is for the nodes that a run starts again."""
@@ -25,6 +26,15 @@ class Demand:
     memory_bytes: int = 400 << 20
     start_cpus: float = 0.7
     start_s: float = 1.0  # after this time the measurement shows its start
+
+    def after(self, earlier: Sequence[Phases]) -> "Demand":
+        """Return the demand with the CPU time that earlier runs of the same cluster have used, if there are any."""
+        starts = [phases[Phase.START] for phases in earlier if Phase.START in phases]
+        rest = [use for phases in earlier for phase, use in phases.items() if phase is not Phase.START]
+        if not starts or not rest:
+            return self
+        start = sum(starts, Use())
+        return replace(self, cpus=sum(rest, Use()).cpus, start_cpus=start.cpus, start_s=start.s / len(starts))
 
 
 class Admission:

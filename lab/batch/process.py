@@ -20,6 +20,7 @@ from lab.errors import ExitCode, LabBugError, LabError, SetupError
 from lab.interpreter import python_command
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
+from lab.recording.phases import read_phases
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import Outcome, read_outcome
 
@@ -57,7 +58,8 @@ def run_once(plan: Plan, out: Path) -> Outcome:
 def outcome_of(folder: RunDir) -> Outcome:
     """Read the outcome of a run that was judged, with the paths of its folder and its report."""
     report = str(folder.report) if folder.report.exists() else None
-    return replace(read_outcome(folder.verdict), folder=str(folder.path), report=report)
+    outcome = read_outcome(folder.verdict)
+    return replace(outcome, folder=str(folder.path), report=report, phases=read_phases(folder.phases))
 
 
 class RunProcess:

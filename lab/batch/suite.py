@@ -24,7 +24,7 @@ from lab.batch.admission import Admission
 from lab.batch.executors import DaskExecutor, Examine, Executor, LocalExecutor, cores, run_on_worker, unchanged
 from lab.batch.forking_executor import ForkingExecutor
 from lab.batch.result_file import ResultFile
-from lab.batch.suite_cells import INVALID, Cell, CellRun, next_run
+from lab.batch.suite_cells import INVALID, Cell, CellRun, expected_demand, next_run
 from lab.batch.suite_table import render_outcome
 from lab.errors import PlanError
 from lab.plans.plan import Plan
@@ -215,6 +215,7 @@ class _Running:
             outcome=outcome,
             fingerprint=self.cell.fingerprint,
             had_company=self.had_company,
+            cluster=self.cell.cluster,
         )
 
 
@@ -267,9 +268,10 @@ def _next(
     """Return the first run that is due and may start now."""
     if any(run.cell.is_alone for run in running):
         return None
+    demands = [expected_demand(run.cell, results.results) for run in running]
     for cell in (cell for cell in cells if not (cell.is_alone and running)):
         due = _due(cell, results, repeat, running)
-        if due and (admission is None or admission.admit(cell.demand, [run.cell.demand for run in running])):
+        if due and (admission is None or admission.admit(expected_demand(cell, results.results), demands)):
             return _Running(cell, *due)
     return None
 

@@ -41,6 +41,9 @@ class Cell:
     fingerprint: str = ""
     """Identifies the plan where the key does not. Stored runs with another fingerprint are not runs of this cell."""
     demand: Demand = field(default_factory=Demand)
+    """An estimate, which holds until a run of the same `cluster` has ended."""
+    cluster: str = ""
+    """Cells with the same name here use the machine alike. If it is empty, each of the cell's runs has its `demand`."""
     is_alone: bool = False
     """No other run goes on beside its runs."""
 
@@ -64,11 +67,17 @@ class CellRun(msgspec.Struct, frozen=True, kw_only=True):
     outcome: Outcome
     fingerprint: str = ""
     had_company: bool = False  # other runs of the table went on at the same time on its machine
+    cluster: str = ""  # that of its cell
 
     @property
     def key(self) -> tuple[str, str]:
         """Scenario and configuration of its cell."""
         return self.scenario, self.configuration
+
+
+def expected_demand(cell: Cell, ended: Sequence[CellRun]) -> Demand:
+    """Return what a run of a cell will need, judging by those of the table's runs that had its cluster."""
+    return cell.demand.after([run.outcome.phases for run in ended if cell.cluster and run.cluster == cell.cluster])
 
 
 class State(Enum):

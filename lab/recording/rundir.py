@@ -88,6 +88,11 @@ class RunDir:
         return self.path / "metrics.jsonl"
 
     @property
+    def phases(self) -> Path:
+        """The length and the CPU time of each phase of a real run."""
+        return self.path / "phases.json"
+
+    @property
     def verdict(self) -> Path:
         """The verdict with all its details."""
         return self.path / "verdict.json"

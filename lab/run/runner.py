@@ -34,6 +34,7 @@ from lab.plans.planfile import write_plan
 from lab.plans.topology import NAMESRV_PORT
 from lab.recording.journal import Journal
 from lab.recording.merge import merge_journals, remove_journals
+from lab.recording.phases import Phase, PhaseMeter
 from lab.recording.rundir import RunDir
 from lab.run.drain import READY_POLL_S, DrainPhase, Outcome, drain_bounds
 from lab.run.drain_reporting import PhaseRecordingWorkers, ShownSteps
@@ -126,6 +127,7 @@ def run_plan(
             f"interrupted while the run was judged; its recording stays: lab report {shlex.quote(str(folder.path))}"
         ) from None
     run.timings.judged = time.monotonic() - began
+    run.store_phases()
     write_index(out)
     if run.timings.first_ack is not None and not run.interrupted:
         product_of(plan).prepare_next_start(plan, [*map(folder.node, checked.topology.nodes)], run.show.line)
@@ -192,6 +194,7 @@ class Run:
         self.timings = Timings()
         self.before_end: Callable[[], None] = lambda: None  # may write the last events of the history
         self._began = began
+        self._meter = None if plan.simulated else PhaseMeter(began)
         self.cluster = TestCluster(checked, folder, infrastructure=infrastructure)
         clock = self._clock = self.cluster.clock
         self._start_ns = clock.monotonic_ns()
@@ -259,7 +262,19 @@ class Run:
             self.cluster.infrastructure.abandon()
         finally:
             self.timings.down = self._since()
+            self._end_phase(Phase.DRAIN)
             self.show.close()
+
+    def store_phases(self) -> None:
+        """Write phases.json, when the run is judged. A simulated run has none, since it depends only on its plan."""
+        if self._meter is not None:
+            self._meter.end(Phase.JUDGING)
+            with contextlib.suppress(OSError):  # no verdict depends on it
+                self.folder.phases.write_bytes(msgspec.json.encode(self._meter.phases))
+
+    def _end_phase(self, phase: Phase) -> None:
+        if self._meter is not None:
+            self._meter.end(phase)
 
     # --- inside the loop
 
@@ -291,7 +306,7 @@ class Run:
         show.line(f"starting {self.topology.size_text()}")
         self.pool.listen()
         try:
-            await cluster.open()
+            await cluster.open(on_started=lambda: self._end_phase(Phase.START))
         except asyncio.CancelledError:  # the recording of an interrupted start has its first event, too
             self._record_meta()
             raise
@@ -307,6 +322,7 @@ class Run:
             self.record.note("client-threads", threads)
         monitoring = await self._start_monitoring()
         schedule = self._schedule = self._make_schedule()
+        self._end_phase(Phase.TOPICS)
         begin = self._clock.monotonic_ns() + BEGIN_DELAY_NS
         self._load_clock = LoadClock(begin, self._clock)
         self.pool.on_progress = self._progress
@@ -318,7 +334,9 @@ class Run:
         watch = StatusPoller(cluster, self.record, self._journal.now)
         watch.start()
         faults = asyncio.get_running_loop().create_task(self._run_faults(schedule))
+        faults.add_done_callback(lambda _: self._end_phase(Phase.FAULTS))
         recovering_s = await self._end_load(faults, schedule)
+        self._end_phase(Phase.RECOVERY)
         self.timings.load_ended = self._since()
         for value in thinned(self.folder.metrics, self._start_ns):
             client_numbers = [thread.number for thread in self.threads.on(value["node"])]

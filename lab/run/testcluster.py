@@ -175,13 +175,15 @@ class TestCluster:
 
     # --- life
 
-    async def open(self) -> None:
-        """Start all nodes, create the topic, and wait until the cluster serves. Raises SetupError."""
+    async def open(self, on_started: Callable[[], None] = lambda: None) -> None:
+        """Start all nodes, call `on_started`, create the topic, and wait until the cluster serves. Raises
+        SetupError."""
         infrastructure, startup, roles = self.infrastructure, self._startup, self.system.declaration.roles
         await infrastructure.open(lambda ended: self._exited(ended))
         self.system.store_of = self._store_of
         try:
             await startup.start_nodes([role for role in roles if not role.after_topics], self._prepare_rest)
+            on_started()
             await self._delay_zone_links()
             await startup.set_up()
             await startup.start_nodes([role for role in roles if role.after_topics])

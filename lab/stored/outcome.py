@@ -12,6 +12,7 @@ from checkers.history import older_verdicts
 from checkers.safe_files import read_regular
 from checkers.summary import RECOVERY_VERSION, Interval, RecoveryState, Summary, worst_recovery
 from checkers.text.escaping import markdown_cell
+from lab.recording.phases import Phases
 
 SURVIVAL: Final = CheckCode.ACKNOWLEDGED_SURVIVE
 RECOVERY: Final = CheckCode.RECOVERY_TIME
@@ -65,6 +66,8 @@ class Outcome(Summary):
     simulated: bool = False
     examined: dict[str, Any] = field(default_factory=dict, hash=False)
     """JSON values that a batch read from the run's folder, on the machine that has it."""
+    phases: Phases = field(default_factory=dict, hash=False, compare=False)
+    """Only a real run of a batch has them."""
 
     @property
     def ran(self) -> bool:

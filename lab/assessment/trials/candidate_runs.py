@@ -256,7 +256,9 @@ class CandidateRuns:
         is_emptied = claims.consuming_removes and claims.to_acknowledge_late and not claims.pops_singly  # in every run
         repeats = 0 if is_emptied and event.victim is not Victim.CONSUMER else event.repeats
         cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=repeats)
-        cell = replace(cell, demand=demand_of(variant), is_alone=needs_all_cpus(variant, event, self._method.cpus))
+        cluster = f"{self.name}: {variant.checked.topology.size_text()}"
+        is_alone = needs_all_cpus(variant, event, self._method.cpus)
+        cell = replace(cell, demand=demand_of(variant), cluster=cluster, is_alone=is_alone)
         try:
             plan = _plan_for_this_machine(event, variant) if self._is_local else variant.plan_of(event)
         except NotApplicableError as error:

@@ -1,12 +1,20 @@
 """A run starts beside others only if the machine and its cgroups have room for it."""
 
+import subprocess
+import sys
+import time
+from dataclasses import replace
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 
 from lab.batch.admission import Admission, Demand
 from lab.batch.machine_load import CpuBudget, MachineLoad, machine_load
+from lab.batch.suite_cells import Cell, CellRun, expected_demand
 from lab.cluster.processes.thread_waits import ThreadWaits
+from lab.recording.phases import Phase, PhaseMeter, Use, read_phases
+from lab.stored.outcome import Outcome
 
 GIB = 1 << 30
 RUN = Demand(cpus=0.5, memory_bytes=GIB, start_cpus=2.0, start_s=4.0)
@@ -89,3 +97,28 @@ def test_without_a_cgroup_the_wait_for_a_cpu_is_that_of_the_slowest_thread_in_ea
             (tmp_path / f"task/{thread}/schedstat").write_text(f"999 {waited} 3\n")
         totals.append(waits.total_ns())
     assert totals == [None, 50, 80]
+
+
+def ended_run(cluster, start_cpu_s, load_cpu_s):
+    phases = {Phase.START: Use(10, start_cpu_s), Phase.FAULTS: Use(40, load_cpu_s), Phase.DRAIN: Use(10, 0)}
+    outcome = Outcome(phases=phases)
+    run = CellRun(scenario="kill", configuration="", seed=1, rate=1, outcome=outcome, cluster=cluster)
+    return msgspec.json.decode(msgspec.json.encode(run), type=CellRun)
+
+
+def test_the_use_of_earlier_runs_of_the_same_cluster_replaces_the_estimate():
+    cell = Cell("pause", "", "", None, 1, 1, demand=RUN, cluster="small")
+    ended = [ended_run("small", 10, 5), ended_run("small", 20, 15), ended_run("large", 90, 90), ended_run("", 1, 1)]
+    assert expected_demand(cell, ended) == Demand(cpus=0.2, memory_bytes=GIB, start_cpus=1.5, start_s=10)
+    assert expected_demand(cell, ended[2:]) == expected_demand(replace(cell, cluster=""), ended) == RUN
+    assert expected_demand(cell, [msgspec.structs.replace(ended[0], outcome=Outcome())]) == RUN
+
+
+def test_a_phase_has_the_cpu_time_of_children_that_have_ended_in_it(tmp_path):
+    meter = PhaseMeter(time.monotonic())
+    subprocess.run([sys.executable, "-c", "import time\nwhile time.process_time() < 0.3: pass"], check=True)
+    meter.end(Phase.START)
+    (path := tmp_path / "phases.json").write_bytes(msgspec.json.encode(meter.phases))
+    assert read_phases(path)[Phase.START].cpu_s >= 0.25
+    path.write_text('{"start": 3')
+    assert read_phases(path) == read_phases(tmp_path / "missing") == {}
