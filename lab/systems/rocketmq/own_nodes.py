@@ -342,6 +342,9 @@ class PythonSystem:
         groups_in_route = listings(route, self.node_at).values()
         return sum(str(MASTER_ID) in listing.brokers and listing.queues > 0 for listing in groups_in_route) >= groups
 
+    async def hasten_registration(self, node: str) -> None:
+        """Have a broker register at the name servers now, while the cluster starts. Ours need no such request."""
+
     async def route(self, namesrv: str, topic: str, asker: str | None = None) -> Mapping[str, Listing] | None:
         """Return the route of the topic (GET_ROUTEINFO_BY_TOPIC) by group."""
         try:

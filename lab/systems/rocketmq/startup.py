@@ -34,11 +34,15 @@ async def set_up(plan: Plan, topology: Topology, nodes: PythonSystem, startup: S
                 await startup.wait(f"the topic {topic} was not accepted: {refusal}")
     for namesrv in topology.namesrvs:
         while not await nodes.topic_known(namesrv, topic, len(topology.groups) - len(late)):
+            for group in topology.groups if is_appointed else ():
+                await nodes.hasten_registration(group.master)
             await startup.wait(f"{namesrv} did not learn the route of {topic}")
     if not is_appointed:
         await startup.until_ready()
     for group in topology.groups if is_appointed else ():
         while not await _is_followed(nodes, group):
+            for slave in group.slaves:
+                await nodes.hasten_registration(slave)
             await startup.wait(f"the slaves of {group.name} did not connect to their master")
 
 

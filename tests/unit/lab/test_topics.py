@@ -2,11 +2,13 @@
 load."""
 
 import asyncio
+from types import SimpleNamespace
 from typing import cast
 
 from lab.plans.planfile import build_plan
+from lab.plans.topology import topology_of
 from lab.systems.rocketmq.calls import System
-from lab.systems.rocketmq.startup import TOPICS_PER_STEP, Topics
+from lab.systems.rocketmq.startup import TOPICS_PER_STEP, Topics, set_up
 
 
 class FakeSystem:
@@ -61,3 +63,26 @@ def test_what_was_refused_is_system_for_again() -> None:
     system.refuse = ""
     assert create(topics, "a") == []
     assert system.made == [("a", "t-1", 1), ("a", "t-2", 1), ("a", "t", 3)]
+
+
+def test_brokers_that_missed_their_registration_are_asked_to_repeat_it_the_master_first():
+    plan = build_plan({"cluster": {"mode": "master-slave", "replicas": 2}}, "plan")
+    topology, system, registered = topology_of(plan), FakeSystem(), []
+    (group,) = topology.groups
+
+    async def hasten_registration(node):
+        registered.append(node)
+
+    async def topic_known(*_):
+        return group.master in registered
+
+    async def status(_):
+        return SimpleNamespace(serving=True, end=0, slaves=[{"connected": group.slaves[0] in registered}])
+
+    async def wait(complaint):
+        assert registered, complaint
+
+    vars(system).update(hasten_registration=hasten_registration, topic_known=topic_known, status=status)
+    startup = SimpleNamespace(clock=SimpleNamespace(monotonic=lambda: 0.0), wait=wait)
+    asyncio.run(set_up(plan, topology, system, startup))
+    assert registered == [group.master, *group.slaves]

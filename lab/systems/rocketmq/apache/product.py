@@ -130,6 +130,11 @@ class ApacheRocketMQ(RocketMQProduct):
 
         return Review(*setting_mistakes(self._with_release(plan)))
 
+    def usual_load(self, plan: Plan) -> dict[str, Any]:
+        """Applications wait for messages in long polls. The lab's consumers ask again and again, which at the pace of
+        other runs takes half of the cluster's CPU time."""
+        return super().usual_load(plan) | {"poll_pause": "100ms"}
+
     def idle_features(self, plan: Plan) -> Sequence[IdleFeature]:
         """A broker of 5.x scans its whole timer wheel every second, and for each of the lab's requests for its status,
         so that three brokers occupy two cores. Only a load that goes through proxies needs the wheel."""

@@ -42,6 +42,9 @@ T = TypeVar("T")
 INDEX_PIECE: Final = 100_000
 ESTABLISHED: Final = "01"
 METADATA_POLL_S: Final = 0.5
+REGISTRATION_EVERY_S: Final = 2.0
+PERMISSION: Final = "brokerPermission"
+READ_AND_WRITE: Final = "6"
 DISPATCH_POLL_S: Final = 0.1
 DISPATCH_MOST: Final = 4  # how many times longer a dispatcher gets that makes progress or does not answer
 SCHEDULE_TOPIC: Final = "SCHEDULE_TOPIC_XXXX"
@@ -86,6 +89,7 @@ class RocketMQSystem(PythonSystem):
         self._terms = dict.fromkeys((group.name for group in topology.groups), 0)
         self._master_terms = {group.master: 0 for group in topology.groups}  # the term in which each node became master
         self._created: set[tuple[str, str]] = set()
+        self._next_registration_s: dict[str, float] = {}
         self._masters = {group.name: group.master for group in topology.groups}
         self._parts: dict[str, tuple[str, tuple[str, str]]] = {}  # boot time of each broker, with its role and id
         self.store_of: Callable[[str], Path] = lambda node: folder.node(node) / "store"
@@ -266,6 +270,20 @@ class RocketMQSystem(PythonSystem):
         is_known_defect = cluster.topic_types and self.release.version in TYPED_TOPICS_NOT_COPIED
         hint = f" ({TYPED_TOPICS_HINT})" if is_known_defect else ""
         return f"{', '.join(without_topic)} did not copy the topic from the master yet{hint}" if without_topic else ""
+
+    async def hasten_registration(self, node: str) -> None:
+        """Set a broker's permission to its present value, after which it registers.
+
+        A broker skips its first registration if it has not connected to a name server yet. The next ones come after 10
+        and 40 s, and a slave learns its master's address only from one that follows the master's.
+        """
+        now_s = asyncio.get_running_loop().time()
+        if self._plan.cluster.mode != MASTER_SLAVE or now_s < self._next_registration_s.get(node, 0.0):
+            return
+        self._next_registration_s[node] = now_s + REGISTRATION_EVERY_S
+        permission = {PERMISSION: self._settings(node).get(PERMISSION, READ_AND_WRITE)}
+        await self._call(node, request(RequestCode.UPDATE_BROKER_CONFIG, body=write_properties(permission).encode()))
+        self.prepare(node)  # the broker has replaced its file by one with all its settings
 
     async def held_back(self, master: NodeStatus) -> list[str]:
         """Count open transactions and timers, too. A broker reads its queue of half messages in order and appends the
