@@ -1,10 +1,11 @@
 """Which known losses a cluster may have, and whether it has their remedies. The events need not provoke them."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
 from checkers.remedy import Remedy
+from checkers.summary import Cause
 from lab.events.claimed_advice import Claiming
 from lab.plans.plan import Plan
 from lab.systems.interface.known_losses import KnownLoss
@@ -56,6 +57,15 @@ def exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: str =
         for loss in product_named(product.server_system(plan)).known_losses()
         if loss.fits_mode(_mode_of(users)) and any(version in loss.affects for version in versions)
     )
+
+
+def unavoidable_loss(cluster: Configured, event: str, causes: Sequence[Cause]) -> KnownLoss | None:
+    """Return the known loss without a remedy that has caused all losses of a run of this event, if there is one."""
+    if any(cause.settings for cause in causes):
+        return None
+    unavoidable = (exposure.loss for exposure in exposures_of(cluster, {}) if exposure.is_unavoidable)
+    names = {cause.name for cause in causes}
+    return next((loss for loss in unavoidable if event in loss.events and names == {loss.cause}), None)
 
 
 def _mode_of(users: Configured) -> str:

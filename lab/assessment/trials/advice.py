@@ -18,6 +18,7 @@ from lab.assessment.variant import Changes, Variant
 from lab.errors import PlanError
 from lab.events import Event
 from lab.events.claimed_advice import advice_for, all_remedies, fewest_promising, stops_sends, with_service
+from lab.events.exposures import unavoidable_loss
 from lab.findings.forecast import Failure, Scope
 from lab.stored.outcome import Outcome
 
@@ -25,6 +26,9 @@ LARGE_LOSS: Final = 10
 MOST_TRIALS: Final = 4
 _SIZE_OF_LIMIT: Final = (
     "A limit must allow for your largest backlog, which may be larger and older than that of this run."
+)
+_KNOWN_LOSS: Final = (
+    "This is a known loss of the system, which no known setting avoids. Only --thorough runs it with the advice."
 )
 
 Describe = Callable[[str, str], Change]
@@ -50,7 +54,8 @@ class AdviceSearch:
     """The search for one event, which has cost messages in the `users` cluster with this `outcome`.
 
     With `claimed`, the event's step as it follows from the claims, each trial has these changes, too. It then serves as
-    the event's run with that step, and no single setting is tried.
+    the event's run with that step, and no single setting is tried. Nothing is tried then against a `known_loss`, which
+    no setting avoids.
     """
 
     def __init__(self, event: Event, users: Variant, outcome: Outcome, claimed: Changes | None = None) -> None:
@@ -63,10 +68,12 @@ class AdviceSearch:
         self._remedies = {**self._blamed, **all_remedies(users, event)}
         self._promising = fewest_promising(users, event, self._remedies)
         self._covered = self._covered_by_claims()
+        self.known_loss = None if claimed is None else unavoidable_loss(users, event.name, outcome.causes)
 
     def next_variant(self) -> Variant | None:
         """Return the cluster to try next; None if the search is over. Pass its run to `note`."""
-        if len(self._trials) >= MOST_TRIALS or (self._trials and not needs_advice(self._trials[-1].outcome)):
+        has_succeeded = self._trials and not needs_advice(self._trials[-1].outcome)
+        if self.known_loss or has_succeeded or len(self._trials) >= MOST_TRIALS:
             return None
         tried = [trial.changes for trial in self._trials]
         variants = filter(None, map(self._with_claimed, filter(None, self._candidates())))
@@ -110,6 +117,8 @@ class AdviceSearch:
 
     def advice(self, describe: Describe) -> Advice:
         """Return the result of the search so far."""
+        if self.known_loss:
+            return Advice(text=_KNOWN_LOSS, is_unavoidable=True)
         last = self._trials[-1] if self._trials else None
         if last is None or needs_advice(last.outcome):
             return self._without_change(describe)

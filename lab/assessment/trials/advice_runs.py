@@ -109,6 +109,8 @@ class AdviceRuns:
             return event.name in OF_SERVERS_ALONE or (self._is_thorough and event.name in self._losing(Goal.ONE_NODE))
         if self._is_thorough:
             return self.steps[goal] is self.advised or goal_of(event) is goal
+        if self._has_known_loss(event.name):
+            return False
         if self.steps[goal].changes == SPREAD:  # no other event depends on the placement
             return event.spread is not None
         was_at_risk = goal_of(event) is goal and event.name in self._rows and self._rows[event.name].is_at_risk
@@ -139,10 +141,15 @@ class AdviceRuns:
         if goal is not first_beyond_placement:
             return COST_OF_DISK
         changed_by_placement = (each.name for each in self._tried if each.after(self.steps[goal].changes) is not each)
-        return (*COST_OF_DISK, *COST_OF_COPIES, *self._stalled[:1], *changed_by_placement)
+        stalled = [name for name in self._stalled if not self._has_known_loss(name)]
+        return (*COST_OF_DISK, *COST_OF_COPIES, *stalled[:1], *changed_by_placement)
+
+    def _has_known_loss(self, event: str) -> bool:
+        return event in self.searches and self.searches[event].known_loss is not None
 
     def _losing(self, goal: Goal) -> list[str]:
-        return [event.name for event in self._tried if event.name in self.searches and goal_of(event) is goal]
+        avoidable = (event for event in self._tried if not self._has_known_loss(event.name))
+        return [event.name for event in avoidable if event.name in self.searches and goal_of(event) is goal]
 
     def _cells_of(self, goal: Goal) -> list[EventCell]:
         return [

@@ -43,6 +43,7 @@ class KnownLoss:
     mode: str = ""  # the only mode of the system of which the loss and its remedies are known
     source: str = ""
     events: tuple[str, ...] = ()  # those of an assessment in which the lab has seen it, so that forecasts allow for it
+    cause: str = ""  # the name of the `Cause` by which the verdict of such an event shows it
 
     def fits_mode(self, mode: str) -> bool:
         """Return whether the entry may be about a cluster in this mode, which is empty if it is not known."""

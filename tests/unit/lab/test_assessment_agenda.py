@@ -10,8 +10,10 @@ import pytest
 
 import brokerlab
 from checkers.claims import Claims
-from checkers.summary import RecoveryState
+from checkers.remedy import Remedy
+from checkers.summary import Cause, RecoveryState
 from lab.assessment.assess import Request, carry_out_assessment, read_candidates
+from lab.assessment.conclusions.verdict import headline_of
 from lab.assessment.progress import Stage
 from lab.assessment.result import Goal, Result
 from lab.assessment.trials.latency_cost import CALM_SENDS
@@ -27,6 +29,7 @@ from lab.sources.reading import configuration_of
 from lab.stored.outcome import RECOVERY, Check
 from lab.stored.spread import Difference, Spread
 from lab.systems.files.product import UsersFile
+from lab.systems.interface.known_losses import UNBOUNDED, KnownLoss
 from tests.unit.lab.test_assess import FAULT, SERVED, SURVIVED, TO_COPY, advised, assess, in_sync_system, losing
 from tests.unit.lab.test_assess import runs as runs
 
@@ -264,3 +267,33 @@ def test_claims_that_name_no_remedy_give_no_advice():
     assert (
         claimed_advice(SimpleNamespace(claims=Claims(to_copy=None), lacking=dict, changed=lambda _: None), EVENTS) == {}
     )
+
+
+@pytest.mark.parametrize(
+    ("known", "cause", "thorough", "is_repeated"),
+    [
+        ({}, {}, False, False),
+        ({}, {}, True, True),
+        ({}, {"name": "unknown"}, False, True),
+        ({}, {"settings": TO_COPY}, False, True),
+        ({"events": ("power-all",)}, {}, False, True),
+        ({"remedies": (Remedy({"acks": "all"}),)}, {}, False, True),
+    ],
+)
+def test_only_a_known_loss_without_a_remedy_is_not_run_with_advice(
+    runs, monkeypatch, known, cause, thorough, is_repeated
+):
+    loss = KnownLoss("It skips messages.", "full-disk", (), UNBOUNDED, events=("disk-full",), cause="skipped")
+    product = SimpleNamespace(known_losses=lambda: [replace(loss, **known)])
+    monkeypatch.setattr("lab.events.exposures.product_named", lambda name: product)
+    lost = replace(losing(9, {}), causes=(replace(Cause("skipped", "lost", 9), **cause),))
+    runs.outcome_of = lambda plan: lost if plan.name == "disk-full" else in_sync_system(plan)
+    assessment = assess(only="disk-full,isolate-leader", thorough=thorough)
+    assert ([plan.name for plan in runs.plans].count("disk-full") > 1) == is_repeated
+    (candidate,) = assessment.candidates
+    (users,), (with_advice,) = (
+        [row for row in rows if row.event == "disk-full"] for rows in (candidate.rows, candidate.advised_rows)
+    )
+    assert (users.lost, users.advice.is_unavoidable) == (9, True)
+    assert with_advice.lost if is_repeated else (with_advice.is_skipped and not with_advice.is_promised)
+    assert not headline_of(assessment).safe_only_with_advice

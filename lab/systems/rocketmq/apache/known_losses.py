@@ -85,6 +85,7 @@ KNOWN_LOSSES: Final = (
         seen_in=("5.5.1",),
         affects=UNBOUNDED,
         events=("disk-full",),
+        cause="past-the-index",
     ),
     KnownLoss(
         "After a power cut that leaves zeros at the end of a file, an entry of a consume queue does not point at its "
