@@ -213,7 +213,7 @@ def _unjudged_settings(subject: Subject) -> Iterator[Omission]:
             Place(value.origin.file, path, value.origin.line, value.key),
             f"the lab leaves out {value.key}, which may decide a loss",
             Weight.DECIDING,
-            digest=digest_of(value.key),
+            digest=digest_of(value.key, value.text),
             harmed_by=(frozenset({Failure.CONSUMER_DOWN} if is_of_client else ()),),
         )
 

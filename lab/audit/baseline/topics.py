@@ -87,13 +87,8 @@ class _Topics:
         self._new, self._old = new, old
         now, before = ({client: _client_traits(client) for client in side.inventory.clients} for side in (new, old))
         self._clients = paired(now, before) if new.audit.system == old.audit.system else {}
-        unread_now, unread_before = (_unread_by_file(side.audit) for side in (new, old))
-        self._comparable = [  # where a value has become unreadable, its default must not be taken for the change
-            (client, former)
-            for client, former in self._clients.items()
-            if unread_now.get(client.part.file.place().name) == unread_before.get(former.part.file.place().name)
-        ]
-        self._unread = unread_now, unread_before
+        # Where a value has become unreadable, its default must not be taken for the change.
+        self._comparable = [pair for pair in self._clients.items() if pair[0].unread == pair[1].unread]
 
     def differences(self, only: str | None) -> Iterator[Finding]:
         new, old = self._new, self._old
@@ -119,11 +114,7 @@ class _Topics:
         yield from self._of_unpaired_clients()
 
     def _is_read_alike(self, consumer: TopicId, former: TopicId) -> bool:
-        files = (
-            side.inventory.descriptions[topic].part.file for side, topic in ((self._new, consumer), (self._old, former))
-        )
-        now, before = (unread.get(file.place().name) for unread, file in zip(self._unread, files, strict=True))
-        return now == before
+        return self._new.inventory.descriptions[consumer].unread == self._old.inventory.descriptions[former].unread
 
     def _lost_routes(self, topic: TopicId, former: TopicId) -> Iterator[Finding]:
         now, before = self._new.inventory.descriptions[topic], self._old.inventory.descriptions[former]
@@ -166,6 +157,9 @@ class _Topics:
         """Return the differences of one topic with each of its clients, each once."""
         new, old = self._new, self._old
         now, before = _judged_or_error(new, topic), _judged_or_error(old, former)
+        if isinstance(now, PlanError) and isinstance(before, PlanError) and self._comparable:
+            client, former_client = self._comparable[0]  # --set may name what only the library of these clients has
+            now, before = _judged_or_error(new, topic, client), _judged_or_error(old, former, former_client)
         if isinstance(now, PlanError) or isinstance(before, PlanError):
             return [*self._of_unjudged(topic, former, now, before)]
         findings = [*differences(new.audit, old.audit, now, before)]
@@ -250,16 +244,9 @@ def _client_traits(client: Client) -> Traits:
     return Traits(client.side, client.name, False, client.part.file.place().name, content_of(client.part))
 
 
-def _unread_by_file(audit: Audit) -> dict[str, set[str]]:
-    digests: dict[str, set[str]] = {}
-    for omission in audit.cluster_omissions:
-        digests.setdefault(omission.place.name, set()).add(omission.digest)
-    return digests
-
-
-def _judged_or_error(side: _Side, topic: TopicId | None) -> Judged | PlanError:
+def _judged_or_error(side: _Side, topic: TopicId | None, *clients: Client) -> Judged | PlanError:
     try:
-        return side.judged(topic)
+        return side.judged(topic, *clients)
     except PlanError as error:
         return error
 

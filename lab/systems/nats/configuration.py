@@ -282,7 +282,7 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
         for item in objects_in(items):
             (config,) = objects_in(item.get("config"))[:1] or [item]
             if config.keys() & {"ack_policy", "durable_name", "deliver_policy"}:
-                consumers.append((str(item.get("stream_name", "")), reading.readable(config.part(file), CONSUMER)))
+                consumers.append((str(item.get("stream_name", "")), config.part(file)))
             elif config.keys() & {"subjects", "num_replicas", "storage", "retention", "mirror"}:
                 streams.append(config.part(file))
             else:
@@ -297,28 +297,30 @@ def _read_streams(reading: Reading, streams: Sequence[Part], consumers: Sequence
     by_name: dict[str, list[Part]] = {}
     for stream in streams:
         by_name.setdefault(stream.value("name", stream.file.path.stem), []).append(stream)
-    consumers_of: dict[str, list[Part]] = {"": []}
+    consumers_of: dict[str, list[Description]] = {"": []}
     for stream_name, consumer in consumers:
-        consumers_of.setdefault(stream_name, []).append(consumer)
-    parts: dict[TopicId | None, tuple[list[Part], list[Part]]] = {None: ([], consumers_of[""])}
+        consumers_of.setdefault(stream_name, []).append(_consumer_description(reading, consumer))
+    parts: dict[TopicId | None, tuple[list[Part], list[Part]]] = {
+        None: ([], [known.part for known in consumers_of[""]])
+    }
     topics: dict[TopicId, Hashable] = {}
     descriptions: dict[TopicId, Description] = {}
     for name, files in by_name.items():
-        stream, of_stream = TopicId(name), tuple(signature(part, _may_decide) for part in files)
-        parts[stream] = (files, [])
-        described = max(files, key=lambda part: bool(part.file.deleted_by))
-        descriptions[stream] = Description((name,) if "name" in described.entries else (), described)
+        of_stream = tuple(signature(part, _may_decide) for part in files)
+        main = max(files, key=lambda part: bool(part.file.deleted_by))
+        parts[TopicId(name)] = (files, [])
+        descriptions[TopicId(name)] = Description((name,) if "name" in main.entries else (), main)
         readers = [*consumers_of.get(name, ()), *consumers_of[""]]
         if not readers:
-            topics[stream] = of_stream
-        for number, consumer in enumerate(readers):
-            stated = consumer.value("durable_name") or consumer.value("name")
-            topic = TopicId(name, stated or consumer.file.path.stem)
+            topics[TopicId(name)] = of_stream
+        for number, reader in enumerate(readers):
+            topic = TopicId(name, next(iter(reader.key), reader.part.file.path.stem))
             if topic in topics:
-                topic, stated = TopicId(name, f"{topic.consumer}-{number + 1}"), ""
-            parts[topic] = (files, [consumer] if number or not reading.builds else readers)
-            topics[topic] = (*of_stream, signature(consumer, _may_decide))
-            descriptions[topic] = Description((stated,) if stated else (), consumer)
+                topic = TopicId(name, f"{topic.consumer}-{number + 1}")
+            applied = readers if reading.builds and not number else [reader]  # a run names those that it leaves out
+            parts[topic] = (files, [known.part for known in applied])
+            topics[topic] = (*of_stream, signature(reader.part, _may_decide), reader.unread)
+            descriptions[topic] = reader
 
     def apply(into: Reading, topic: TopicId | None) -> None:
         _apply_stream(into, parts[topic][0])
@@ -329,6 +331,12 @@ def _read_streams(reading: Reading, streams: Sequence[Part], consumers: Sequence
     if not consumers:
         reading.guess(Guess.CLIENT, "the lab's own")
     reading.apply_topic(topics, tried, apply, "stream", descriptions)
+
+
+def _consumer_description(reading: Reading, consumer: Part) -> Description:
+    readable, unread = reading.readable(consumer, CONSUMER)
+    name = consumer.value("durable_name") or consumer.value("name")
+    return Description((name,) if name else (), readable, unread=unread)
 
 
 @functools.lru_cache(maxsize=1024)

@@ -51,13 +51,13 @@ def _clients(reading: Reading, applications: Sequence[tuple[str, Part]]) -> Iter
     not may well send nothing."""
     has_confirms = any("confirms" in part.entries for _, part in applications)
     for name, part in applications:
-        readable = reading.readable(part, RULES)
+        readable, unread = reading.readable(part, RULES)
         producer, consumer = without(readable, readable.entries.keys() - OF_PRODUCERS), without(readable, OF_PRODUCERS)
         if "confirms" not in part.entries:
             producer.entries["confirms"] = Entry(CONFIRM_TYPE, "false", part.file, 0)
         is_assumed = has_confirms and "confirms" not in part.entries
-        yield Client("producer", name, producer, signature(producer, bool), is_assumed)
-        yield Client("consumer", name, consumer, signature(consumer, bool))
+        yield Client("producer", name, producer, signature(producer, bool), is_assumed, unread & OF_PRODUCERS)
+        yield Client("consumer", name, consumer, signature(consumer, bool), unread=unread - OF_PRODUCERS)
 
 
 def _apply_clients(reading: Reading, clients: Sequence[Client]) -> None:

@@ -293,8 +293,8 @@ class Reading:
             return Part(part.file, {})
         return Part(part.file, {name: one for name, one in part.entries.items() if self._applies(name, one, rules)})
 
-    def readable(self, client: Part, rules: Rules) -> Part:
-        """Return the settings of a client for an audit, without the deciding ones whose values cannot be read."""
+    def readable(self, client: Part, rules: Rules) -> tuple[Part, frozenset[str]]:
+        """Return the settings of a client for an audit, and apart the deciding ones whose values cannot be read."""
         unread = []
         for name, entry in () if self.builds else client.entries.items():
             is_applied = rules.is_known(name) and not (
@@ -310,7 +310,7 @@ class Reading:
                 )
                 self.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, _TO_CORRECT, digest=digest))
                 unread.append(name)
-        return without(client, unread)
+        return without(client, unread), frozenset(unread)
 
     def _is_overruled_anywhere(self, name: str) -> bool:
         return any(self.is_overruled(prefix + name) for prefix in ("", "topic.", "client."))
@@ -323,7 +323,8 @@ class Reading:
         if rules.audited and re.fullmatch(rules.audited, name):
             self.keep_for_audit(rules.prefix + name, entry)
         elif rules.unjudged and entry.value and re.fullmatch(rules.unjudged, name):
-            self.inventory.unbuilt.unjudged.append(Assignment(rules.prefix + name, "", _origin_of(entry)))
+            unjudged = Assignment(rules.prefix + name, digest_of(entry.value), _origin_of(entry))
+            self.inventory.unbuilt.unjudged.append(unjudged)
         if reason:
             has_effect = True
         elif kind or is_secret(name):

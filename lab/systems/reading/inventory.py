@@ -39,6 +39,7 @@ class Description(NamedTuple):
     part: Part  # its settings
     routes: frozenset[str] = frozenset()  # a checksum of each thing that brings it messages, such as a binding
     is_assumed: bool = False  # no file describes it, and it stands for those that a policy matches
+    unread: frozenset[str] = frozenset()  # as of a `Client`
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -50,6 +51,7 @@ class Client:
     part: Part  # its settings
     signature: Hashable  # equal values mean equal settings
     is_assumed: bool = False  # its application may not have this side
+    unread: frozenset[str] = frozenset()  # the settings whose values cannot be read, and which `part` lacks
 
 
 class Guess(StrEnum):
@@ -85,7 +87,7 @@ class Unbuilt:
     """The user's values that the lab's cluster does not get."""
 
     left_out: list[Assignment] = field(default_factory=list)  # the claims of the audit take them into account
-    unjudged: list[Assignment] = field(default_factory=list)  # they may decide, and no claim says how
+    unjudged: list[Assignment] = field(default_factory=list)  # they may decide; their texts are checksums
     disagreements: list[list[Assignment]] = field(default_factory=list)  # the values of files that differ in a setting
     is_buildable: bool = True
     dropped: list[Dropped] = field(default_factory=list)

@@ -10,7 +10,7 @@ from lab.settings.formats.text_files import TextFile
 from lab.systems.kafka.client_keys import OWN_KEYS, SHARED_KEYS
 from lab.systems.kafka.configuration.kinds import properties_of
 from lab.systems.kafka.configuration.spring import Side, spring_clients
-from lab.systems.kafka.settings import is_on
+from lab.systems.kafka.settings import DECLARED, is_on
 from lab.systems.reading.file_reading import ADDRESSES, NAMES, RUNS_CODE, SECURITY, Part, Reading, Rules
 from lab.systems.reading.inventory import Client, signature
 
@@ -37,7 +37,7 @@ RULES: Final = Rules(
     audited=r"enable\.auto\.offset\.store",
     harmless=r"metrics?\..*|enable\.metrics\.push|group\.instance\.id",
 )
-_WITHOUT_BEARING: Final = re.compile("|".join(RULES.replaced.values()))
+_BEARING: Final = (RULES.matters, *RULES.left_out.values())
 ADVISED: Final = {
     "producer": ("acks", "enable.idempotence", "retries"),
     "consumer": ("enable.auto.commit", "auto.offset.reset"),
@@ -46,7 +46,8 @@ ADVISED: Final = {
 
 def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Sequence[TextFile]) -> None:
     """Put the settings of the clients into the plan, and list each for the audit."""
-    plain = [properties_of(reading, file, is_of_client=True) for file in properties]
+    parts = (properties_of(reading, file, is_of_client=True) for file in properties)
+    plain = [part for part in parts if part.entries]
     sides = [*spring_clients(reading, spring, {side for part in plain for side in _sides(part)})]
     spring_files = {side.part.file for side in sides}
     for part in plain:
@@ -57,11 +58,13 @@ def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Seque
 
 
 def _client(reading: Reading, side: str, part: Part, is_assumed: bool) -> Client:
-    readable = reading.readable(part, _rules(side))
+    readable, unread = reading.readable(part, _rules(side))
     name = part.value("group.id" if side == "consumer" else "client.id")
-    return Client(
-        side, name, readable, signature(readable, lambda key: not _WITHOUT_BEARING.fullmatch(key)), is_assumed
-    )
+    return Client(side, name, readable, signature(readable, _may_decide), is_assumed, unread)
+
+
+def _may_decide(key: str) -> bool:
+    return DECLARED[f"client.{key}"].deciding or any(re.fullmatch(pattern, key) for pattern in _BEARING)
 
 
 def _apply_clients(spring_files: Collection[TextFile], reading: Reading, chosen: Sequence[Client]) -> None:

@@ -216,3 +216,11 @@ def test_only_what_the_source_refers_to_is_copied(tmp_path):
         tree = subprocess.check_output(["git", "-C", source.parent, *words], text=True).strip()
     copy = Revision(source, tree, tmp_path / "scratch").copy_of("conf")
     assert {path.name for path in copy.parent.rglob("*") if path.is_file()} == {"compose.yaml", "a.conf", "b.conf"}
+
+
+def test_a_changed_profile_hides_no_regression_in_its_file(answer):
+    text = (
+        "spring.kafka.producer.acks: {0}\n---\nspring.config.activate.on-profile: eu\nspring.kafka.producer.acks: {0}\n"
+    )
+    old, new = (added("application.yml", text.format(acks))(KAFKA) for acks in ("all", 1))
+    assert answer(old, new) == ("less", {"promises-less", "not-read"})
