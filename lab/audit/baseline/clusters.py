@@ -1,8 +1,11 @@
 """Compares one cluster with its former self."""
 
 import contextlib
+import re
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import takewhile
+from typing import Final
 
 from lab.audit.baseline.guesses import no_longer_stated, with_same_guesses
 from lab.audit.baseline.regressions import changed_omissions, new_findings
@@ -11,7 +14,11 @@ from lab.audit.baseline.topics import topic_differences
 from lab.audit.result import Audit, merged
 from lab.errors import PlanError
 from lab.findings.finding import Counted, Finding
-from lab.findings.omission import Omission, Weight, digest_of
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.settings.formats.text_files import Place, text_file
+from lab.sources.listing import YAML
+
+_YAML_KEY: Final = re.compile(r"[ -]*[\w.-]+:(?: |$)")
 
 
 def cluster_differences(
@@ -42,6 +49,7 @@ def compared_omissions(audit: Audit) -> list[Omission]:
     the cluster. Those of single topics are compared with their topics."""
     omissions = audit.cluster_omissions if _has_measures(audit) else audit.omissions
     counting = [omission for omission in omissions if omission.weight is not Weight.DEVELOPMENT]
+    counting += _start_scripts(audit)
     if all(omission.digest for omission in counting):
         return counting
     of_files = digest_of(*sorted(map(digest_of, texts_of(audit))))
@@ -53,6 +61,28 @@ def texts_of(audit: Audit) -> Iterator[str]:
     for path in audit.paths:
         with contextlib.suppress(OSError):
             yield path.read_bytes().decode(errors="replace") if path.is_file() else ""
+
+
+def _start_scripts(audit: Audit) -> Iterator[Omission]:
+    """Yield the scripts that may change the settings of the servers, which the audit names as an assumption."""
+    nodes = audit.configuration.deployment.nodes if audit.configuration else ()
+    for place in dict.fromkeys(place for workload in nodes for place in workload.start_scripts):
+        what = "a start script may change the settings of the servers"
+        yield Omission(Omitted.FILE, place, what, Weight.MINOR, digest=_script_digest(place))
+
+
+def _script_digest(place: Place) -> str:
+    """Return the checksum of a script: its file, or in YAML the member in which it stands. Empty if that is unknown."""
+    if not place.path.is_file() or (file := text_file(place.path, place.name)) is None:
+        return ""
+    lines = file.lines
+    if place.path.suffix.lower() not in YAML or not 0 < place.line <= len(lines):
+        return digest_of(file.text)
+    starts = (number for number in reversed(range(place.line)) if _YAML_KEY.match(lines[number]))
+    first, *rest = lines[next(starts, 0) :]
+    depth = len(first) - len(first.lstrip(" -"))
+    inner = takewhile(lambda line: not line[:depth].strip() and line[depth : depth + 1] in ("", " ", "-"), rest)
+    return digest_of(*(line.strip() for line in (first, *inner)))
 
 
 def _has_measures(audit: Audit) -> bool:

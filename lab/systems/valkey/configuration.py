@@ -247,10 +247,10 @@ def _set_nodes(
     if reading.wanted_mode == WITHOUT_SENTINELS:
         reading.choose_mode(WITH_SENTINELS, sentinels[0].file.where() if sentinels else str(reading.source))
         return
-    quorum = (
-        reading.value("quorum") if reading.is_overruled("quorum") or not sentinels else sentinels[0].value("quorum")
-    )
-    majority_of = 2 * int(quorum) - 1 if re.fullmatch(r"\d{1,2}", quorum) else 0
+    quorums = [line.words[5] for line in lines if _option(line) == "monitor" and line.words[5:]]  # of all masters
+    if reading.is_overruled("quorum") or not sentinels:
+        quorums = [reading.value("quorum")]
+    majority_of = max((2 * int(quorum) - 1 for quorum in quorums if re.fullmatch(r"\d{1,2}", quorum)), default=0)
     others = known("known-sentinel")
     watchers = max(len(sentinels), others + (len(sentinels) == 1))
     if watchers == 1:

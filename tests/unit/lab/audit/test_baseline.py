@@ -224,3 +224,26 @@ def test_a_changed_profile_hides_no_regression_in_its_file(answer):
     )
     old, new = (added("application.yml", text.format(acks))(KAFKA) for acks in ("all", 1))
     assert answer(old, new) == ("less", {"promises-less", "not-read"})
+
+
+SCRIPTS = {
+    "start.sh": "#!/bin/sh\nexec valkey-server valkey.conf --appendfsync always\n",
+    "compose.yaml": """services:
+  jobs:
+    image: valkey/valkey:8
+    command:
+    - sh
+    - -c
+    - |
+      if true; then echo 'appendfsync always' >> /x.conf; fi
+      exec valkey-server --appendonly yes
+    labels: {team: a}
+""",
+}
+
+
+@pytest.mark.parametrize("name", SCRIPTS)
+def test_a_changed_start_script_is_not_compared(name, answer):
+    old = added(name, SCRIPTS[name])(VALKEY if name == "start.sh" else Project({}))
+    assert answer(old, replaced(name, "always", "no")(old))[0] == "not-compared"
+    assert answer(old, moved(added(name, SCRIPTS[name].replace("team: a", "team: b"))(old)))[0] == "no-less"
