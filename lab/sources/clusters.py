@@ -6,7 +6,7 @@ import re
 
 from lab.sources.found import Found, Survey
 from lab.sources.helm import is_rendered
-from lab.sources.joining import with_scripted_topics
+from lab.sources.joining import with_mounted_files_joined, with_scripted_topics
 from lab.sources.layout import environments_of, is_development
 from lab.sources.listing import Listing
 from lab.sources.native_files import SystemFiles
@@ -49,8 +49,8 @@ def survey_of(listing: Listing, *, as_one: bool = False) -> Survey:
     forms = [form for form in forms if form not in superseded]
     whole = [one for one in clusters if not any(_is_part_of(one, form, environments[form.names[0]]) for form in forms)]
     native_names = {system: [file.name for file in its_files] for system, its_files in native.items()}
-    whole = with_scripted_topics(whole, files, environments)
-    return Survey(whole, forms, environments, unread.withheld, superseded, native_names, unread.charts)
+    whole = with_scripted_topics(with_mounted_files_joined(whole, files), files, environments)
+    return Survey(whole, forms, environments, unread.withheld, superseded, native_names, unread.charts, unread.unlisted)
 
 
 def _is_same_system(found: Found, form: Unread) -> bool:

@@ -52,6 +52,7 @@ class Survey:
     superseded: Sequence[Unread] = ()  # the forms whose output or dump is there, or that only may describe servers
     native: Mapping[str, Sequence[str]] = field(default_factory=dict)  # by system, the names of its native files
     charts: Mapping[str, Sequence[str]] = field(default_factory=dict)  # as in `UnreadFiles`
+    unlisted: Mapping[str, str] = field(default_factory=dict)  # likewise
 
     @property
     def sole_decider(self) -> Found | None:

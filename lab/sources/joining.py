@@ -7,6 +7,7 @@ from dataclasses import replace
 from lab.settings.formats.text_files import TextFile
 from lab.sources.found import Found, clusters_concerned, is_for_development, nearest_clusters
 from lab.sources.layout import is_document
+from lab.sources.listing import is_compose, mounted_names
 from lab.systems.reading.unwrapping import Form, Unwrapped
 from lab.systems.registry import readers
 
@@ -40,6 +41,31 @@ def _dump_of_deployment(dump: Found, deployment: Found) -> Found:
         sentence = f"The settings are those of the dump, and not those of {deployment.names[0]}."
         deployed = replace(deployed, mistakes=(), left_out=(), assumed=[sentence])
     return replace(deployment, unwrapped=joined(dump.unwrapped, deployed), names=[*dump.names, *deployment.names])
+
+
+def with_mounted_files_joined(clusters: Sequence[Found], files: Sequence[TextFile]) -> list[Found]:
+    """Return the clusters without the native files that a compose file with mistakes mounts. These are a part of its
+    cluster, as they would be without the mistakes."""
+    completed: dict[Found, Found] = {}
+    parts: set[Found] = set()
+    native = [cluster for cluster in clusters if cluster.unwrapped.form is Form.NATIVE and cluster.unwrapped.servers]
+    for cluster in clusters:
+        is_refused = cluster.unwrapped.form is Form.COMPOSE and cluster.unwrapped.mistakes
+        if not is_refused or cluster.is_for_development or readers()[cluster.system].signs.decides_alone:
+            continue
+        composed = (file for file in files if file.name in cluster.names and is_compose(file))
+        mounts = tuple(f"{name}/" for file in composed for name in mounted_names(file))
+        mounted = [
+            other
+            for other in native
+            if other.system == cluster.system and all(f"{name}/".startswith(mounts) for name in other.names)
+        ]
+        parts.update(mounted)
+        names = [*cluster.names, *(name for other in mounted for name in other.names)]
+        completed[cluster] = replace(
+            cluster, names=names, beside=[*cluster.beside, *(file for other in mounted for file in other.beside)]
+        )
+    return [completed.get(cluster, cluster) for cluster in clusters if cluster not in parts]
 
 
 def with_scripted_topics(

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from lab.settings.formats.text_files import TextFile, text_file
 from lab.settings.formats.yaml_documents import documents_of, list_of, table_of
-from lab.sources.unread import Unread, UnreadFiles, UnreadForm, deployed_systems, named_systems, quoted
+from lab.sources.unread import Unread, UnreadFiles, UnreadForm, deployed_systems, is_manifest, named_systems, quoted
 from lab.systems.registry import readers
 
 NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -38,6 +38,7 @@ def find_kustomizations(files: Sequence[TextFile], unread: UnreadFiles) -> None:
     known = {file.path.resolve(): file for file in files}
     parsed: dict[Path, dict[Any, Any]] = {}
     builds = {file: _build_of(file, known, parsed) for file in own}
+    unread.unlisted |= _unlisted_manifests(builds, known)
     inner = {path for file, build in builds.items() for path, one in build.files.items() if one.path != file.path}
     parts = {path: file for build in builds.values() for path, file in build.files.items()}
     deployed = {path: _systems_in(file) for path, file in parts.items()}
@@ -55,6 +56,16 @@ def find_kustomizations(files: Sequence[TextFile], unread: UnreadFiles) -> None:
         for system in systems or named_systems(file.path, 3):
             form = Unread(UnreadForm.KUSTOMIZE, system, [file.name], [command], is_certain=bool(systems), parts=names)
             unread.found.append(form)
+
+
+def _unlisted_manifests(builds: dict[TextFile, _Build], known: dict[Path, TextFile]) -> Iterator[tuple[str, str]]:
+    """Yield the name of each manifest that a kustomization in a folder above it leaves out, with the name of that."""
+    by_folder = {file.path.resolve().parent: file for file, build in builds.items() if len(build.files) < FILES_MAX}
+    for path, file in known.items():
+        above = (by_folder[folder] for folder in path.parents if folder in by_folder)
+        omitting = next((top for top in above if path not in builds[top].files), None)
+        if omitting and is_manifest(file):
+            yield file.name, omitting.name
 
 
 def _systems_in(file: TextFile) -> list[str]:

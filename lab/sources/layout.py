@@ -12,6 +12,7 @@ _DEVELOPMENT: Final = re.compile(
 )
 _DEPLOYED: Final = re.compile(r"(?:prod|production|prd|live|staging|stage|stg|preprod|nonprod|uat|qa|acceptance)\d*")
 _AS_SUFFIX: Final = re.compile(r"dev|devel|develop|development|local|tests?|testing|e2e|sandbox|minikube")
+_OF_TEST_SCRIPTS: Final = re.compile(r"smoke|(?:smoke|load|perf)tests?|bench|benchmarks?")
 _GENERAL: Final = re.compile(
     r"\d+|(?:env|environment|cluster|stack|setup|conf|config|data|resource|manifest|topic|queue|stream|docker|compose"
     r"|k8s|integration|unit)s?"
@@ -61,6 +62,8 @@ def is_named_for_development(name: str) -> bool:
     base = posixpath.basename(name)
     if "compose" in base:
         return is_development(base)
+    if base.endswith((".sh", ".bash")) and any(map(_OF_TEST_SCRIPTS.fullmatch, _words(base))):
+        return not any(map(_DEPLOYED.fullmatch, _words(base)))
     return is_development(base) and any(map(_AS_SUFFIX.fullmatch, _words(base)))
 
 

@@ -30,6 +30,19 @@ LEVELS_MAX: Final = 4  # how far above a source its chart or compose file is loo
 WRITTEN: Final = (".conf", ".properties")
 YAML: Final = (".yaml", ".yml")
 
+_SWITCHED_OFF: Final = (
+    "disabled",
+    "disable",
+    "off",
+    "inactive",
+    "unused",
+    "ignore",
+    "ignored",
+    "skip",
+    "deleted",
+    "removed",
+)
+_NOT_APPLIED: Final = (*BACKUPS, ".backup", ".bkp", ".rej", *(f".{word}" for word in _SWITCHED_OFF), "_disabled")
 _SKIPPED_FOLDERS: Final = re.compile(
     r"\.(?:git|hg|svn|venv|tox|idea|vscode|terraform|gradle|next|\w*cache|\..*)|node_modules|__pycache__|site-packages"
     r"|bazel-.*"
@@ -124,7 +137,7 @@ def mounting_files(source: Path, mounted: Collection[Path]) -> Iterator[TextFile
 
 
 def _walk(folder: Path, prefix: str) -> Iterator[tuple[str, str]]:
-    """Yield the name and the path of each file below a folder, without hidden files and backups."""
+    """Yield the name and the path of each file below a folder, without hidden, former and disabled ones."""
     count = 0
     for parent, folders, names in os.walk(folder, followlinks=True):
         folders[:] = [name for name in folders if _is_entered(Path(parent, name), folder)]
@@ -132,7 +145,7 @@ def _walk(folder: Path, prefix: str) -> Iterator[tuple[str, str]]:
             raise PlanError(f"{folder} holds more than {PATHS_MAX:,} files; name the folder of the cluster")
         below = f"{os.path.relpath(parent, folder)}/".removeprefix("./")
         for name in names:
-            if (name.startswith(".env") or not name.startswith(".")) and not name.lower().endswith(BACKUPS):
+            if (name.startswith(".env") or not name.startswith(".")) and not name.lower().endswith(_NOT_APPLIED):
                 yield f"{prefix}{below}{name}", f"{parent}/{name}"
 
 

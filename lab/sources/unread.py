@@ -59,6 +59,7 @@ class UnreadFiles:
     found: list[Unread] = field(default_factory=list)
     withheld: set[str] = field(default_factory=set)
     charts: dict[str, Sequence[str]] = field(default_factory=dict)  # for each file of a chart all, Chart.yaml first
+    unlisted: dict[str, str] = field(default_factory=dict)  # for a manifest, the kustomization above it that omits it
 
 
 def systems_where(holds: Callable[[Signs], object]) -> list[str]:

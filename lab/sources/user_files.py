@@ -21,6 +21,7 @@ from lab.sources.found import Found, Survey
 from lab.sources.listing import Listing, is_compose, is_stream, listing_of, mounting_files
 from lab.sources.native_choice import cluster_of_native_files
 from lab.sources.omissions import SourceOmissions
+from lab.sources.omissions.scripted import refused_topics
 from lab.sources.refusals import UNREAD_MAX, lines_about_unrecognized, refuse_unknown_brokers, refuse_unloaded
 from lab.sources.storage import apply_storage
 from lab.sources.surroundings import surroundings_of
@@ -66,6 +67,14 @@ class UsersCluster:
         self._refuse(self.found.unwrapped.mistakes)
         self._refuse([f"{gap.where}: {gap}" for gap in self.found.unwrapped.gaps if gap.stops])
         reading = self._read(options, topic)
+        if not (topic or self.builds) and (refusals := refused_topics(self.found.scripted, reading.inventory)):
+            found = self.found
+            unwrapped = replace(found.unwrapped, omissions=[*found.unwrapped.omissions, *refusals])
+            servers_alone = replace(self, found=replace(found, unwrapped=unwrapped, scripted=()))
+            try:
+                return servers_alone.configuration(options, topic)
+            finally:
+                self.inventory = servers_alone.inventory
         nodes = reading.tables["cluster"]["replicas"]
         if options.replicas is None and nodes > (UNSCALED_MAX if self.builds else NODES_MAX):
             fewer = min(nodes, max([SCALED_NODES, *_wanted_copies(reading)]))

@@ -2,21 +2,27 @@
 
 * `forms`: charts, templates, Terraform and the other unread forms
 * `mentioned`, with `passages`: commands, resources and variables that create topics or give deciding values
+* `inputs`: the files that such commands take their values from
+* `spring_variables`: variables that fill in placeholders or choose profiles
+* `scripted`: the topics of scripts that cannot work on the cluster
 * `unknown_brokers`: products that the lab does not know
 """
 
 import posixpath
+import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.settings.formats.text_files import TextFile
 from lab.sources.choice import Offer, system_title
 from lab.sources.found import Found, Survey, clusters_concerned, is_for_development
 from lab.sources.listing import WRITTEN, YAML, Listing
 from lab.sources.omissions.forms import files_digest, form_omission
 from lab.sources.omissions.mentioned import mentioned_omissions
+from lab.sources.omissions.spring_variables import variable_omissions
 from lab.sources.omissions.unknown_brokers import unknown_brokers
 from lab.sources.unread import Unread
 from lab.systems.registry import readers
@@ -46,6 +52,7 @@ class SourceOmissions:
         # An assessment may take native files that the survey has found only as a part of something else.
         same = next((cluster for cluster in by_cluster if cluster.is_same(found)), None)
         omissions = [*(by_cluster[same] if same else ()), *self._foreign(found), *self._empty_files(read)]
+        omissions += self._unlisted_manifests(read)
         weighted = [self._weighted(omission, found) for omission in omissions]
         return [*weighted, *self._development_clusters(found)]
 
@@ -56,13 +63,26 @@ class SourceOmissions:
         mentioned = [*mentioned_omissions(system, self._listing, self.survey)]
         named = {omission.place.name for omission in mentioned}
         forms = [form for form in self._forms(system) if form.place.name not in named]
-        for omission in (*forms, *mentioned, *self._skipped_files(system)):
+        variables = dict.fromkeys(variable_omissions(self._deployed_files(), readers()[system].signs))
+        for omission in (*forms, *mentioned, *variables, *self._skipped_files(system)):
             name = omission.place.name
             concerned = clusters_concerned(system, name, self.survey.environments[name], clusters)
             deployed = [cluster for cluster in clusters if not cluster.is_for_development]
             for cluster in concerned or deployed or clusters:
                 by_cluster[cluster].append(omission)
         return by_cluster
+
+    def _deployed_files(self) -> list[TextFile]:
+        """Return the files without the settings of tests, which no variable of a deployment reaches."""
+        return [file for file in self._listing.files if "src/test/" not in file.name]
+
+    def _unlisted_manifests(self, read: Collection[str]) -> Iterator[Omission]:
+        """Yield the manifests that are judged although their kustomization does not deploy them."""
+        for name in sorted(self.survey.unlisted.keys() & set(read)):
+            file, what = self._files[name], f"{self.survey.unlisted[name]} does not list this file"
+            digest = digest_of(what.rpartition("/")[2], *re.findall(r"\b(?:kind|name): *[\w.\"'-]+", file.text))
+            cost = "it is judged, but may not be deployed"
+            yield Omission(Omitted.FILE, file.place(), what, Weight.MINOR, "list or delete it", "", digest, cost)
 
     def _forms(self, system: str) -> Iterator[Omission]:
         signs = readers()[system].signs

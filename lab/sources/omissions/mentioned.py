@@ -14,6 +14,7 @@ from lab.sources.helm import is_rendered, template_command
 from lab.sources.layout import is_document
 from lab.sources.listing import YAML, Listing
 from lab.sources.omissions.forms import dump_step, files_digest
+from lab.sources.omissions.inputs import ScriptInputs
 from lab.sources.omissions.passages import Passage, passages_in
 from lab.sources.unread import quoted
 from lab.sources.unread_forms import TERRAFORM
@@ -29,6 +30,7 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
     native = set(survey.native.get(system, ()))
     unwrapped = {name for cluster in survey.clusters for name in cluster.unwrapped.sources}
     digests_of_values = _digests_of_values(listing, survey)
+    inputs = ScriptInputs(listing.files, native | {name for cluster in survey.clusters for name in cluster.names})
     deployed = [cluster for cluster in survey.clusters if cluster.system == system and not cluster.is_for_development]
     is_dumped = {cluster.unwrapped.form for cluster in deployed} == {Form.DUMP}
     for file in listing.files:
@@ -46,6 +48,8 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
             omission = _omission(system, file, passage, is_dumped=is_dumped)
             if file.name in digests_of_values:
                 omission = replace(omission, digest=digest_of(omission.digest, digests_of_values[file.name]))
+            elif not file.name.endswith(YAML) and passage.mention.extent in (Extent.COMMAND, Extent.START):
+                omission = replace(omission, digest=digest_of(omission.digest, inputs.digest(file)))
             chart = survey.charts.get(file.name)
             yield _with_rendering(omission, listing.source, chart[0]) if chart else omission
 
@@ -93,6 +97,8 @@ def _omission(system: str, file: TextFile, passage: Passage, *, is_dumped: bool)
     else:
         step, command = dump_step(system)
         weight = Weight.MINOR if is_dumped else weight
+    if passage.mention.next_step:
+        step, command = passage.mention.next_step, ""
     what = passage.mention.what
     return Omission(Omitted.FILE, file.place(passage.line), what, weight, step, command, passage.digest)
 

@@ -1,4 +1,4 @@
-"""Recognizes the brokers that the lab does not know, in manifests, compose files and charts."""
+"""Recognizes the brokers that the lab does not know, in deployments, in scripts and by their own files."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -7,7 +7,8 @@ from typing import Final
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.text_files import TextFile
 from lab.sources.helm import CHART
-from lab.sources.listing import YAML
+from lab.sources.layout import is_document
+from lab.sources.listing import WRITTEN, YAML
 from lab.sources.omissions.passages import Lines
 from lab.systems.reading.mentions import Extent
 
@@ -34,28 +35,64 @@ PRODUCTS: Final = {
 """By product, the whole name of its images, charts and resources, in lower case."""
 _WORDS: Final = (*(name.split()[0].lower() for name in PRODUCTS), "artemis", "amq-broker", "sn-platform", "pubsubplus")
 _NAMED: Final = r"""(?:^[ \t-]*|[{{,] *)(?:{keys}): *["']?[^\s"',]+"""
+_OWN_SETTINGS: Final = {
+    "Pulsar": r"^(?:managedLedgerDefault\w+|brokerServicePort) *=",
+    "Redpanda": r"^redpanda:\s*\n(?:[ #].*\n|\n){0,50}? +(?:data_directory|kafka_api|seed_servers):",
+}
+_OWN_FILE: Final = re.compile(r"(mosquitto|emqx|vernemq|lavinmq|nsqd|garnet)\.(?:conf|ini|cfg)")
+_RUN: Final = r"\b(?:docker|podman|nerdctl) +(?:container +)?run\b(?:\\\n|[^\n;&|]){1,2000}"
+_WITHOUT_VALUE: Final = re.compile(r"-[dit]+|--(?:rm|detach|init|privileged|interactive|tty|read-only)|-.*=.*")
 
 
 def unknown_brokers(files: Sequence[TextFile]) -> Iterator[Omission]:
-    """Yield an omission for each workload, resource or chart that runs such a broker."""
+    """Yield an omission for each workload, resource, chart or command that runs such a broker, and for its own file."""
     for file in files:
-        if not file.name.lower().endswith(YAML) or not _has_product(file):
+        if product := _product_configured(file):
+            yield _omission(product, file, 0, digest_of(file.text))
+            continue
+        if is_document(file.name) or not _has_product(file):
             continue
         keys = "name" if file.path.name in (CHART, "requirements.yaml") else "image|repository|chart|kind"
         lines = Lines(file)
         is_manifest = "apiversion" in lines.text
         digests: dict[str, list[str]] = {}
         first_lines: dict[str, int] = {}
-        for line, text in lines.matches(_NAMED.format(keys=keys)):
-            if product := _product_named(text.partition(":")[2]):
+        names = [(line, _image_of(command)) for line, command in lines.matches(_RUN)]
+        if file.name.lower().endswith(YAML):
+            names += [(line, text.partition(":")[2]) for line, text in lines.matches(_NAMED.format(keys=keys))]
+        for line, name in names:
+            if product := _product_named(name):
                 first_lines.setdefault(product, line + 1)
                 extent = lines.extent(Extent.RESOURCE if is_manifest else Extent.COMMAND, line)
                 digests.setdefault(product, []).append(lines.digest(extent))
         for product, line in first_lines.items():
-            what = f"{product} runs here, a broker that the lab does not know"
-            step = "describe it in a system file, which `lab assess` runs"
-            digest = digest_of(*sorted(digests[product]))
-            yield Omission(Omitted.BROKER, file.place(line), what, Weight.DECIDING, step, digest=digest)
+            yield _omission(product, file, line, digest_of(*sorted(digests[product])))
+
+
+def _omission(product: str, file: TextFile, line: int, digest: str) -> Omission:
+    what = f"{product} runs here, a broker that the lab does not know"
+    step = "describe it in a system file, which `lab assess` runs"
+    return Omission(Omitted.BROKER, file.place(line), what, Weight.DECIDING, step, digest=digest)
+
+
+def _product_configured(file: TextFile) -> str | None:
+    """Return the product whose server reads this file."""
+    if named := _OWN_FILE.fullmatch(file.path.name):
+        return _product_named(named[1])
+    if not file.name.endswith(WRITTEN) and not (file.name.endswith(YAML) and "redpanda:" in file.text):
+        return None
+    return next((product for product, keys in _OWN_SETTINGS.items() if re.search(keys, file.text, re.MULTILINE)), None)
+
+
+def _image_of(command: str) -> str:
+    """Return the first argument of `docker run` that is neither an option nor the value of one."""
+    words = iter(re.findall(r"""(?:"[^"]*"|'[^']*'|[^\s\\])+""", command.partition(" run")[2]))
+    for word in words:
+        if not word.startswith("-"):
+            return word
+        if not _WITHOUT_VALUE.fullmatch(word):
+            next(words, None)
+    return ""
 
 
 def _has_product(file: TextFile) -> bool:

@@ -10,6 +10,9 @@ from lab.systems.reading.mentions import (
     client_settings,
     command,
     declaration,
+    file_edits,
+    indirect_command,
+    removal,
     resources,
     start_options,
 )
@@ -32,6 +35,23 @@ _MENTIONS: Final = (
     command(rf"kafka-reassign-partitions{GAP}--execute", "moves replicas"),
     declaration(r'resource +"\w*(?:kafka|msk)_topic"|aws::msk::topic|^[ \t-]*(?:[\w.]+\.)?kafka_topics?:', "a topic"),
     start_options(r"--override\s+(?:min\.insync|default\.replication|log\.(?:flush|retention|dirs)|unclean|offsets\.)"),
+    file_edits(r"min\W+insync|default\W+replication|log\W+(?:flush|retention)|unclean\W+leader|topic\W+replication"),
+    indirect_command(
+        "kafka-(?:topics|configs)",
+        rf"--(?:create|alter)\b{GAP}--topic|--topic{GAP}--(?:create|alter)\b|--add-config",
+        rf"--delete\b{GAP}--topic|--topic{GAP}--delete\b",
+    ),
+    removal(
+        rf"kafka-(?:topics|consumer-groups){GAP}--(?:delete|reset-offsets)|kafka-delete-records"
+        rf"|\b(?:rpk|kafkactl|kaf|confluent kafka) (?:topic (?:delete|trim)|delete topic)|kubectl{GAP}delete kafkatopic"
+    ),
+    Mention(
+        r'"partitions"\s*:\s*\[\s*\{[^{}]{0,500}"replicas"\s*:\s*\[\s*\d',
+        Extent.RESOURCE,
+        "a reassignment of replicas is not read",
+        requires='"topic"',
+        deciding=r'"replicas"\s*:\s*\[\s*\d+\s*(?:,\s*\d+\s*)?\]',
+    ),
     *client_settings(
         r"kafka|producer|consumer|mp\.messaging", _CLIENT_KEYS, ("acks", "retries", "idempotence", "commit", "reset")
     ),
@@ -49,7 +69,17 @@ SIGNS: Final = Signs(
     identity=r"^[ \t]*(?:controller\.quorum\.(?:voters|bootstrap\.servers)|zookeeper\.connect)\s*[=:]\s*(\S+)",
     options=r"--override\s+\w+\.|kafka_(?:cfg_)?(?:min_insync|default_replication|log_flush|unclean|offsets_topic)",
     mentions=_MENTIONS,
-    hints=("acks", "bootstrap", "rpk ", "auto_commit", "offset_reset"),
+    hints=(
+        "acks",
+        "bootstrap",
+        "rpk ",
+        "auto_commit",
+        "offset_reset",
+        '"partitions"',
+        "--topic",
+        "server.properties",
+        "insync",
+    ),
     client_keys=_CLIENT_KEYS,
     scripted_topics=scripted_topics,
     archive=r"kafka_2\.1\d-(\d\.\d+\.\d+)|/kafka:(\d\.\d+(?:\.\d+)?)",

@@ -7,17 +7,26 @@ from lab.systems.reading.mentions import (
     client_settings,
     command,
     declaration,
+    file_edits,
+    indirect_command,
+    removal,
     resources,
+    start_options,
 )
 from lab.systems.reading.signs import Signs
 
+_TOOL: Final = r"(?<![\w.-])nats(?![\w.:/-])"
+_SUBJECT: Final = r"""(?<![\w-])(?:stream|str|s|consumer|con|c|kv|object|obj)["',\s-]+"""
+_CHANGES: Final = rf"{_SUBJECT}(?:add|create|edit|update|copy)\b"
+_REMOVALS: Final = rf"{_SUBJECT}(?:rm|rmm|del|delete|purge)\b"
+_STORE_OPTION: Final = r"""(?<![\w-])--?(?:sd|store_dir)["',=\s]+"""
 _MENTIONS: Final = (
     resources(r"jetstream\.nats\.io", "account"),
-    command(
-        rf"(?<![\w.-])nats(?![\w.:/-]){GAP}(?<![\w-])(?:stream|str|s|consumer|con|c|kv|object|obj)"
-        r"""["',\s-]+(?:add|create|edit|update|copy)\b""",
-        "creates or changes a stream or a consumer",
-    ),
+    command(rf"{_TOOL}{GAP}{_CHANGES}", "creates or changes a stream or a consumer"),
+    start_options(rf"nats-server\b{GAP}{_STORE_OPTION}", rf"{_STORE_OPTION}(?:(?:/var)?/tmp\b|/dev/shm|/run/|\$)"),
+    file_edits("sync_interval|store_dir"),
+    indirect_command(_TOOL, _CHANGES, _REMOVALS),
+    removal(rf"{_TOOL}{GAP}{_REMOVALS}"),
     declaration(r'resource +"jetstream_(?:stream|consumer|kv_bucket|obj_bucket)"', "a stream or a consumer"),
     *client_settings(
         "nats|jetstream", r"ack[._-]?(?:policy|wait)|max[._-]?deliver|deliver[._-]?policy", ("ack", "deliver")
@@ -33,6 +42,7 @@ SIGNS: Final = Signs(
     keys=r"jetstream\s*[:=]?\s*\{|store_dir\b|nats-route://|max_file_store|\n  jetstream:\n",
     identity=r"\bcluster\s*[:=]?\s*\{[^{}]{0,500}?\bname\s*[:= ]\s*\"?([\w.-]+)",
     mentions=_MENTIONS,
+    hints=("sync_interval", "store_dir"),
     archive=r"nats(?:-server-v|:)(2\.\d+(?:\.\d+)?)",
     copies=r"topic\.num_replicas",
     releases=("2.9.25", "2.10.27", "2.11.17", "2.12.1", "2.14.11", "2.15.4"),

@@ -10,12 +10,18 @@ from lab.systems.reading.mentions import (
     client_settings,
     command,
     declaration,
+    file_edits,
+    indirect_command,
+    removal,
     resources,
     start_options,
 )
 from lab.systems.reading.signs import Signs
 
 _CLIENT_KEYS: Final = r"publisher[._-]?confirm(?:s|[._-]?type)|acknowledge[._-]?mode|auto[._-]?ack|delivery[._-]?mode"
+_REMOVALS: Final = (
+    r"\b(?:(?:delete|purge)[\W_]+(?:queue|stream|vhost|policy)|(?:queues|streams|vhosts|policies)\W+(?:delete|purge))\b"
+)
 _MENTIONS: Final = (
     resources(
         r"rabbitmq\.com",
@@ -33,6 +39,17 @@ _MENTIONS: Final = (
         "a queue or a policy",
     ),
     start_options(r"server_(?:additional_erl|start)_args.*(?:partition_handling|net_ticktime|consumer_timeout)"),
+    file_edits("partition_handling|default_queue_type|consumer_timeout|initial_cluster_size"),
+    indirect_command(
+        "rabbitmq(?:ctl|admin)",
+        r"\b(?:(?:set|clear)_(?:operator_)?policy|declare\W+(?:queue|stream|policy)|import_definitions)\b",
+        _REMOVALS,
+    ),
+    removal(
+        rf"rabbitmq(?:ctl|admin){GAP}{_REMOVALS}|rabbitmqctl{GAP}\b(?:force_)?reset\b"
+        rf"|rabbitmq-(?:queues|streams){GAP}\b(?:shrink|delete_member|delete_replica)"
+        rf"|\bcurl\b{GAP}delete{GAP}/api/(?:queues|policies|vhosts)/"
+    ),
     *client_settings("rabbit(?:mq)?", _CLIENT_KEYS, ("confirm", "ack", "delivery")),
     Mention(r"cloud(?::\s+|\.)stream[:.]", Extent.VALUE, "the clients of Spring Cloud Stream are not read", "rabbit"),
 )

@@ -126,12 +126,13 @@ def _repeats(workloads: Sequence[Workload]) -> bool:
 def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: Images) -> Iterator[Unwrapped]:
     """A server that cannot be read may belong to any of these clusters, so it stops them all."""
     servers: list[Server] = []
-    mistakes = []
+    places_by_mistake: dict[str, list[str]] = {}
     for workload in workloads:
         try:
             servers += _servers(workload, files, images)
         except FormatError as error:
-            mistakes.append(f"{error.where}: {error}")
+            places_by_mistake.setdefault(str(error), []).append(error.where)
+    mistakes = [f"{places_text(places)}: {mistake}" for mistake, places in places_by_mistake.items()]
     form = _form_of(workloads[0])
     clusters = grouped(servers, lambda server: images.cluster_of(server, servers))
     if mistakes:

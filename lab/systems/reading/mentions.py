@@ -7,6 +7,7 @@ ANYTHING: Final = ""
 NOTHING: Final = "(?!)"
 GAP: Final = r"""(?:\\\n|\n(?=[ \t]*(?:- |--|["']|args:))|[^\n;&|]){0,400}?"""
 """What may stand between two words of one command, in a script or in a list of YAML."""
+_VARIABLE_AS_PROGRAM: Final = r"""(?:^|[;&|]|\b(?:do|then|if|exec|sudo) )[ \t@]*"?\$[({]?\w+[)}]?"?(?=[ \t])"""
 
 
 class Extent(Enum):
@@ -27,6 +28,7 @@ class Mention(NamedTuple):
     requires: str = ANYTHING
     deciding: str = ANYTHING  # found if it creates a topic or gives a deciding value
     cues: tuple[str, ...] = ()  # plain texts, one of which each match has; they spare the search for a slow pattern
+    next_step: str = ""  # if a dump does not show what it does
 
 
 def command(pattern: str, does: str, deciding: str = ANYTHING) -> Mention:
@@ -34,14 +36,46 @@ def command(pattern: str, does: str, deciding: str = ANYTHING) -> Mention:
     return Mention(pattern, Extent.COMMAND, f"a command that {does} is not read", deciding=deciding)
 
 
+def removal(pattern: str) -> Mention:
+    """Return the mention of a command that deletes topics or messages. It counts only if a baseline lacks it, since
+    many repositories have such a tool."""
+    what, step = "a command that deletes data is not judged", "check that it cannot reach messages that are needed"
+    return Mention(pattern, Extent.COMMAND, what, deciding=NOTHING, next_step=step)
+
+
+def indirect_command(tool: str, changes: str, removals: str) -> Mention:
+    """Return the mention of a ``tool`` that a variable, a function or an alias stands for, by its arguments."""
+    arguments = f"{changes}|{removals}"
+    return Mention(
+        rf"{_VARIABLE_AS_PROGRAM}(?!{GAP}(?:{tool})){GAP}(?:{arguments})"
+        rf"|(?:{tool}){GAP}\$\{{?[@*]|^[ \t]*alias \w+=.*(?:{tool})",
+        Extent.COMMAND,
+        "a command behind a variable or a function is not read",
+        requires=arguments,
+        deciding=changes,
+        cues=("$", "alias "),
+    )
+
+
+def file_edits(keys: str) -> Mention:
+    """Return the mention of a command that writes one of these deciding settings into a server's file."""
+    return Mention(
+        rf"\b(?:sed|perl)\b(?=.{{0,300}} -(?:\w?i|-in-place))(?:\\\n|.){{0,400}}?(?:{keys})"
+        rf"|\b(?:echo|printf)\b.{{0,200}}?(?:{keys}).{{0,200}}?(?:>(?![&>]| */dev/)|\| *(?:sudo )?tee\b)",
+        Extent.START,
+        "the settings that a script writes into a server's file are not read",
+        cues=("sed", "perl", "echo", "printf"),
+    )
+
+
 def declaration(pattern: str, noun: str) -> Mention:
     """Return the mention of a topic that Terraform, Ansible or CloudFormation declares."""
     return Mention(pattern, Extent.COMMAND, f"the declaration of {noun} is not read")
 
 
-def start_options(pattern: str) -> Mention:
+def start_options(pattern: str, deciding: str = ANYTHING) -> Mention:
     """Return the mention of options with which a script overrules a server's file."""
-    return Mention(pattern, Extent.START, "the options that a script gives a server are not read")
+    return Mention(pattern, Extent.START, "the options that a script gives a server are not read", deciding=deciding)
 
 
 def resources(group: str, unrelated: str, minor: str = NOTHING) -> Mention:
@@ -58,8 +92,8 @@ def resources(group: str, unrelated: str, minor: str = NOTHING) -> Mention:
 
 
 def client_settings(word: str, keys: str, cues: tuple[str, ...]) -> tuple[Mention, ...]:
-    """Return the mentions of clients' deciding ``keys`` in variables, and in files inside of a ConfigMap. Each key
-    has one of the ``cues``."""
+    """Return the mentions of clients' deciding ``keys`` in variables, in the YAML of other frameworks than Spring, and
+    in files inside of a ConfigMap. Each key has one of the ``cues``."""
     return (
         Mention(
             r"""^[ \t]+["']?(?:application|bootstrap|producer|consumer|client)[\w.-]*\.(?:ya?ml|properties)["']?:"""
@@ -74,6 +108,13 @@ def client_settings(word: str, keys: str, cues: tuple[str, ...]) -> tuple[Mentio
             rf"""(?:{word})(?:[._][\w.-]{{0,60}}?)?[._](?:{keys})["']?[ \t]*(?:[:=]|$|,\s*"?value)""",
             Extent.VALUE,
             "a variable that gives clients a deciding value is not read",
+            cues=cues,
+        ),
+        Mention(
+            rf"^(?:{word}|micronaut|quarkus|mp|app|application):[ \t]*$",
+            Extent.VALUE,
+            "clients' settings outside of Spring's own are not read",
+            requires=rf"\A(?=[\s\S]*?(?:{word}))[\s\S]*?^[ \t]+(?:[\w.-]+\.)?(?!retries)(?:{keys}):",
             cues=cues,
         ),
     )

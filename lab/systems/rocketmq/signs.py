@@ -10,6 +10,9 @@ from lab.systems.reading.mentions import (
     Mention,
     command,
     declaration,
+    file_edits,
+    indirect_command,
+    removal,
 )
 from lab.systems.reading.signs import Member, Signs
 
@@ -29,18 +32,36 @@ def _member(text: str) -> Member | None:
 
 _IDENTITY: Final = r"^[ \t]*broker(?:name|role)[ \t]*="
 _DECIDING: Final = r"brokerrole|flush|insync|transientstore|unclean|actingmaster|reservedtime|\$"
+_UPDATES_TOPIC: Final = r"\bupdate(?:static)?topic(?:list|perm)?\b"
+_REMOVALS: Final = r"\b(?:deletetopic|deletesubgroup|deleteexpiredcommitlog|skipaccumulatedmessage|resetoffsetbytime)\b"
+_CHECK_TOPIC: Final = (
+    "the lab reads no topics of RocketMQ; check that each is readable and writable on at least two broker groups "
+    "(`mqadmin topicRoute`), then add --accept not-read"
+)
+_CHECK_GROUP: Final = (
+    "the lab reads no consumer groups of RocketMQ; check their retries with `mqadmin getConsumerConfig`"
+)
 _MENTIONS: Final = (
-    command(rf"mqadmin{GAP}\bupdate(?:static)?topic(?:list|perm)?\b", "creates or changes a topic"),
+    command(rf"mqadmin{GAP}{_UPDATES_TOPIC}", "creates or changes a topic")._replace(next_step=_CHECK_TOPIC),
     command(rf"mqadmin{GAP}\bupdate(?:broker|controller|namesrv)config\b", "changes settings", _DECIDING),
-    command(rf"mqadmin{GAP}\bupdatesubgroup\b", "changes a consumer group", deciding=NOTHING),
+    command(rf"mqadmin{GAP}\bupdatesubgroup\b", "changes a consumer group", deciding=NOTHING)._replace(
+        next_step=_CHECK_GROUP
+    ),
     Mention(_IDENTITY, Extent.START, "a broker's settings in a script or template are not read"),
     Mention(_IDENTITY, Extent.RESOURCE, "a broker's settings in a template are not read", r"^[\w -]+: *\{\{"),
-    declaration(r'resource +"alicloud_(?:ons|rocketmq)_topic"', "a topic"),
+    file_edits(
+        "flushdisktype|brokerrole|insyncreplicas|transientstorepool|uncleanmaster|allackinsync|filereservedtime"
+    ),
+    indirect_command("mqadmin", _UPDATES_TOPIC, _REMOVALS)._replace(next_step=_CHECK_TOPIC),
+    indirect_command("mqadmin", r"\bupdate(?:broker|controller|namesrv)config\b", NOTHING),
+    removal(rf"mqadmin{GAP}{_REMOVALS}"),
+    declaration(r'resource +"alicloud_(?:ons|rocketmq)_topic"', "a topic")._replace(next_step=_CHECK_TOPIC),
     Mention(
         r"apiversion: *rocketmq\.apache\.org/",
         Extent.RESOURCE,
         "the resource of a topic is not read",
         r"^kind: *topic\b",
+        next_step=_CHECK_TOPIC,
     ),
     Mention(
         r"^[ \t]*rocketmq:|rocketmq[._](?:producer|(?:pull-|push-)?consumer|bindings)[._]",
@@ -60,7 +81,7 @@ SIGNS: Final = Signs(
     member=_member,
     options=r"mqadmin\s+updatebrokerconfig",
     mentions=_MENTIONS,
-    hints=("mqadmin", "brokername", "brokerrole"),
+    hints=("mqadmin", "brokername", "brokerrole", "flushdisktype", "insync", "mqbroker", "updatetopic", "deletetopic"),
     archive=r"rocketmq(?:-all-|-|:)([45]\.\d+\.\d+)",
     managed={"ApsaraMQ for RocketMQ": r"alicloud_(?:ons|rocketmq)_instance"},
     copies=r"(?:min)?insyncreplicas|totalreplicas",

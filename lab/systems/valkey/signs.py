@@ -6,6 +6,9 @@ from lab.systems.reading.mentions import (
     GAP,
     NOTHING,
     command,
+    file_edits,
+    indirect_command,
+    removal,
     start_options,
 )
 from lab.systems.reading.signs import Signs
@@ -13,11 +16,16 @@ from lab.systems.reading.signs import Signs
 _DECIDING: Final = (
     r"appendonly|appendfsync|no-appendfsync|save\b|maxmemory|min-(?:replicas|slaves)|(?:replica|slave)(?:of|-priority)"
 )
+_SETS: Final = r"""\bconfig["',\s-]+set\W+"""
+_REMOVALS: Final = r"\b(?:flushall|flushdb|xtrim|xdel|xgroup\W+destroy)\b"
 _MENTIONS: Final = (
-    command(rf"""-cli\b{GAP}\bconfig["',\s-]+set\W+(?:{_DECIDING}|\$)""", "changes settings"),
+    command(rf"-cli\b{GAP}{_SETS}(?:{_DECIDING}|\$)", "changes settings"),
     command(rf"-cli\b{GAP}\bsentinel\W+set\b{GAP}(?:quorum|down-after|failover-timeout)", "changes a Sentinel"),
     command(rf"-cli\b{GAP}\bxgroup\W+create\b", "creates a consumer group", deciding=NOTHING),
     start_options(rf"(?:redis|valkey)-server\b{GAP}--(?:{_DECIDING})"),
+    file_edits(r"appendonly(?![.\w])|appendfsync|maxmemory-policy|min-(?:replicas|slaves)-"),
+    indirect_command(r"(?:redis|valkey)-cli\b", rf"{_SETS}(?:{_DECIDING})", _REMOVALS),
+    removal(rf"-cli\b{GAP}(?:{_REMOVALS}|\s(?:del|unlink)\b)"),
 )
 
 SIGNS: Final = Signs(
@@ -31,6 +39,7 @@ SIGNS: Final = Signs(
     identity=r"^[ \t]*(?:sentinel\s+monitor\s+\S+|replicaof|slaveof)\s+(\S+\s+\d+)",
     options=r"--(?:appendonly|appendfsync|replicaof|slaveof|min-(?:replicas|slaves)|maxmemory)|-cli.* config set ",
     mentions=_MENTIONS,
+    hints=("appendonly", "appendfsync"),
     archive=r"(redis[-:]\d\.\d+\.\d+)(?=\.tar\.gz|/|-alpine|\s)|valkey[-:](\d+\.\d+\.\d+)(?!\.tgz)",
     managed={
         "Amazon ElastiCache": r"aws_elasticache_(?:replication_group|cluster|serverless)|aws::elasticache::"

@@ -124,6 +124,33 @@ def test_documents_and_unrelated_files_are_no_omissions(system):
         ("valkey", "init.sh", "redis-cli -h a CONFIG SET loglevel debug\n", None),
         ("valkey", "start.sh", "exec valkey-server valkey.conf --appendonly no\n", DECIDING),
         ("valkey", "log.yaml", pod("image: docker.redpanda.com/redpandadata/redpanda:v25.1.1"), DECIDING),
+        ("kafka", "t.sh", 'KT="kafka-topics.sh --bootstrap-server k"\n$KT --create --topic a\n', DECIDING),
+        ("kafka", "t.sh", 'kt() { kafka-topics.sh "$@"; }\nkt --create --topic a\n', DECIDING),
+        ("kafka", "t.sh", 'KT="kafka-topics.sh"\n$KT --describe --topic a\n$MDADM --create md0\n', None),
+        ("nats", "t.sh", 'CLI="nats -s n"\n"$CLI" stream add S\n', DECIDING),
+        ("rabbitmq", "t.sh", "CTL=rabbitmqctl\n${CTL} clear_policy ha\n", DECIDING),
+        ("rocketmq", "t.sh", "ADMIN=bin/mqadmin\n$ADMIN updateTopic -t a\n", DECIDING),
+        ("valkey", "t.sh", "CLI=redis-cli\n$CLI config set appendonly no\n", DECIDING),
+        ("kafka", "clean.sh", "kafka-topics.sh --delete --topic orders\n", MINOR),
+        ("nats", "clean.sh", "nats stream rm ORDERS -f\n", MINOR),
+        ("rabbitmq", "clean.sh", "rabbitmqctl purge_queue orders\n", MINOR),
+        ("rocketmq", "clean.sh", "sh mqadmin deleteTopic -t orders\n", MINOR),
+        ("valkey", "clean.sh", "redis-cli -h a FLUSHALL\n", MINOR),
+        ("kafka", "start.sh", "echo min.insync.replicas=1 >> $FILE\n", DECIDING),
+        ("rocketmq", "start.sh", "sed -i 's|^flushDiskType=.*|flushDiskType=ASYNC_FLUSH|' a.conf\n", DECIDING),
+        ("rocketmq", "start.sh", "sed -n /flushDiskType/p a.conf\necho check flushDiskType >&2\n", None),
+        ("nats", "nats.service", "ExecStart=/usr/bin/nats-server -c n.conf -sd /tmp/nats\n", DECIDING),
+        ("nats", "nats.service", "ExecStart=/usr/bin/nats-server -c n.conf -sd /var/lib/nats\n", MINOR),
+        ("kafka", "move.json", '{"partitions": [{"topic": "a", "partition": 0, "replicas": [1]}]}', DECIDING),
+        ("kafka", "move.json", '{"partitions": [{"topic": "a", "partition": 0, "replicas": [1, 2, 3]}]}', MINOR),
+        ("kafka", "app/application.yml", "kafka:\n  producers:\n    default:\n      acks: 0\n", DECIDING),
+        ("kafka", "app/application.yml", "kafka:\n  health:\n    retries: 3\n", None),
+        ("kafka", "scripts/smoke.sh", f"{CREATE} --replication-factor 1\n", DEVELOPMENT),
+        ("kafka", "a.yaml.disabled", topic(), None),
+        ("nats", "up.sh", "docker run -d -p 1:1 \\\n  apachepulsar/pulsar:3.3.0 bin/pulsar standalone\n", DECIDING),
+        ("nats", "up.sh", "docker run --network redpanda redpandadata/console\n", None),
+        ("nats", "p/broker.conf", "brokerServicePort=6650\n", DECIDING),
+        ("nats", "redpanda.yaml", "redpanda:\n  data_directory: /data\n", DECIDING),
         ("valkey", "test/compose.yaml", service("image: apachepulsar/pulsar:4.0.0"), DEVELOPMENT),
     ],
 )
@@ -220,3 +247,52 @@ def test_services_with_the_same_unset_image_are_the_same_program():
         {"compose.yaml": f"services:\n{text}", "join.sh": "rabbitmq-server &\nrabbitmqctl join_cluster rabbit@a\n"}
     )
     assert configuration_of(Path("repo"), with_server=False).tables["cluster"]["replicas"] == 3
+
+
+@pytest.mark.parametrize(("value", "expected"), [("all", []), ("0", [("app.yaml", DECIDING)])])
+def test_a_variable_that_overrules_a_placeholder_is_named(value, expected):
+    variable = pod(f"env:\n- name: ACKS\n  value: '{value}'")
+    assert omitted({"application.yml": ACKS.replace("0", "${ACKS:all}"), "app.yaml": variable}, "kafka") == expected
+
+
+@pytest.mark.parametrize(("profile", "is_named"), [("prod", False), ("dev", True)])
+def test_a_variable_that_activates_a_deciding_profile_is_named(profile, is_named):
+    files = {"application.yml": ADDRESS, "application-dev.yml": ACKS, "app.env": f"SPRING_PROFILES_ACTIVE={profile}\n"}
+    assert (("app.env", DECIDING) in omitted(files, "kafka")) == is_named
+
+
+@pytest.mark.parametrize(("listed", "expected"), [("k.yaml, t.yaml", []), ("k.yaml", [("t.yaml", MINOR)])])
+def test_a_manifest_that_its_kustomization_omits_is_named(listed, expected):
+    assert omitted({"k.yaml": STRIMZI, "t.yaml": topic(), "kustomization.yaml": f"resources: [{listed}]\n"}) == expected
+
+
+@pytest.mark.parametrize("name", ["vars.sh", "topics.csv", "lists/a.list"])
+def test_the_digest_of_a_script_covers_the_files_that_it_names(name):
+    script = f'. "$HERE/lib.sh"\ncat topics.csv lists/*\n{CREATE} --replication-factor $RF\n'
+    files = {"t.sh": script, "lib.sh": ". ./vars.sh\n", name: "RF=3\n"}
+    before, unrelated, changed = (
+        inventory(files | change, "kafka").omissions[0].digest for change in ({}, {"b.csv": "1"}, {name: "RF=1\n"})
+    )
+    assert before == unrelated != changed
+
+
+def test_servers_are_judged_without_a_scripted_topic_that_needs_more_of_them():
+    files = {"compose.yml": service("image: apache/kafka:3.9.0"), "t.sh": f"{CREATE} --replication-factor 3\n"}
+    read = inventory(files)
+    assert not read.topics
+    assert [(omission.kind, omission.weight) for omission in read.omissions] == [(Omitted.TOPIC_OR_CLUSTER, DECIDING)]
+
+
+def test_no_dump_is_offered_for_the_topics_of_rocketmq():
+    (omission,) = inventory({"t.sh": "sh mqadmin updateTopic -c C -t a\n"}, "rocketmq").omissions
+    assert (omission.weight, omission.command) == (DECIDING, "")
+
+
+def test_what_a_refused_compose_file_mounts_is_no_second_cluster():
+    server = "{image: 'nats:2.11', volumes: ['./config:/etc/nats'], command: -js -c /etc/nats/nats.conf}"
+    Path("repo/config").mkdir(parents=True)
+    Path("repo/config/nats.conf").write_text("jetstream {\n}\ninclude missing.conf\n")
+    Path("repo/compose.yml").write_text(f"services:\n  a: {server}\n  b: {server}\n")
+    (cluster,) = clusters_of(Named(Path("repo")), None)
+    assert len(cluster.error.mistakes) == 1
+    assert "nats.conf" in [path.name for path in cluster.paths]

@@ -1,0 +1,22 @@
+"""Names the topics of scripts that cannot work on a cluster, so that its servers are judged without them."""
+
+from collections.abc import Sequence
+
+from lab.findings.omission import Omission, Omitted, Weight
+from lab.settings.formats.text_files import TextFile
+from lab.sources.omissions.forms import files_digest
+from lab.systems.reading.inventory import Inventory
+
+
+def refused_topics(scripted: Sequence[TextFile], inventory: Inventory) -> list[Omission]:
+    """Return an omission for the ``scripted`` topics if no topic at all can be judged, and else none."""
+    if not scripted or not inventory.topics or inventory.read_topic is None:
+        return []
+    reasons = []
+    for topic in {settings: topic for topic, settings in inventory.topics.items()}.values():
+        if not (mistakes := inventory.read_topic(topic, None).mistakes):
+            return []
+        reasons += mistakes
+    place = scripted[0].place()
+    what = f"no topic that a script creates can be judged: {reasons[0].removeprefix(f'{place}: ')}"
+    return [Omission(Omitted.TOPIC_OR_CLUSTER, place, what, Weight.DECIDING, digest=files_digest(scripted))]
