@@ -170,7 +170,7 @@ def test_the_topic_of_a_plain_command_is_judged(name, text):
     text = text.replace("[kafka-topics,", '["kafka-topics",')
     read = inventory({name: text}, "kafka")
     (refunds,) = (known for known in read.topics if known.name == "refunds")
-    assert {value.key: value.text for value in read.read_topic(refunds).assignments}["topic.replicas"] == "1"
+    assert {value.key: value.text for value in read.read_topic(refunds, None).assignments}["topic.replicas"] == "1"
     assert read.omissions == []
 
 
