@@ -8,7 +8,7 @@ from typing import Any
 from lab.audit.measures import Measures
 from lab.errors import ExitCode
 from lab.events.subject import Subject
-from lab.findings.finding import Finding, Severity
+from lab.findings.finding import Extent, Finding, Severity
 from lab.findings.forecast import Forecast
 from lab.findings.omission import Omission
 from lab.settings.formats.text_files import places_text
@@ -188,4 +188,7 @@ def _merged(equal: Sequence[Finding]) -> Finding:
         for same in zip(*(one.fixes for one in equal), strict=False)
     ]
     topics = tuple(dict.fromkeys(topic for one in equal for topic in one.topics))
-    return replace(equal[0], place=places_text(one.where for one in equal), topics=topics, fixes=tuple(fixes))
+    affected = frozenset(name for one in equal for name in one.extent.affected)
+    extent = Extent(affected, equal[0].extent.spared - affected)
+    place = places_text(one.where for one in equal)
+    return replace(equal[0], place=place, topics=topics, fixes=tuple(fixes), extent=extent)

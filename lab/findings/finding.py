@@ -45,6 +45,14 @@ class ConsumerName(str):
         return name
 
 
+@dataclass(frozen=True, slots=True)
+class Extent:
+    """The names of the groups, brokers or places for which one finding stands, and of the others of its cluster."""
+
+    affected: frozenset[str] = frozenset()
+    spared: frozenset[str] = frozenset()
+
+
 class Counted(Enum):
     """When a finding makes a cluster promise less than its baseline."""
 
@@ -109,6 +117,7 @@ class Finding:
     replaces: str = ""  # the id of the common rule that it stands in for
     role: str = BROKER  # of the nodes that have it
     counted: Counted = Counted.IF_NEW
+    extent: Extent = Extent()  # empty if it is about the cluster as a whole
     location: Location | None = None  # the first of its places
     fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make
     event: str = ""  # of an assessment, which shows the harm with the user's own settings

@@ -7,7 +7,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from lab.findings.finding import Counted, Finding, Fix, Location, Severity, Where, level_of
+from lab.findings.finding import Counted, Extent, Finding, Fix, Location, Severity, Where, level_of
 from lab.findings.forecast import Failure
 from lab.settings.deployment import BROKER
 
@@ -29,6 +29,7 @@ class Match:
     amount: str = ""  # fills {amount} in the cost of the rule
     suffix: str = ""  # completes the id of a rule that has one finding for each of several things
     subject: str = ""  # the group or broker that has the problem; equal matches of several are merged
+    extent: Extent = field(default_factory=Extent)
     role: str = BROKER  # of the nodes that have the problem
     fixes: tuple[Fix, ...] = ()
     event: str = ""
@@ -89,6 +90,7 @@ class Rule(Generic[T]):
             replaces=self.replaces,
             role=match.role,
             counted=self.counted,
+            extent=match.extent,
             location=location,
             fixes=match.fixes,
             event=match.event,

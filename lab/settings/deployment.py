@@ -95,6 +95,7 @@ class Deployment:
     nodes: tuple[NodeSet, ...] = ()
     stored_settings: tuple[tuple[str, Fact[str]], ...] = ()
     """What a running cluster keeps in its metadata and not in files, such as the levels of features, by name."""
+    name: str = ""  # of its workload or resource
 
     def with_role(self, role: str = BROKER) -> list[NodeSet]:
         """Return the sets whose nodes have a role."""

@@ -183,7 +183,7 @@ class UsersCluster:
 
     def _deployment(self) -> Deployment:
         """Return the facts of the unwrappers, or what lies around native files: archives, Dockerfiles and scripts."""
-        found, deployment = self.found, self.found.unwrapped.deployment
+        found, deployment = self.found, replace(self.found.unwrapped.deployment, name=self.found.unwrapped.name)
         if found.unwrapped.form is not Form.NATIVE:
             if deployment.version:
                 return deployment

@@ -15,6 +15,7 @@ from lab.audit.result import Audit, merged
 from lab.errors import PlanError
 from lab.findings.finding import Counted, Finding
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.settings.deployment import Deployment
 from lab.settings.formats.text_files import Place, text_file
 from lab.sources.listing import YAML
 
@@ -27,6 +28,7 @@ def cluster_differences(
     """Return the changes by which ``new`` promises less, those that were not judged, and what is gone. The options are
     those with which it was audited."""
     findings = [*changed_omissions(compared_omissions(new), compared_omissions(old)), *no_longer_stated(new, old)]
+    findings += _of_new_volumes(new, old)
     try:
         new, old = with_same_guesses(new, old, zones)
     except PlanError as error:
@@ -42,6 +44,14 @@ def cluster_differences(
         counting = set()
     findings += new_findings(new.findings, old.findings, counting)
     return merged(replace(finding, is_accepted=False) for finding in findings)
+
+
+def _of_new_volumes(new: Audit, old: Audit) -> Iterator[Finding]:
+    """Yield a finding if a cluster in Kubernetes is renamed, since its volumes are named after it."""
+    now, before = (audit.configuration.deployment if audit.configuration else Deployment() for audit in (new, old))
+    has_volumes = any(nodes.is_pod and nodes.storage and nodes.storage.value.outlives_pod for nodes in before.nodes)
+    if has_volumes and now.name and before.name and now.name != before.name:
+        yield not_compared(f"{before.name} is renamed to {now.name}, whose pods get new, empty volumes", new.title)
 
 
 def compared_omissions(audit: Audit) -> list[Omission]:

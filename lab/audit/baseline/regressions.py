@@ -4,7 +4,9 @@ import contextlib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from typing import Final
 
+from lab.audit.baseline.node_values import changed_values
 from lab.audit.baseline.rules import IN_BASELINE, PROMISES_LESS, changed_omission
 from lab.audit.measures import SENDS_SURVIVE
 from lab.audit.result import Audit, Judged
@@ -14,7 +16,9 @@ from lab.findings.finding import Counted, Finding, Severity
 from lab.findings.omission import Omission
 from lab.findings.rule import Match
 from lab.settings.assignments import Assignment
-from lab.systems.reading.inventory import Holder, Location
+from lab.systems.reading.inventory import Location
+
+_OF_NODES: Final = (Counted.IF_NEW, Counted.IF_NEW_WITH_REPLICAS, Counted.BY_MEASURE)
 
 
 def differences(new: Audit, old: Audit, now: Judged, before: Judged) -> Iterator[Finding]:
@@ -25,7 +29,7 @@ def differences(new: Audit, old: Audit, now: Judged, before: Judged) -> Iterator
         if rest := [title for title in lesser if not any(title in titles for titles in causes.values())]:
             yield _of_nodes(now, before, rest)
     for values in before.subject.unbuilt.disagreements if new.system == old.system else ():
-        yield from _on_further_nodes(old, now, before, values)
+        yield from _on_single_nodes(old, now, before, values)
     counting = {Counted.IF_NEW, *([Counted.IF_NEW_WITH_REPLICAS] if before.subject.claims.replicas > 1 else ())}
     yield from new_findings(now.findings, before.findings, counting)
     yield from _no_longer_durable(now, before)
@@ -33,15 +37,18 @@ def differences(new: Audit, old: Audit, now: Judged, before: Judged) -> Iterator
 
 
 def new_findings(now: Iterable[Finding], before: Iterable[Finding], counting: set[Counted]) -> Iterator[Finding]:
-    """Yield as errors the findings that are ``counting``, and that the baseline has in fewer places. They are counted,
-    since a file or a node may be renamed."""
+    """Yield as errors the findings that are ``counting``, and that the baseline has in fewer places, and those that
+    have spread to further nodes. Places are counted, since a file or a node may be renamed."""
     sides: dict[object, tuple[list[Finding], list[Finding]]] = defaultdict(lambda: ([], []))
     for side, findings in enumerate((now, before)):
         for finding in findings:
             sides[finding.replaces or finding.kind, finding.severity][side].append(finding)
     for found, known in sides.values():
+        spreading = [finding for finding in found if _is_serious(finding) and _has_spread(finding, found, known)]
         found = [finding for finding in found if finding.counted in counting and _is_serious(finding)]
-        if len(found) > len(known):
+        if spreading:
+            yield from (replace(finding, is_error=True) for finding in spreading)
+        elif len(found) > len(known):
             places = {(finding.problem, finding.location and finding.location.file.name) for finding in known}
             added = [
                 finding
@@ -49,6 +56,16 @@ def new_findings(now: Iterable[Finding], before: Iterable[Finding], counting: se
                 if (finding.problem, finding.location and finding.location.file.name) not in places
             ]
             yield from (replace(finding, is_error=True) for finding in added or found)
+
+
+def _has_spread(finding: Finding, found: Sequence[Finding], known: Sequence[Finding]) -> bool:
+    """Return whether a problem that the baseline has, too, now affects a group or broker that it spared there, or is an
+    error in more places. ``found`` and ``known`` are the findings of its kind on both sides."""
+    if finding.counted not in _OF_NODES or not any(former.extent.affected for former in known):
+        return False
+    now, before = ({name for each in side for name in each.extent.affected} for side in (found, known))
+    added, spared = finding.extent.affected - before, {name for former in known for name in former.extent.spared}
+    return bool(added & spared) or bool(added and finding.is_error and len(now) > len(before))
 
 
 def changed_omissions(now: Sequence[Omission], before: Sequence[Omission]) -> Iterator[Finding]:
@@ -79,41 +96,20 @@ def _no_longer_durable(now: Judged, before: Judged) -> Iterator[Finding]:
     )
 
 
-def _on_further_nodes(old: Audit, now: Judged, before: Judged, values: Sequence[Assignment]) -> Iterator[Finding]:
-    """Yield a finding if the weakest of the values in which the baseline's nodes differ has replaced a stronger one."""
+def _on_single_nodes(old: Audit, now: Judged, before: Judged, values: Sequence[Assignment]) -> Iterator[Finding]:
+    """Yield a finding for each node that has got a weaker value of a setting in which the baseline's nodes differ. The
+    measures do not show that, since they are those of the weakest ``values``."""
     assert old.judge is not None
-    name = before.subject.name_of(values[0].key)
-    if (weakest := before.subject.values.value(name, values[0].role)) is None:
-        return
-    default = next((value.text for value in values if not value.is_given), "")
-    (weak_now, strong_now), (weak_before, strong_before) = (
-        _holders_by_value(side.subject, name, weakest.text, default) for side in (now, before)
-    )
-    if len(weak_now) <= len(weak_before) or len(strong_now) >= len(strong_before):
-        return
-    known = {holder.part.file.name for holder in weak_before}
-    holder = next((holder for holder in weak_now if holder.part.file.name not in known), weak_now[0])
-    entry = holder.part.entries.get(holder.key)
-    place = entry.file.place(entry.line) if entry else holder.part.file.place()
-    for value in values:
+    for change in changed_values(now.subject, before.subject, values):
         with contextlib.suppress(PlanError):
-            stronger = old.judge(before.subject.with_values([value]))
-            if titles := _lesser(before, stronger):
-                problem = f"a further node has {before.subject.shown_value(weakest)}"
-                change = f"restore {before.subject.shown_value(value)}"
-                finding = _regression(problem, str(place), change, before, stronger, titles)
-                yield replace(finding, location=Location(place.path, place.line or None, holder.spelled))
-                return
-
-
-def _holders_by_value(subject: Subject, name: str, text: str, default: str) -> tuple[list[Holder], list[Holder]]:
-    """Return the nodes that have a value of a setting, and the others."""
-    having: list[Holder] = []
-    others: list[Holder] = []
-    for holder in {holder.part.file.name: holder for holder in subject.holders.get(name, ())}.values():
-        is_same = subject.values.declared[name].is_same(holder.part.value(holder.key, default), text)
-        (having if is_same else others).append(holder)
-    return having, others
+            weaker, stronger = (old.judge(before.subject.with_values([value])) for value in (change.new, change.old))
+            if titles := _lesser(weaker, stronger):
+                shown, former = map(before.subject.shown_value, (change.new, change.old))
+                place = change.place
+                finding = _regression(
+                    f"a further node has {shown}", str(place), f"restore {former}", weaker, stronger, titles
+                )
+                yield replace(finding, location=Location(place.path, place.line or None, change.key))
 
 
 def _lesser(new: Judged, old: Judged) -> list[str]:

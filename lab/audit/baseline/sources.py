@@ -76,13 +76,15 @@ class _Baseline:
         for number, audit in enumerate(self._new):
             if old := self._former.get(number):
                 yield from cluster_differences(audit, old, zones=self._choices.zones, topic=self._choices.topic)
-            elif audit.decides and not self._refusal:
+            elif not self._refusal:
                 yield from self._of_added(audit)
         if self._refusal and len(self._former) < len(self._new):
             yield not_compared(f"the baseline cannot be audited: {self._refusal}", baseline)
         elif not (self._former or self._has_no_history):
             change = "if it is new, pass --accept not-compared once; else give --baseline its former folder"
             yield not_compared("the baseline has no such cluster", baseline, change=change)
+        if self._gone:
+            yield from self._newly_skipped()
         for audit in self._gone:
             yield CLUSTER_REMOVED.finding(
                 Match(f"the files no longer describe {audit.title}", IN_BASELINE.format(audit.system))
@@ -91,6 +93,13 @@ class _Baseline:
                 inventory = audit.configuration.inventory
                 topics = [topic for topic in inventory.descriptions if not topic.consumer]
                 yield from (finding for finding in removed_topics(inventory, topics) if finding.is_error)
+
+    def _newly_skipped(self) -> Iterator[Finding]:
+        """Yield what is newly left out as being for development, since a cluster that is gone may have moved there."""
+        known = {omission.place.name for old in (*self._former.values(), *self._gone) for omission in old.omissions}
+        for omission in (omission for audit in self._new for omission in audit.omissions):
+            if omission.weight is Weight.DEVELOPMENT and omission.place.name not in known:
+                yield changed_omission(omission)
 
     def _of_added(self, audit: Audit) -> Iterator[Finding]:
         """Yield the errors of a new cluster, and what may decide in it and was not judged."""

@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from lab.findings.finding import Finding, Where
+from lab.findings.finding import Extent, Finding, Where
 from lab.findings.rule import Check, Match, Rule, rules_in
 from lab.settings.formats.text_files import places_text
 from lab.systems.rocketmq.deployment.cluster import Cluster
@@ -33,10 +33,13 @@ def _merged_matches(check: Check[Cluster], cluster: Cluster) -> Iterator[Match]:
     alike: dict[Match, list[Match]] = {}
     for match in check(cluster):
         alike.setdefault(replace(_with_subject(match, _SUBJECT), place=""), []).append(match)
+    names = frozenset(name for broker in cluster.broker for name in (broker.name, broker.group))
     for pattern, matches in alike.items():
+        affected = frozenset(match.subject or str(match.place) for match in matches)
         subjects = [*dict.fromkeys(match.subject for match in matches)]
         subject = f"each of {', '.join(subjects)}" if subjects[1:] else subjects[0]
-        yield replace(_with_subject(pattern, subject), place=_all_places(matches))
+        extent = Extent(affected, names - affected)
+        yield replace(_with_subject(pattern, subject), place=_all_places(matches), extent=extent)
 
 
 def _with_subject(match: Match, subject: str) -> Match:

@@ -139,6 +139,44 @@ def test_a_weak_node_excuses_no_second_one(answer):
     assert answer(second(first(KAFKA)), first(KAFKA))[0] == "no-less"
 
 
+@pytest.mark.parametrize(
+    ("sound", "weak"),
+    [
+        ("slaveReadEnable=true", "slaveReadEnable=false"),
+        (";192.0.2.2:9876", ""),
+        ("=SYNC_MASTER", "=ASYNC_MASTER"),
+        ("storePathRootDir", "fileReservedTime=1\nstorePathRootDir"),
+    ],
+)
+def test_each_group_of_rocketmq_is_compared_with_itself(sound, weak, answer):
+    def weakened(*groups):
+        files = example("rocketmq").files.items()
+        return Project({name: text.replace(sound, weak) if name[:8] in groups else text for name, text in files})
+
+    first, second, both = weakened("broker-a"), weakened("broker-b"), weakened("broker-a", "broker-b")
+    assert [answer(first, new)[0] for new in (both, moved(second), moved(first))] == ["less", "less", "no-less"]
+    assert answer(first, weakened())[0] == "no-less"
+
+
+def test_a_new_cluster_counts_beside_one_that_decides_the_audit(answer):
+    rocketmq, in_tmp = example("rocketmq"), replaced("*nats.conf", "/var/lib", "/tmp")(NATS)
+    answers = [answer(below(mq=rocketmq), below(mq=rocketmq, events=nats))[0] for nats in (NATS, in_tmp)]
+    assert answers == ["no-less", "less"]
+
+
+def test_a_cluster_that_moves_into_a_folder_for_development_is_not_compared(answer):
+    assert answer(below(a=NATS, b=KAFKA), below(demo=NO_FSYNC(NATS), b=KAFKA))[0] == "not-compared"
+
+
+def test_a_renamed_cluster_in_kubernetes_has_other_volumes(answer):
+    resource = (
+        "apiVersion: rabbitmq.com/v1beta1\nkind: RabbitmqCluster\nmetadata: {name: %s}\n"
+        "spec: {replicas: 3, persistence: {storage: 9Gi}}\n"
+    )
+    old, new = (Project({"cluster.yaml": resource % name}) for name in ("orders", "orders2"))
+    assert (answer(old, new), answer(old, moved(old))[0]) == (("not-compared", {"not-compared"}), "no-less")
+
+
 STRIMZI = "apiVersion: kafka.strimzi.io/v1beta2\nkind: KafkaTopic\nmetadata: {name: b, %s}\nspec: {replicas: 3}\n"
 NACK = "apiVersion: jetstream.nats.io/v1beta2\nkind: Stream\nmetadata: {name: b}\nspec: {replicas: 3, %s}\n"
 QUEUE = "apiVersion: rabbitmq.com/v1beta1\nkind: Queue\nmetadata: {name: b}\nspec: {name: b, durable: true, %s}\n"
