@@ -19,6 +19,7 @@ WIDTH: Final = 80
 GROUPS_SHOWN: Final = 12
 SHOWN_OF_A_RULE: Final = 8
 OPENING_FINDINGS: Final = 8
+REASON_WIDTH: Final = 160
 NOT_JUDGED: Final = "not judged"
 _OF_TOPOLOGY: Final = (Guess.MODE, Guess.NODES, Guess.COORDINATORS)
 _MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#&~@"})
@@ -34,7 +35,7 @@ def audits_text(audits: Audits, *, as_markdown: bool = False) -> str:
         rows = [[*map(marked, (audit.title, _summary(audit), audit.command))] for audit in audits.clusters]
         table = render_markdown(("cluster", "result", "its audit"), rows)
         return "\n\n".join([f"## {marked(audits.worst.title)}", text, heading, table])
-    lines = (f"  {audit.command}  # {_summary(audit)}" for audit in audits.clusters)
+    lines = (f"  {audit.command or audit.title}  # {_summary(audit)}" for audit in audits.clusters)
     return "\n".join([printable(audits.worst.title), text, "", heading, *map(printable, lines)])
 
 
@@ -131,9 +132,15 @@ def _summary(audit: Audit) -> str:
     """Return the result of one of several clusters in a few words, with the ids of its errors."""
     counting = [finding for finding in audit.findings if not finding.is_accepted]
     errors = dict.fromkeys(finding.kind for finding in counting if finding.is_error)
-    result = f"fails with {places_text(errors, 3)}" if errors else "no error"
-    result += "; not all was judged" if any(finding.is_undecided for finding in counting) else ""
-    return result + ("" if audit.decides else "; counts only with this command")
+    parts = [f"fails with {', '.join(errors)}"] if errors else []
+    if audit.configuration is None and audit.omissions:  # the last one says why it was refused
+        parts.append(f"{NOT_JUDGED}: {textwrap.shorten(audit.omissions[-1].what, REASON_WIDTH, placeholder=' …')}")
+    else:
+        parts = parts or ["no error"]
+        parts += ["not all was judged"] if any(finding.is_undecided for finding in counting) else []
+    if not audit.decides:
+        parts.append("counts only with this command" if audit.command else "does not count")
+    return "; ".join(parts)
 
 
 def _foot(audit: Audit, hidden: Sequence[str]) -> Iterator[str]:

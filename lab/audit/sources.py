@@ -16,7 +16,7 @@ from lab.sources.reading import SourceCluster, cluster_of_unwrapped, clusters_of
 from lab.systems.reading.configuration import Configuration, Named
 from lab.systems.reading.inventory import Inventory
 from lab.systems.reading.unwrapping import Unwrapped
-from lab.systems.registry import product_of
+from lab.systems.registry import product_of, readers
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,16 +48,21 @@ def audits_of(source: Path | None, choices: Choices) -> Audits:
     """Return the audit of each cluster of a source. Raises PlanError if nothing can be said about any of them."""
     clusters = clusters_of(choices.named(source), choices.zones)
     audits = []
-    for cluster in clusters:
+    for cluster in sorted(clusters, key=_may_be_cache):  # the first of equally bad ones is shown
         picking = replace(choices, system=cluster.choice.system, cluster=cluster.choice.cluster)
         picking = picking if cluster.decides else replace(picking, version=None)
         arguments = [*([str(source)] if source else []), *picking.arguments()]
         audit = _audit_of_cluster(cluster, source, picking, arguments, is_alone=len(clusters) == 1)
-        command = masked_command(["lab", "audit", *arguments])
+        is_refused_alone = audit.configuration is None and audit.nodes is None
+        command = "" if is_refused_alone else masked_command(["lab", "audit", *arguments])
         audits.append(
             replace(audit, title=cluster.title, command=command, decides=cluster.decides, paths=cluster.paths)
         )
     return Audits(tuple(audits))
+
+
+def _may_be_cache(cluster: SourceCluster) -> bool:
+    return cluster.system in readers() and readers()[cluster.system].signs.may_be_cache
 
 
 def audits_of_unwrapped(system: str, unwrapped: Unwrapped, source: Path | None, choices: Choices) -> Audits:

@@ -140,7 +140,7 @@ def _with_accepted(audits: "Audits", accepted: Sequence[str]) -> "Audits":
 
 
 def _require_one_cluster(audits: "Audits") -> None:
-    if len(commands := [audit.command for audit in audits.clusters if audit.decides]) > 1:
+    if len(commands := [audit.command or audit.title for audit in audits.clusters if audit.decides]) > 1:
         raise PlanError(
             "\n  ".join(["--patch, --save and --prove work on one cluster; add them to one of these", *commands])
         )

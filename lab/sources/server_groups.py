@@ -1,5 +1,6 @@
 """Decides which of the native files of servers are one cluster."""
 
+import posixpath
 import re
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
@@ -30,7 +31,11 @@ def server_groups(servers: Sequence[TextFile], signs: Signs, environments: Mappi
     homes: dict[tuple[str, tuple[str, ...]], list[TextFile]] = {}
     for file in servers:
         homes.setdefault((environments[file.name], home_of(file.name, signs.words)), []).append(file)
-    candidates = [_group_of(files, environment, len(home), signs) for (environment, home), files in homes.items()]
+    candidates = [
+        _group_of(files, environment, len(home), signs)
+        for (environment, home), of_home in homes.items()
+        for files in _alternatives(of_home, signs)
+    ]
     groups: list[_Group] = []
     for group in candidates:
         for other in [*groups]:
@@ -41,6 +46,16 @@ def server_groups(servers: Sequence[TextFile], signs: Signs, environments: Mappi
                 group.members |= other.members
         groups.append(group)
     return [sorted(group.files, key=lambda file: file.path) for group in groups]
+
+
+def _alternatives(files: list[TextFile], signs: Signs) -> list[list[TextFile]]:
+    """Return the files of one home as one list, or folder by folder if each has all the servers of a cluster."""
+    folders: dict[str, list[TextFile]] = {}
+    for file in files:
+        folders.setdefault(posixpath.dirname(file.name), []).append(file)
+    members = {frozenset(_group_of(of_folder, "", 0, signs).members) for of_folder in folders.values()}
+    are_copies = len(members) == 1 and len(members.pop()) > SERVERS_OF_A_HOST
+    return [*folders.values()] if are_copies else [files]
 
 
 def _group_of(files: list[TextFile], environment: str, depth: int, signs: Signs) -> _Group:

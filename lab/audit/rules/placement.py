@@ -106,7 +106,8 @@ def _not_kept_apart(quorum: Quorum, nodes: NodeSet, domain: str, spread: Fact[Sp
     if spread.value is Spread.TOGETHER:
         yield at_places(f"all {quorum.noun}s share one {domain}", [spread.place])
     else:
-        problem = f"the scheduler may put several {quorum.noun}s of {nodes.name} into one {domain}"
+        of_set = "" if nodes.count and nodes.count.value == 1 else f" of {nodes.name}"  # single pods share one finding
+        problem = f"the scheduler may put several {quorum.noun}s{of_set} into one {domain}"
         yield replace(at_places(problem, [spread.place]), severity=Severity.RISK)
 
 

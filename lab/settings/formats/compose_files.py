@@ -29,20 +29,28 @@ def services_in(projects: Projects) -> Iterator[Workload]:
     """Yield the services of all compose projects."""
     for project, document in projects.documents.items():
         services = document.table("services")
-        is_swarm = _is_swarm(services)
+        is_swarm, of_own_hosts = _is_swarm(services), _with_profile_for_each_host(services)
         for name in services:
             service = services.table(name)
             container = _with_files_of_variables(_container(name, service, project), service, projects, project)
             container = _with_dockerfile(_with_drivers(container, document), service, projects.files)
             place, host_name = container.place, service.text("hostname")
-            together = None if is_swarm else Fact(Spread.TOGETHER, place)
+            together = None if is_swarm or name in of_own_hosts else Fact(Spread.TOGETHER, place)
+            pin = _pinned_host(service)
+            hosts = Fact(Spread.TOGETHER, pin.place) if pin else together
             is_stable = Fact(
                 bool(host_name) or not container.own_network, host_name.placed.place if host_name else place
             )
             yield Workload(
                 nodes=NodeSet(
-                    name, hosts=together, zones=together, has_stable_names=is_stable, grace_s=_grace(service)
+                    name,
+                    hosts=hosts,
+                    zones=together,
+                    has_stable_names=is_stable,
+                    grace_s=_grace(service),
+                    pinned_to=pin.text if pin else None,
                 ),
+                pins={"hosts": pin.text} if pin else {},
                 place=place,
                 containers=[container],
                 count=partial(_count, service, place),
@@ -68,6 +76,29 @@ def _grace(service: Table) -> Fact[float] | None:
 
 def _is_swarm(services: Table) -> bool:
     return any(key in services.table(name, "deploy") for name in services for key in SWARM)
+
+
+def _pinned_host(service: Table) -> Placed | None:
+    """Return the only host on which Swarm may run a service."""
+    for constraint in service.texts("deploy", "placement", "constraints"):
+        if found := re.fullmatch(r"\s*node\.(?:hostname|id)\s*==\s*(\S+)\s*", constraint):
+            return constraint.placed.with_text(found[1])
+    return None
+
+
+def _with_profile_for_each_host(services: Table) -> set[str]:
+    """Return the services of a file that several hosts share: those of one image use the network of their host, all
+    have profiles, and no profile starts them all."""
+    by_image: dict[str, dict[str, set[str]]] = {}
+    for name in services:
+        if services.text(name, "network_mode") == "host":
+            by_image.setdefault(services.text(name, "image"), {})[name] = {*services.texts(name, "profiles")}
+    return {
+        name
+        for profiles in by_image.values()
+        if all(profiles.values()) and not set.intersection(*profiles.values())
+        for name in profiles
+    }
 
 
 def _count(service: Table, place: Place) -> Fact[int] | None:
@@ -173,6 +204,16 @@ def _mounts(service: Table, file: str) -> Iterator[Mount]:
         named = [(one.text("source"), one.text("target")) for one in service.tables(kind)]
         for source, target in (*named, *((name, name) for name in service.texts(kind))):
             yield Mount(posixpath.join(folder, str(target or source)), f"{kind}/{source}")
+
+
+def long_mounts(options: str, file: str, place: Place) -> Iterator[Mount]:
+    """Yield the mount that the value of `--mount` means in a file, if it has a target."""
+    values = {key: value for key, _, value in (option.partition("=") for option in options.split(","))}
+    if target := values.get("target") or values.get("destination") or values.get("dst"):
+        if values.get("type") == "tmpfs":
+            yield Mount(target, "", Fact(Storage.MEMORY, place))
+        else:
+            yield _mount(target, values.get("source") or values.get("src", ""), file, place)
 
 
 def short_mounts(volume: str, file: str, place: Place) -> Iterator[Mount]:

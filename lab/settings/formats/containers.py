@@ -11,6 +11,7 @@ from lab.settings.deployment import Fact, NodeSet, Storage
 from lab.settings.formats.kubernetes_resources import Resource
 from lab.settings.formats.placed_texts import Placed
 from lab.settings.formats.text_files import Place
+from lab.settings.formats.yaml_tables import Table
 
 HOST_NAME: Final = "HOSTNAME"
 ORDINAL: Final = "POD_INDEX"
@@ -125,6 +126,10 @@ class Workload:
     fixed_name: str = ""  # its host name, if that has no ordinal
     resource: Resource | None = None  # None in a compose file
     pins: Mapping[str, str] = field(default_factory=dict)  # its only host and zone, under "hosts" and "zones"
+    labels: Table | None = None  # of its pods
+    nodes_among: Callable[[Sequence[Table]], NodeSet] | None = None
+    """Of a single pod: returns its ``nodes`` beside other pods with these labels, which its rules may select."""
+    is_inferred: bool = False  # a script starts it if an argument names one of the user's files
     profiles: tuple[str, ...] = ()  # of Compose, without which it does not start
     sources: Collection[str] = ()  # further files that were read for it
 

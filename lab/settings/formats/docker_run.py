@@ -2,12 +2,13 @@
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from lab.settings.deployment import Fact, NodeSet
-from lab.settings.formats.compose_files import files_at, short_mounts
-from lab.settings.formats.containers import Container, Workload
+from lab.settings.deployment import Fact, NodeSet, Storage
+from lab.settings.formats.compose_files import files_at, long_mounts, short_mounts
+from lab.settings.formats.containers import Container, Mount, Workload
 from lab.settings.formats.placed_texts import Placed, whole_text
 from lab.settings.formats.shell_commands import commands_of, fields_of
 from lab.settings.formats.text_files import Place, TextFile
@@ -18,21 +19,52 @@ _RUN: Final = re.compile(r"(?:docker|podman|nerdctl)\s+run\b")
 _FLAG: Final = re.compile(r"-[ditP]+|--(?:detach|init|interactive|privileged|read-only|rm|tty)")
 """The options of `docker run` that take no value."""
 _WORKING_FOLDER: Final = re.compile(r"\$\(pwd\)|`pwd`")
+_VARIABLE: Final = re.compile(r"\$(?:\{\w+\}|\w+)")
 
 
 def runs_in(files: Sequence[TextFile]) -> list[Workload]:
     """Return one workload for each `docker run` in the scripts among these files."""
     by_name = {file.name: file for file in files}
     scripts = (file for file in files if file.name.lower().endswith(SCRIPTS) and _RUN.search(file.text))
-    return [_workload(container, script, by_name) for script in scripts for container in _containers(script)]
+    return [
+        workload for script in scripts for words in _runs(script) for workload in _workloads(words, script, by_name)
+    ]
 
 
-def _containers(script: TextFile) -> Iterator[Container]:
+def _workloads(words: Sequence[Placed], script: TextFile, files: Mapping[str, TextFile]) -> Iterator[Workload]:
+    """Yield the workload of one `docker run`. If a variable picks a mounted file, yield one for each file that fits."""
+    for container in _container(words[2:], words[0].place):
+        variable, values = _file_variable(container, files)
+        if not values:
+            yield _workload(container, script, files)
+        for value in values:
+            filled = [word.with_text(_with_value(word.text, variable, value)) for word in words[2:]]
+            for started in _container(filled, container.place):
+                name = value if started.name == container.name else started.name
+                yield replace(_workload(replace(started, name=name), script, files), is_inferred=True)
+
+
+def _file_variable(container: Container, files: Mapping[str, TextFile]) -> tuple[str, list[str]]:
+    """Return the only variable in the path of a mounted file, and the values with which that file exists."""
+    for mount in container.mounts:
+        variables = _VARIABLE.findall(mount.source)
+        if len(variables) == 1 and mount.source != variables[0]:
+            pattern = re.compile("([^/]+)".join(map(re.escape, _VARIABLE.split(mount.source))))
+            if values := [found[1] for name in files if (found := pattern.fullmatch(name))]:
+                return variables[0].strip("${}"), values
+    return "", []
+
+
+def _with_value(text: str, variable: str, value: str) -> str:
+    return _VARIABLE.sub(lambda found: value if found[0].strip("${}") == variable else found[0], text)
+
+
+def _runs(script: TextFile) -> Iterator[list[Placed]]:
     for command in commands_of(whole_text(script).lines()):
         words = [word.with_text(text) for word in command.words for text in fields_of(word.text, _in_working_folder)]
         words = words[1:] if words and words[0].text == "sudo" else words
         if _RUN.fullmatch(" ".join(word.text for word in words[:2])):
-            yield from _container(words[2:], words[0].place)
+            yield words
 
 
 def _in_working_folder(text: str) -> str:
@@ -58,13 +90,16 @@ def _container(words: Sequence[Placed], place: Place) -> Iterator[Container]:
     command = (*values("--entrypoint"), *rest)
     assignments = ((one, *one.text.partition("=")) for one in values("-e", "--env"))
     variables = {name: given.with_text(value).spelled(name) for given, name, _, value in assignments}
+    mounts = [mount for one in values("-v", "--volume") for mount in short_mounts(one.text, place.name, one.place)]
+    mounts += [mount for one in values("--mount") for mount in long_mounts(one.text, place.name, one.place)]
+    mounts += [Mount(one.text.partition(":")[0], "", Fact(Storage.MEMORY, one.place)) for one in values("--tmpfs")]
     yield Container(
         next((name.text for name in values("--hostname", "-h", "--name")), str(place)),
         " ".join(word.text for word in command),
         image.text,
         next((user.text for user in values("-u", "--user")), ""),
         {name: value.text for name, value in variables.items()},
-        tuple(mount for one in values("-v", "--volume") for mount in short_mounts(one.text, place.name, one.place)),
+        tuple(mounts),
         names=tuple(name.text for name in values("--name")),
         own_network=all(network.text != "host" for network in values("--network", "--net")),
         place=place,

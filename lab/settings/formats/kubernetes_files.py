@@ -50,8 +50,11 @@ def _workload(resource: Resource, resources: Resources) -> Workload:
     if resource.kind == "DaemonSet":
         nodes = replace(nodes, hosts=Fact(Spread.REQUIRED, place))
     is_single = resource.spec.text("replicas") in ("", "1")  # its rules can only be about other workloads
+    labels = template.table("metadata", "labels")
     return Workload(
-        nodes=with_pod_facts(nodes, pod, None if is_single else template.table("metadata", "labels")),
+        nodes=with_pod_facts(nodes, pod, [labels]),
+        labels=labels,
+        nodes_among=partial(with_pod_facts, nodes, pod) if is_single else None,
         pins=pins_of(pod),
         place=place,
         containers=[_container(one, pod, resource, resources) for one in pod.tables("containers")],

@@ -1,5 +1,6 @@
 """What the specification of a pod says about its place, its end and its probe. Operators use the same keys."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -16,10 +17,10 @@ PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
 PROBES: Final = {"tcpSocket": "a port opens", "httpGet": "an HTTP request succeeds", "exec": "a command succeeds"}
 
 
-def with_pod_facts(nodes: NodeSet, pod: Table, labels: Table | None = None) -> NodeSet:
+def with_pod_facts(nodes: NodeSet, pod: Table, labels: Sequence[Table] | None = None) -> NodeSet:
     """Return the nodes with what a pod says. The facts that they have already are an operator's defaults.
 
-    If the pod's ``labels`` are known, a rule that selects only other pods does not count.
+    If the ``labels`` of the pods to keep apart are known, a rule that selects none of them does not count.
     """
     anywhere = Fact(Spread.NONE, pod.place, KUBERNETES)
     hosts, zones = _spread(pod, HOST, labels), _spread(pod, ZONE, labels)
@@ -80,7 +81,7 @@ def _seconds(text: str) -> float:
     return float(text) if text.isdecimal() and len(text) < 10 else 0.0
 
 
-def _spread(pod: Table, domain: str, labels: Table | None) -> Fact[Spread] | None:
+def _spread(pod: Table, domain: str, labels: Sequence[Table] | None) -> Fact[Spread] | None:
     if pin := _pinned(pod, domain):
         return Fact(Spread.TOGETHER, pin.placed.place)
     apart, constraints = pod.table("affinity", "podAntiAffinity"), pod.tables("topologySpreadConstraints")
@@ -92,19 +93,25 @@ def _spread(pod: Table, domain: str, labels: Table | None) -> Fact[Spread] | Non
     for spread, terms in rules.items():
         for term in terms:
             key = term.text("topologyKey")
-            if key.endswith(domain) and (labels is None or _selects(term, labels)):
+            if key.endswith(domain) and (labels is None or any(_selects(term, of_pod) for of_pod in labels)):
                 return Fact(spread, key.placed.place)
     return None
 
 
 def _selects(term: Table, labels: Table) -> bool:
     selector = term.table("labelSelector")
-    choices = [one for one in selector.tables("matchExpressions") if one.text("operator") == "In"]
     return (
         "labelSelector" in term
         and all(labels.get(key) == value for key, value in selector.table("matchLabels").items())
-        and all(labels.text(one.text("key")) in one.texts("values") for one in choices)
+        and all(_holds(expression, labels) for expression in selector.tables("matchExpressions"))
     )
+
+
+def _holds(expression: Table, labels: Table) -> bool:
+    key = expression.text("key")
+    is_listed = key in labels and labels.text(key) in expression.texts("values")
+    results = {"In": is_listed, "NotIn": not is_listed, "Exists": key in labels, "DoesNotExist": key not in labels}
+    return results.get(expression.text("operator"), True)
 
 
 def _pinned(pod: Table, domain: str) -> Text | None:

@@ -172,7 +172,7 @@ def _servers(workload: Workload, files: Sequence[TextFile], images: Images) -> I
 
 def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -> Unwrapped:
     brokers = [server for server in servers if BROKER in server.roles]
-    nodes = [_nodes(of_pod, brokers, images) for of_pod in grouped(servers, lambda server: server.start.workload)]
+    nodes = [_nodes(of_pod, servers, images) for of_pod in grouped(servers, lambda server: server.start.workload)]
     if form is Form.COMPOSE and brokers[0].peers > sum(server.count.value for server in servers if server.count):
         # Each host has a compose file of its own, so only the settings tell the size.
         nodes = [replace(one, count=None, hosts=None, zones=None) for one in nodes]
@@ -199,13 +199,16 @@ def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -
     return with_sources(cluster)
 
 
-def _nodes(servers: Sequence[Server], brokers: Sequence[Server], images: Images) -> NodeSet:
-    """Return the facts of the servers in one pod. ``brokers`` are those of the whole cluster."""
+def _nodes(servers: Sequence[Server], cluster: Sequence[Server], images: Images) -> NodeSet:
+    """Return the facts of the servers in one pod. ``cluster`` has all servers."""
     servers = sorted(servers, key=lambda server: BROKER not in server.roles)
     main, alike = servers[0], sum(server.roles == servers[0].roles for server in servers)
-    nodes = main.start.workload.nodes
-    if main.start.workload.pins and brokers[1:]:
-        nodes = replace(nodes, hosts=_among(nodes.hosts, "hosts", brokers), zones=_among(nodes.zones, "zones", brokers))
+    workload, peers = main.start.workload, [server for server in cluster if main.roles[0] in server.roles]
+    others = (server.start.workload for server in peers if server.start.workload is not workload)
+    labels = [other.labels for other in others if other.labels is not None]
+    nodes = workload.nodes_among(labels) if workload.nodes_among and labels else workload.nodes
+    if workload.pins and peers[1:]:
+        nodes = replace(nodes, hosts=_among(nodes.hosts, "hosts", peers), zones=_among(nodes.zones, "zones", peers))
     return replace(
         nodes,
         roles=tuple(dict.fromkeys(role for server in servers for role in server.roles)),
@@ -219,15 +222,15 @@ def _nodes(servers: Sequence[Server], brokers: Sequence[Server], images: Images)
     )
 
 
-def _among(own: Fact[Spread] | None, domain: str, brokers: Sequence[Server]) -> Fact[Spread] | None:
+def _among(own: Fact[Spread] | None, domain: str, peers: Sequence[Server]) -> Fact[Spread] | None:
     """A workload that is tied to a host or a zone shares it with the others only if they are tied to the same."""
     if own is None or own.value is not Spread.TOGETHER:
         return own
-    pins = [server.start.workload.pins for server in brokers]
+    pins = [server.start.workload.pins for server in peers]
     names = {one.get(domain) for one in pins}
     if any(len(same) == 1 and None not in same for same in (names, {one.get("hosts") for one in pins})):
         return own
-    is_apart = None not in names and len(names) == sum(server.count.value for server in brokers if server.count)
+    is_apart = None not in names and len(names) == sum(server.count.value for server in peers if server.count)
     return replace(own, value=Spread.REQUIRED) if is_apart else None
 
 

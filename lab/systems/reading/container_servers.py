@@ -106,7 +106,7 @@ class Server:
         if (lines := start.file(path)) is not None:
             return lines
         source = start.container.source_of(path) or path
-        if (file := _closest(source, self.user_files)) is not None:
+        if (file := _closest(source, self.user_files) or _named_after(start, path, self.user_files)) is not None:
             self.conditions.append(f"{file.name} is taken for {path}, with which {self.place} starts.")
             return whole_text(file).lines()
         raise FormatError(str(self.place), f"this server reads {path}, which is not among the files; {_how(start)}")
@@ -229,10 +229,20 @@ def _closest(source: str, files: Sequence[TextFile]) -> TextFile | None:
     return best[0] if len({file.text for file in best}) == 1 else None
 
 
+def _named_after(start: Start, path: str, files: Sequence[TextFile]) -> TextFile | None:
+    """Return the file that has the name of a compose service and the ending of a path. Of several, it is that whose
+    folder the compose file is named after, as conf/s1 is for compose-s1.yml."""
+    workload = start.workload
+    named = [file for file in files if file.path.name == workload.name + posixpath.splitext(path)[1]]
+    if named[1:]:
+        named = [file for file in named if file.path.parent.name in re.split(r"[-_./]", workload.scope)]
+    return named[0] if len(named) == 1 and workload.resource is None else None
+
+
 def _how(start: Start) -> str:
     """Return how the user gets a missing file."""
     if start.workload.resource is None:
-        return "name a folder that has both the compose file and what it mounts"
+        return f"name a folder that has both {start.workload.scope} and what it mounts"
     if missing := dict.fromkeys("/".join(mount.source.split("/")[:2]).lower() for mount in start.missing_mounts):
         return f"add the output of `kubectl get {' '.join(missing)} -o yaml`"
     return "add a copy of it (`kubectl cp`), or a dump of the running cluster"

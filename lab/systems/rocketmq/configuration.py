@@ -10,6 +10,7 @@ from lab.errors import PlanError, SetupError
 from lab.findings.omission import Weight
 from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.plan import Cluster as PlannedCluster
+from lab.plans.topology import NAMESRV
 from lab.settings.assignments import Layer, Origin
 from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import Place, TextFile, places_text
@@ -187,9 +188,17 @@ def _apply_stand_in(reading: Reading, parts: Sequence[Part]) -> None:
     reading.apply("broker", [reading.applicable(without(part, RELEVANT_KEYS), rules) for part in parts], rules)
 
 
+def _name_server_count(reading: Reading, cluster: Cluster, built: LabCluster) -> int:
+    """Return the number of name servers. Manifests tell it; a script or a compose file may run on several hosts, so
+    there the addresses that the brokers name count, too."""
+    deployed = min(cluster.name_server_pods, NAME_SERVERS_MAX)
+    are_pods = any(nodes.is_pod for nodes in reading.deployment.with_role(NAMESRV))
+    return deployed if deployed and are_pods else max(deployed, built.name_servers)
+
+
 def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster, *, is_moved: bool) -> None:
     groups, size = min(len(built.groups), GROUPS_MAX), reading.replicas or built.sizes[0]
-    name_servers = min(cluster.name_server_pods, NAME_SERVERS_MAX) or built.name_servers
+    name_servers = _name_server_count(reading, cluster, built)
     brokers = [broker for name in built.groups for broker in cluster.groups[name]]
     if built.mode == CONTROLLER:
         addresses = {address for broker in brokers for address in controller_addresses(broker.settings)}

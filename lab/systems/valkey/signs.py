@@ -30,6 +30,7 @@ _MENTIONS: Final = (
 
 SIGNS: Final = Signs(
     title="Valkey or Redis",
+    may_be_cache=True,
     words=("redis", "valkey", "elasticache"),
     servers=r"(?:redis|valkey)(?:-(?:ha|cluster|server|sentinel|replication|stack|stack-server))?",
     kinds=r"(?:redis|valkey)(?:failover|replication|sentinel|cluster|enterprisecluster)?",

@@ -7,12 +7,14 @@ from typing import Final
 from lab.settings.formats.text_files import TextFile
 from lab.systems.reading.unwrapping import Surroundings
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, keys_in
-from lab.systems.rocketmq.deployment.cluster import Client
+from lab.systems.rocketmq.deployment.cluster import Client, host_of
 from lab.systems.rocketmq.deployment.source_files import clients_in_programs
 from nodes.client.config import ClientConfigError, parse_name_servers
 
 _MENTION: Final = re.compile(r"name-?_?s(?:erve|rv)|mqbroker|mqproxy", re.IGNORECASE)
 _DOCUMENT: Final = re.compile(r"^(?:readme|notes|changelog|howto)\b|\.(?:example|sample|log)$", re.IGNORECASE)
+_TENTATIVE: Final = re.compile(r"\$\{|\bmqbroker\b(?!.*(?:\W-c\b|\\$))")
+"""Is found in a placeholder, whose default a deployment replaces, and in the start of a broker without any file."""
 _ADDRESS: Final = r"""(?:https?://)?[^"'\s#;,;,{}]+:\d+/?"""
 _SEVERAL: Final = rf"{_ADDRESS}(?:\s*[;,;,]\s*{_ADDRESS})*"
 APPLICATION: Final = re.compile(
@@ -36,18 +38,26 @@ VALUE: Final = re.compile(rf"""\bvalue:\s*["']?(?P<value>{_SEVERAL})""")
 def clients_around(surroundings: Surroundings, of_brokers: Sequence[Client]) -> list[tuple[Client, bool]]:
     """Return `clients_of` for the files and programs around a cluster, apart from the lines ``of_brokers``.
 
-    Beside other clusters, a client counts only if it shares a name server with these brokers.
+    Beside other clusters, a client counts only if it shares a name server with these brokers. The same holds for
+    localhost in a `_TENTATIVE` line.
     """
     files = [file for file in surroundings.files if _may_name_servers(file)]
     clients = [client for file in files for client in clients_of(file.text, file.name)]
     clients += [(client, False) for client in clients_in_programs(surroundings.unloaded)]
     broker_lines = {client.where for client in of_brokers}
     own_servers = {address for client in of_brokers for address in client.name_servers}
+    lines = ((f"{file.name}:{number}", line) for file in files for number, line in enumerate(file.text.splitlines(), 1))
+    tentative = {where for where, line in lines if _TENTATIVE.search(line.partition("#")[0])}
+
+    def may_be_foreign(client: Client) -> bool:
+        is_local_default = client.where in tentative and not any(map(host_of, client.name_servers))
+        return surroundings.has_other_clusters or is_local_default
+
     return [
         (client, is_program)
         for client, is_program in clients
         if client.where not in broker_lines
-        and not (surroundings.has_other_clusters and own_servers and own_servers.isdisjoint(client.name_servers))
+        and not (may_be_foreign(client) and own_servers and own_servers.isdisjoint(client.name_servers))
     ]
 
 

@@ -29,6 +29,13 @@ TRIMS_SINCE: Final = (5, 2)
 PLACEHOLDER: Final = re.compile(r"\$\{[^}]*\}|\$[A-Za-z_]\w*|\{\{.*?\}\}|@[\w.-]+@|<[\w -]+>")
 """What a start script or a template replaces before RocketMQ reads the file."""
 SIMILARITY: Final = 0.8
+SIMILARITY_WITH_OTHER_START: Final = 0.9
+"""A key that begins with another word, as fastListenPort does beside haListenPort, is seldom a typing error."""
+_DECIDING_WORD: Final = re.compile(
+    r"flush|sync|replica|role|master|slave|dled?ger|controller|store|commit|name-?s|broker|cluster|reserv|delet|disk|\W",
+    re.IGNORECASE,
+)
+"""Is found in unknown keys that seem to be about replication, storage or membership, and in lines that are no keys."""
 BYTE_ORDER_MARK: Final = "\ufeff"
 
 
@@ -66,7 +73,7 @@ def read_broker_file(text: str, release: tuple[int, ...] = ()) -> BrokerFile:
             else:
                 read.ignored[key] = setting.line
         elif key not in ROCKETMQ_TYPES:
-            if key not in OBSOLETE_KEYS:
+            if key not in OBSOLETE_KEYS and _may_matter(key):
                 read.remarks.append((setting.line, _unknown_key_text(key)))
         elif key in RELEVANT_KEYS:
             _take(read, setting, meant.get(key, setting.value), release)
@@ -112,9 +119,22 @@ def _remarks(key: str, whole_text: str, meant: str, value: str | None, release: 
         yield "releases before 5.2 take the blank that stands behind it for a part of it"
 
 
+def _may_matter(key: str) -> bool:
+    """Return whether an unknown key may stand for a setting that its writer relies on."""
+    return bool(_DECIDING_WORD.search(key) or _meant_key(key))
+
+
+def _meant_key(key: str) -> str:
+    """Return the key of which an unknown one is a misspelling; empty if there is none."""
+    by_lower, written = {known_key.lower(): known_key for known_key in ROCKETMQ_TYPES}, key.lower()
+    alike = [known_key for known_key in by_lower if known_key[0] == written[:1]]
+    similar = difflib.get_close_matches(written, by_lower, 1, SIMILARITY_WITH_OTHER_START)
+    similar = similar or difflib.get_close_matches(written, alike, 1, SIMILARITY)
+    return by_lower[similar[0]] if similar else ""
+
+
 def _unknown_key_text(key: str) -> str:
     if key.startswith(BYTE_ORDER_MARK):
         return f"RocketMQ ignores {key.strip(BYTE_ORDER_MARK)}, since the file begins with a byte-order mark"
-    by_lower = {known_key.lower(): known_key for known_key in ROCKETMQ_TYPES}
-    similar = difflib.get_close_matches(key.lower(), by_lower, 1, SIMILARITY)
-    return f"RocketMQ has no key {key}" + (f"; did you mean {by_lower[similar[0]]}?" if similar else "")
+    meant = _meant_key(key)
+    return f"RocketMQ has no key {key}" + (f"; did you mean {meant}?" if meant else "")

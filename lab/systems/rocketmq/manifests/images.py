@@ -36,7 +36,9 @@ def _read(server: Server) -> None:
     role = _role(start, container)
     server.roles, server.link = (role,) if role else (), "rocketmq"
     server.take_version(MAJORS)
-    if role == BROKER:
+    if role == BROKER and start.workload.is_inferred and not _broker_files(start):
+        server.roles = ()  # the file is that of another program
+    elif role == BROKER:
         try:
             _read_brokers(server)
         except LimitError:
@@ -57,7 +59,7 @@ def _container(start: Start) -> Container:
     return replace(
         container,
         environment={name: value.text for name, value in start.container.variables.items()},
-        machine=f"the machine that runs {workload.scope}" if is_together else "",
+        machine=workload.pins.get("hosts") or (f"the machine that runs {workload.scope}" if is_together else ""),
     )
 
 
