@@ -28,6 +28,9 @@ def differences(new: Audit, old: Audit, now: Judged, before: Judged) -> Iterator
         yield from _on_further_nodes(old, now, before, values)
     counting = {Counted.IF_NEW, *([Counted.IF_NEW_WITH_REPLICAS] if before.subject.claims.replicas > 1 else ())}
     yield from new_findings(now.findings, before.findings, counting)
+    if before.subject.unbuilt.disagreements and not lesser:  # the measures are only those of the weakest nodes
+        of_nodes = (finding for finding in now.findings if finding.replaces and finding.is_error)
+        yield from new_findings(of_nodes, before.findings, {Counted.BY_MEASURE})
     yield from _no_longer_durable(now, before)
     yield from changed_omissions(now.omissions, before.omissions)
 

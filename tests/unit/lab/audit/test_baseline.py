@@ -247,3 +247,9 @@ def test_a_changed_start_script_is_not_compared(name, answer):
     old = added(name, SCRIPTS[name])(VALKEY if name == "start.sh" else Project({}))
     assert answer(old, replaced(name, "always", "no")(old))[0] == "not-compared"
     assert answer(old, moved(added(name, SCRIPTS[name].replace("team: a", "team: b"))(old)))[0] == "no-less"
+
+
+def test_a_weak_group_excuses_no_other_weakness_of_another(answer):
+    old = replaced("broker-a-0*", "=SYNC_MASTER", "=ASYNC_MASTER")(example("rocketmq"))
+    new = replaced("broker-b*", "inSyncReplicas=2", "inSyncReplicas=1")(old)
+    assert (answer(old, new)[0], answer(new, old)[0], answer(new, new)[0]) == ("less", "no-less", "no-less")
