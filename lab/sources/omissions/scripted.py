@@ -12,7 +12,7 @@ def refused_topics(scripted: Sequence[TextFile], inventory: Inventory) -> list[O
     """Return an omission for the ``scripted`` topics if no topic at all can be judged, and else none."""
     if not scripted or not inventory.topics or inventory.read_topic is None:
         return []
-    reasons = []
+    reasons: list[str] = []
     for topic in {settings: topic for topic, settings in inventory.topics.items()}.values():
         if not (mistakes := inventory.read_topic(topic, None).mistakes):
             return []

@@ -89,7 +89,7 @@ def _image_of(command: str) -> str:
     words = iter(re.findall(r"""(?:"[^"]*"|'[^']*'|[^\s\\])+""", command.partition(" run")[2]))
     for word in words:
         if not word.startswith("-"):
-            return word
+            return str(word)
         if not _WITHOUT_VALUE.fullmatch(word):
             next(words, None)
     return ""

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 import lab.audit.rules
-from lab.audit import baseline
+from lab.audit.baseline.rules import RULES as BASELINE_RULES
 from lab.audit.catalogue import rules_by_id
 from lab.audit.judging import common_rules
 from lab.audit.sources import Choices, audits_of
@@ -185,7 +185,7 @@ def audit_that_triggers(rule: str, folder: Path):
     return audits_of(folder, Choices()).worst
 
 
-@pytest.mark.parametrize("rule", sorted(rules_by_id().keys() - {rule.id for rule in baseline.RULES}))
+@pytest.mark.parametrize("rule", sorted(rules_by_id().keys() - {rule.id for rule in BASELINE_RULES}))
 def test_every_rule_has_a_case_that_triggers_it(rule, tmp_path):
     """The tests of --baseline trigger its own rules."""
     found = [finding for finding in audit_that_triggers(rule, tmp_path).findings if finding.rule == rule]
