@@ -77,6 +77,7 @@ class NodeSet:
     starts_in_order: Fact[bool] | None = None  # each pod only when the one before is ready
     names_racks: bool | None = None  # an operator tells each broker its zone
     pinned_to: str | None = None  # their only zone, or else their only host
+    pinned_host: str | None = None  # their only host
 
     @property
     def waits_for_each_pod(self) -> bool:

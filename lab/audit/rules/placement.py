@@ -36,7 +36,7 @@ from lab.settings.deployment import BROKER, Fact, NodeSet, Ready, Spread
 def shared_host(case: Case) -> Iterator[Match]:
     subject = case.subject
     for quorum in _placed_quorums(subject):
-        matches = [*_shared_addresses(subject, quorum)]
+        matches = [*_shared_addresses(subject, quorum), *_shared_pins(subject, quorum)]
         for nodes in subject.configuration.deployment.with_role(quorum.role):
             matches += _not_kept_apart(quorum, nodes, "host", nodes.hosts)
         worst = Severity.LOSS if quorum.role == BROKER else Severity.OUTAGE  # a host may be lost with its disks
@@ -111,10 +111,28 @@ def _not_kept_apart(quorum: Quorum, nodes: NodeSet, domain: str, spread: Fact[Sp
         yield replace(at_places(problem, [spread.place]), severity=Severity.RISK)
 
 
-def _shared_addresses(subject: Subject, quorum: Quorum) -> Iterator[Match]:
+def _most_on_one_host(subject: Subject, quorum: Quorum) -> int:
+    """Return how many members of a quorum may share a host."""
     copies = subject.claims.copies if quorum.role == BROKER else quorum.members
+    return max(1, min(quorum.spare, copies - 1))
+
+
+def _shared_pins(subject: Subject, quorum: Quorum) -> Iterator[Match]:
+    """Yield a match for each host to which too many nodes are pinned, though not all of them."""
+    if subject.configuration.inventory.hosts:  # the system's own rules know which nodes copy each other
+        return
+    by_host: dict[str, list[Fact[int]]] = {}
+    for nodes in subject.configuration.deployment.with_role(quorum.role):
+        if nodes.pinned_host and nodes.count and nodes.hosts is None:
+            by_host.setdefault(nodes.pinned_host, []).append(nodes.count)
+    for host, counts in by_host.items():
+        if (together := sum(count.value for count in counts)) > _most_on_one_host(subject, quorum):
+            yield at_places(f"{together} {quorum.role}s run on the host {host}", [count.place for count in counts])
+
+
+def _shared_addresses(subject: Subject, quorum: Quorum) -> Iterator[Match]:
     for host, addresses in addresses_by_host(subject, quorum.role).items():
-        if len(addresses) > max(1, min(quorum.spare, copies - 1)):
+        if len(addresses) > _most_on_one_host(subject, quorum):
             problem = f"{len(addresses)} {quorum.role}s run on the host {host}"
             yield at_places(problem, [address.place for address in addresses])
 

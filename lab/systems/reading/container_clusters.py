@@ -214,6 +214,7 @@ def _nodes(servers: Sequence[Server], cluster: Sequence[Server], images: Images)
         roles=tuple(dict.fromkeys(role for server in servers for role in server.roles)),
         count=replace(main.count, value=main.count.value * alike) if main.count else None,
         storage=main.storage,
+        pinned_host=workload.pins.get("hosts"),
         host_folders=main.host_folders,
         has_stable_names=main.has_stable_name or nodes.has_stable_names,
         readiness=main.start.container.readiness,

@@ -9,7 +9,7 @@ from lab.systems.rocketmq.deployment.cluster import Cluster, stored_place
 
 @Rule[Cluster](
     id="doubtful-line",
-    finds="a line that RocketMQ ignores or misreads: an unknown key, a comment behind a value",
+    finds="a line that RocketMQ ignores or misreads: a misspelled key, a comment behind a value",
     severity=Severity.DOUBT,
     is_always_error=True,
     cost="the cluster runs with another setting than was meant",

@@ -108,3 +108,16 @@ def test_a_broker_is_shown_before_a_cache_and_a_refused_cluster_has_no_command(t
     assert audits.worst.system == "rabbitmq"
     assert [audit.system for audit in audits.clusters if not audit.command] == ["nats"]
     assert "# not judged: nats/nats.conf:1" in audits_text(audits)
+
+
+@pytest.mark.parametrize(("hosts", "is_shared"), [("abc", False), ("aab", True), ("aaa", True)])
+def test_swarm_must_not_pin_a_majority_to_one_host(tmp_path, hosts, is_shared):
+    roles = "KAFKA_PROCESS_ROLES: 'broker,controller', KAFKA_CONTROLLER_QUORUM_VOTERS: '0@k0:9093,1@k1:9093,2@k2:9093'"
+    services = (
+        f"  k{number}:\n    image: apache/kafka:4.1.0\n    environment: {{KAFKA_NODE_ID: {number}, {roles}}}\n"
+        f"    deploy: {{placement: {{constraints: [node.hostname == {host}]}}}}\n"
+        for number, host in enumerate(hosts)
+    )
+    assert (
+        "shared-host" in errors_in(written(tmp_path, {"compose.yml": "services:\n" + "".join(services)}))
+    ) is is_shared
