@@ -62,7 +62,8 @@ def audits_of(source: Path | None, choices: Choices) -> Audits:
 
 
 def _may_be_cache(cluster: SourceCluster) -> bool:
-    return cluster.system in readers() and readers()[cluster.system].signs.may_be_cache
+    reader = readers().get(cluster.system)
+    return reader is not None and reader.signs.may_be_cache
 
 
 def audits_of_unwrapped(system: str, unwrapped: Unwrapped, source: Path | None, choices: Choices) -> Audits:

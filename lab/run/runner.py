@@ -9,7 +9,6 @@ import asyncio
 import contextlib
 import dataclasses
 import hashlib
-import logging
 import os
 import shlex
 import signal
@@ -42,6 +41,7 @@ from lab.run.drain_target import DrainTarget
 from lab.run.fault_scheduler import FaultRecorder, FaultScheduler
 from lab.run.foreign_programs import render_foreign_programs
 from lab.run.lab_journal import LabJournal, thinned
+from lab.run.log_file import log_workers
 from lab.run.meta_event import meta_value
 from lab.run.monitoring_process import MonitoringProcess
 from lab.run.overtime import Overtime
@@ -237,7 +237,7 @@ class Run:
             remark = f"this kernel does not have {key}: after a partition TCP may wait as long as that lasted"
             self.record.note("kernel-lacks", remark)
             self.show.line(remark)
-        _log_workers(self.folder.log, forked=not self.plan.simulated)
+        log_workers(self.folder.log, forked=not self.plan.simulated)
         self._clients = self.cluster.system.clients(self.show.line)
         may_restart = any(fault.effects.has(Effect.ENDS_PROCESS) for fault in self._client_faults)
         self.pool.fork([self._worker(host, self._clients) for host in self.topology.clients], may_restart=may_restart)
@@ -585,27 +585,3 @@ class Run:
 
     def _since(self) -> float:
         return time.monotonic() - self._began
-
-
-class _LogFile(logging.FileHandler):
-    """Ignores errors of writing to the log file: a full disk also refuses the journals, which is reported once."""
-
-    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 - the name is the library's
-        del record
-
-
-def _log_workers(path: Path, *, forked: bool) -> None:
-    """Collect the log records of the lab and its forked workers in one file."""
-    logger = logging.getLogger("lab")
-    for old in list(logger.handlers):
-        logger.removeHandler(old)
-        old.close()
-    handler = _LogFile(path, delay=True)
-    handler.setFormatter(logging.Formatter("%(asctime)s %(process)d %(name)s %(levelname)s %(message)s"))
-    logger.addHandler(handler)
-    logger.propagate = False
-    logger.setLevel(logging.INFO)
-    if forked:
-        from multiprocessing_logging import install_mp_handler
-
-        install_mp_handler(logger)

@@ -29,6 +29,10 @@ class Found:
         files = (*self.unwrapped.servers, *self.unwrapped.topics, *self.beside)
         return {*self.names, *self.unwrapped.sources, *(file.name for file in files)}
 
+    def is_of(self, system: str) -> bool:
+        """Return whether it is a cluster of this system."""
+        return self.system == system
+
     def is_same(self, other: "Found") -> bool:
         """Return whether two are the same cluster, apart from the sentences that a choice adds."""
         keys = [(found.system, found.environment, found.unwrapped.name, found.names) for found in (self, other)]

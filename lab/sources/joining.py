@@ -58,7 +58,7 @@ def with_mounted_files_joined(clusters: Sequence[Found], files: Sequence[TextFil
         mounted = [
             other
             for other in native
-            if other.system == cluster.system and all(f"{name}/".startswith(mounts) for name in other.names)
+            if other.is_of(cluster.system) and all(f"{name}/".startswith(mounts) for name in other.names)
         ]
         parts.update(mounted)
         names = [*cluster.names, *(name for other in mounted for name in other.names)]
@@ -74,7 +74,7 @@ def with_scripted_topics(
     """Return the clusters with the topics that plain commands create on them. A dump has those already."""
     scripted: dict[Found, list[TextFile]] = {cluster: [] for cluster in clusters}
     for system in dict.fromkeys(cluster.system for cluster in clusters):
-        of_system = [cluster for cluster in clusters if cluster.system == system]
+        of_system = [cluster for cluster in clusters if cluster.is_of(system)]
         for file in files:
             if not (topics := [*readers()[system].signs.scripted_topics(file)]) or is_document(file.name):
                 continue

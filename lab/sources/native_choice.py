@@ -60,7 +60,7 @@ def _deployed_with(survey: Survey, system: str, names: set[str]) -> list[Found]:
     return [
         cluster
         for cluster in survey.clusters
-        if cluster.system == system and not cluster.is_for_development and not names.isdisjoint(cluster.names)
+        if cluster.is_of(system) and not cluster.is_for_development and not names.isdisjoint(cluster.names)
     ]
 
 

@@ -9,7 +9,7 @@ from lab.systems.reading.unwrapping import Surroundings
 def surroundings_of(cluster: Found, listing: Listing, survey: Survey) -> Surroundings:
     """Return the files of a cluster's environment that neither define another cluster of its system nor are nearer
     to one. Those for development count only for such a cluster."""
-    rivals = [other for other in survey.clusters if other.system == cluster.system and not other.is_same(cluster)]
+    rivals = [other for other in survey.clusters if other.is_of(cluster.system) and not other.is_same(cluster)]
     foreign = {name for rival in rivals for name in rival.names} - {*cluster.names}
 
     def belongs(name: str) -> bool:

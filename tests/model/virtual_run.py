@@ -24,7 +24,7 @@ from tests.model.transaction_system import FILE_ENDING
 
 USERS_OF_THREADS = ("node_calls", "connection", "consumers", "transactors")
 SHORTCUTS = {
-    "lab.run.runner._log_workers": lambda *_, **__: None,
+    "lab.run.runner.log_workers": lambda *_, **__: None,
     "lab.systems.files.system_file.SystemFile.method_mistakes": lambda *_: [],
     "lab.systems.files.system_file.SystemFile.error_text": lambda _, error, *__, **___: type(error).__name__,
     "lab.systems.files.adapter.refused_faults": lambda *_: dict.fromkeys(kinds_with(Need.HAND_OVER), "no such method"),

@@ -58,7 +58,7 @@ class SourceOmissions:
 
     def _by_cluster(self, system: str) -> dict[Found, list[Omission]]:
         """Return the omissions about one system, each with the clusters that it may concern."""
-        clusters = [cluster for cluster in self.survey.clusters if cluster.system == system]
+        clusters = [cluster for cluster in self.survey.clusters if cluster.is_of(system)]
         by_cluster: dict[Found, list[Omission]] = {cluster: [] for cluster in clusters}
         mentioned = [*mentioned_omissions(system, self._listing, self.survey)]
         named = {omission.place.name for omission in mentioned}
@@ -107,7 +107,7 @@ class SourceOmissions:
     def _is_only_named(self, system: str) -> bool:
         """Return whether a system is neither excluded by --system nor audited."""
         clusters = self.survey.clusters
-        return not self._system and all(cluster.is_for_development for cluster in clusters if cluster.system == system)
+        return not self._system and all(cluster.is_for_development for cluster in clusters if cluster.is_of(system))
 
     def _skipped_files(self, system: str) -> Iterator[Omission]:
         """Yield the native files that belong to no cluster, such as a topic in a folder of examples."""
@@ -139,7 +139,7 @@ class SourceOmissions:
         skipped = [
             cluster
             for cluster in self.survey.clusters
-            if cluster.is_for_development and (cluster.system == found.system or self._is_only_named(cluster.system))
+            if cluster.is_for_development and (cluster.is_of(found.system) or self._is_only_named(cluster.system))
         ]
         for cluster in skipped:
             files = [self._files[name] for name in cluster.names if name in self._files]

@@ -31,7 +31,7 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
     unwrapped = {name for cluster in survey.clusters for name in cluster.unwrapped.sources}
     digests_of_values = _digests_of_values(listing, survey)
     inputs = ScriptInputs(listing.files, native | {name for cluster in survey.clusters for name in cluster.names})
-    deployed = [cluster for cluster in survey.clusters if cluster.system == system and not cluster.is_for_development]
+    deployed = [cluster for cluster in survey.clusters if cluster.is_of(system) and not cluster.is_for_development]
     is_dumped = {cluster.unwrapped.form for cluster in deployed} == {Form.DUMP}
     for file in listing.files:
         is_application = spring.FILE_NAME.fullmatch(file.path.name) is not None
@@ -56,7 +56,7 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
 
 def _judged_lines(system: str, listing: Listing, survey: Survey) -> dict[str, list[int]]:
     """Return by file the lines at which servers, topics and policies begin that a reader gets."""
-    clusters = [cluster.unwrapped for cluster in survey.clusters if cluster.system == system]
+    clusters = [cluster.unwrapped for cluster in survey.clusters if cluster.is_of(system)]
     made = [file for cluster in clusters for file in (*cluster.servers, *cluster.topics) if file.origin]
     made += [file for cluster in survey.clusters for file in cluster.scripted]
     made += readers()[system].signs.judged_commands(listing.files, [*_exports(system, listing, survey), *made])
@@ -79,7 +79,7 @@ def _named_otherwise(system: str, listing: Listing, survey: Survey) -> set[str]:
     forms = [form for form in (*survey.unread, *survey.superseded) if form.system == system and form.is_certain]
     names = {name for form in forms for name in (*form.names, *form.parts)}
     for cluster in survey.clusters:
-        if cluster.system == system and (cluster.unwrapped.form is Form.DUMP or cluster.unwrapped.mistakes):
+        if cluster.is_of(system) and (cluster.unwrapped.form is Form.DUMP or cluster.unwrapped.mistakes):
             names.update(cluster.unwrapped.sources)
     outputs = (file.text for file in listing.files if is_rendered(file))
     rendered = {template for text in outputs for template in re.findall(r"# Source: [^/\s]+/(\S+)", text)}

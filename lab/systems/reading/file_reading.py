@@ -46,6 +46,7 @@ from lab.systems.reading.inventory import (
     TopicId,
     TopicReading,
 )
+from lab.systems.reading.plain_values import PLAIN_VALUE, problem_of_value
 from lab.systems.reading.signs import Signs
 from lab.systems.reading.unwrapping import Surroundings
 
@@ -63,10 +64,6 @@ NOT_TOLD: Final = "since the files do not tell their number"
 
 _TO_CORRECT: Final = "correct it, or overrule it with --set"
 _KEY: Final = re.compile(r"[\w.\[\] -]{1,120}", re.ASCII)
-_WORD: Final = r"(?:[-+]?\d+\.\d+(?:[eE][-+]?\d+)?[a-zA-Z]{0,3}|[-+]?\w[\w-]{0,39})"
-_PLAIN: Final = re.compile(rf"(?:{_WORD}(?:(?: |, ?|;){_WORD}){{0,63}})?", re.ASCII)
-"""Numbers, sizes, durations and words. No address, path, class or placeholder has this form."""
-_PLACEHOLDER: Final = re.compile(r"\$[\w{(]|\{\{|<[\w -]+>|@[\w.-]+@|%\w+%")
 _NO_CONFIGURATION: Final = re.compile(
     r"(?:^|/)(?:readme|license|notice|changelog|dockerfile|makefile)[^/]*$|\.(?:md|rst|adoc|html|log|sh|bash|bat|cmd"
     r"|ps1|env|py|java|kt|go|js|ts|cs|rb|php|xml|toml|tf|j2|jinja2?|tpl|tmpl|template|erb|example|sample|csv)$",
@@ -190,7 +187,7 @@ class Reading:
     def keep_for_audit(self, key: str, entry: Entry) -> None:
         """Note a value that the user's cluster has and the lab's has not. Of a name or an address, only that it is
         set."""
-        text = entry.value if _PLAIN.fullmatch(entry.value) else "set"
+        text = entry.value if PLAIN_VALUE.fullmatch(entry.value) else "set"
         if not self.is_overruled(key):
             self.inventory.unbuilt.left_out.append(Assignment(key, text, _origin_of(entry), slot=slot_of(key)))
 
@@ -302,7 +299,7 @@ class Reading:
             )
             if not is_applied or not self._matters(name, rules) or self._is_overruled_anywhere(name):
                 continue
-            if problem := _problem(entry.value, self._default(name, rules) or ""):
+            if problem := problem_of_value(entry.value, self._default(name, rules) or ""):
                 place, what, digest = (
                     entry.file.place(entry.line),
                     f"{entry.key}: {problem}",
@@ -334,7 +331,7 @@ class Reading:
             similar = difflib.get_close_matches(name, [*rules.defaults, *self._declared_names(rules)], 1, 0.85)
             reason = rules.unknown + "".join(f"; {one} is similar" for one in similar)
             has_effect = not rules.ignores_unknown
-        elif not (reason := _problem(entry.value, self._default(name, rules) or "")):
+        elif not (reason := problem_of_value(entry.value, self._default(name, rules) or "")):
             return True
         elif self._matters(name, rules):
             if not self._is_overruled_anywhere(name):
@@ -601,19 +598,3 @@ def without(part: Part, names: Collection[str]) -> Part:
 
 def _matching(patterns: Mapping[str, str], name: str) -> str:
     return next((text for text, pattern in patterns.items() if re.fullmatch(pattern, name)), "")
-
-
-def _problem(value: str, default: str) -> str:
-    """Return why a value cannot be applied; empty if it can. The vendor's default shows which kind it must be."""
-    if _PLACEHOLDER.search(value):
-        return "its value is a placeholder that something fills in later"
-    if len(value) > 1 and value[0] == value[-1] and value[0] in "\"'":
-        return "the quotes around its value count as a part of it, and no valid value has quotes"
-    if "#" in value:
-        return "the server takes the comment behind the value for a part of it"
-    if not _PLAIN.fullmatch(value):
-        return "its value is no number and no word, and may name an address, a path or a class"
-    if re.fullmatch(r"-?\d+", default) and not re.fullmatch(r"[-+]?\d+", value):
-        return "its value is not a whole number"
-    switch = next((words for words in (("true", "false"), ("yes", "no")) if default in words), None)
-    return f"its value is neither {' nor '.join(switch)}" if switch and value.lower() not in switch else ""

@@ -74,6 +74,7 @@ RULES: Final = Rules(
     matters=r"brokerRole|.*([fF]lush|[sS]ync|[sS]lave|[eE]lect|[hH]eartbeat|Replica|transientStore|NotActive).*"
     r"|ha[A-Z]\w+|storeType|fileReservedTime|duplicationEnable",
     unjudged="messageStorePlugIn",
+    harmless=r"metrics\w+",
 )
 NAME_SERVER_KEYS: Final = re.compile(
     r"(?m)^\s*(enableControllerInNamesrv|controllerDLeger\w+|jRaft\w+|kvConfigPath|scanNotActiveBrokerInterval"

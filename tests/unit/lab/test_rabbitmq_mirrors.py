@@ -156,7 +156,7 @@ def test_the_advice_is_a_quorum_queue_on_three_nodes(tmp_path):
 )
 def test_the_audit_judges_the_policy(keys, found, tmp_path):
     code, audit = audited(written(tmp_path, CONF | definitions(ALL | keys)))
-    always = {"failover-loses", "partition-handling", "late-disk-alarm", "unsynced"}
+    always = {"failover-loses", "partition-handling", "late-disk-alarm", "unsynced", "deprecated-mode"}
     assert (code, {one["kind"] for one in audit["findings"]}) == (1, always | found)
 
 

@@ -1,0 +1,25 @@
+"""Which values of a user's file the lab may give to a server, and may show."""
+
+import re
+from typing import Final
+
+_WORD: Final = r"(?:[-+]?\d+\.\d+(?:[eE][-+]?\d+)?[a-zA-Z]{0,3}|[-+]?\w[\w-]{0,39})"
+PLAIN_VALUE: Final = re.compile(rf"(?:{_WORD}(?:(?: |, ?|;){_WORD}){{0,63}})?", re.ASCII)
+"""Numbers, sizes, durations and words. No address, path, class or placeholder has this form."""
+_PLACEHOLDER: Final = re.compile(r"\$[\w{(]|\{\{|<[\w -]+>|@[\w.-]+@|%\w+%")
+
+
+def problem_of_value(value: str, default: str) -> str:
+    """Return why a value cannot be applied; empty if it can. The vendor's default shows which kind it must be."""
+    if _PLACEHOLDER.search(value):
+        return "its value is a placeholder that something fills in later"
+    if len(value) > 1 and value[0] == value[-1] and value[0] in "\"'":
+        return "the quotes around its value count as a part of it, and no valid value has quotes"
+    if "#" in value:
+        return "the server takes the comment behind the value for a part of it"
+    if not PLAIN_VALUE.fullmatch(value):
+        return "its value is no number and no word, and may name an address, a path or a class"
+    if re.fullmatch(r"-?\d+", default) and not re.fullmatch(r"[-+]?\d+", value):
+        return "its value is not a whole number"
+    switch = next((words for words in (("true", "false"), ("yes", "no")) if default in words), None)
+    return f"its value is neither {' nor '.join(switch)}" if switch and value.lower() not in switch else ""
