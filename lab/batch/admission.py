@@ -11,6 +11,8 @@ from lab.recording.phases import Phase, Phases, Use
 
 USABLE_SHARE: Final = 0.9
 """Of the CPUs. The rest is for the nodes that a run starts again."""
+SECOND_RUN_SHARE: Final = 0.5
+"""So much of its average must be free for a second run. The one works while the other waits for a timer."""
 WINDOW_S: Final = 1.0
 """The use of CPUs is the mean over at least so long."""
 WARM_UP_S: Final = 8.0
@@ -66,16 +68,19 @@ class Admission:
         return True
 
     def _has_cpus(self, demand: Demand, running: Sequence[Demand], starting: Sequence[Demand]) -> bool:
-        """Runs that all wait for a timer seem to need nothing, so their expected averages must fit, too."""
+        """Runs that all wait for a timer seem to need nothing, so the averages of more than two must fit, too."""
         (first_s, first), (last_s, last) = self._samples[0], self._samples[-1]
-        if last_s - first_s < WINDOW_S or sum(each.cpus for each in (demand, *running)) > USABLE_SHARE * last.cpus:
+        is_second = len(running) == 1
+        averages_fit = sum(each.cpus for each in (demand, *running)) <= USABLE_SHARE * last.cpus
+        if last_s - first_s < WINDOW_S or not (averages_fit or is_second):
             return False
         free = min(
             USABLE_SHARE * budget.cpus - (budget.used_s - first.budgets.get(name, budget).used_s) / (last_s - first_s)
             for name, budget in last.budgets.items()
         )
         warming = (each for began_s, each in self._starts if each.start_s <= self._now() - began_s < WARM_UP_S)
-        return free >= demand.cpus + sum(each.start_cpus for each in starting) + sum(each.cpus for each in warming)
+        needed = demand.cpus if averages_fit else SECOND_RUN_SHARE * demand.cpus
+        return free >= needed + sum(each.start_cpus for each in starting) + sum(each.cpus for each in warming)
 
     def _has_memory(self, demand: Demand, running: Sequence[Demand], starting: int) -> bool:
         """The new run and those that still start may grow as large as the others are."""

@@ -18,9 +18,10 @@ from lab.stored.outcome import Outcome
 
 GIB = 1 << 30
 RUN = Demand(cpus=0.5, memory_bytes=GIB, start_cpus=2.0, start_s=4.0)
+LARGE = replace(RUN, cpus=2.0)
 
 
-def admits_second(*, after_s=9.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(16, 15), running=1):
+def admits_second(*, after_s=9.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(16, 15), running=1, run=RUN):
     now = SimpleNamespace(s=0.0)
 
     def measure():
@@ -31,7 +32,7 @@ def admits_second(*, after_s=9.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(
     assert admission.admit(RUN, []), "a single run starts on any machine"
     now.s = after_s
     admission.sample()
-    return admission.admit(RUN, [RUN] * running)
+    return admission.admit(run, [run] * running)
 
 
 @pytest.mark.parametrize(
@@ -42,6 +43,8 @@ def admits_second(*, after_s=9.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(
         ({"busy": 1.5}, {"busy": 1.5, "after_s": 2.0}),
         ({"busy": 3.0}, {"busy": 3.0, "after_s": 5.0}),
         ({"running": 6}, {"running": 7}),
+        ({"run": LARGE, "busy": 2.5}, {"run": LARGE, "busy": 2.7}),
+        ({"run": LARGE}, {"run": LARGE, "running": 2}),
         ({"free": (3, 2)}, {"free": (2, 1)}),
         ({"free": (9, 5)}, {"free": (7, 3)}),
     ],
@@ -51,6 +54,8 @@ def admits_second(*, after_s=9.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(
         "a start is ahead",
         "a load is ahead",
         "runs that wait",
+        "a second large run needs half of its average",
+        "a third large run",
         "memory",
         "runs are larger than expected",
     ],
