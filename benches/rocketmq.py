@@ -8,7 +8,7 @@ measures the recovery time of a DLedger group, with the runs that `make compared
 from __future__ import annotations
 
 import statistics
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import product
 from typing import Any, Final
@@ -136,7 +136,16 @@ def _measure_run(
             samples.notes.append(
                 f"{figure}, {system}: {measurement['weak']} weak and {measurement['failed']} failed are not counted"
             )
+    _add_cpu_time(samples, system, name, measurements[len(CLIENTS) - 1][2])
     samples.add(f"{name}, memory of all nodes", system, cluster.memory_mb(), "MB")
+
+
+def _add_cpu_time(samples: Samples, system: str, name: str, measurement: Mapping[str, Any]) -> None:
+    """Add the nodes' CPU time for one send of the most Python clients. Throughput alone hides a difference between the
+    systems where the clients take most of the CPUs."""
+    if rate := measurement["acks_per_s"]:
+        figure = f"{name}, Python client, {CLIENTS[-1]} clients, CPU time of the nodes"
+        samples.add(figure, system, 1e6 * sum(measurement["nodes_cpu"].values()) / rate, "µs/send")
 
 
 def _measured(session: Session) -> list[Figure]:

@@ -1,4 +1,5 @@
-"""The events of an assessment. `catalogue` defines each as one value, from `faults`, `promises` and `evidence`.
+"""The events that an audit forecasts and an assessment tries. `catalogue` defines each as one value, from `faults`,
+`promises` and `evidence`. `forecasts` and `claimed_advice` derive what follows from the claims of a `subject`.
 
 An event reads a cluster's claims and its topology, and never asks which system it is.
 """

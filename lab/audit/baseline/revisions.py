@@ -45,6 +45,7 @@ class Revision:
             raise PlanError(f"{refusal} no revision of {self.root}; a shallow clone needs `git fetch` first")
         self.is_before_first_commit = tree is None
         self._tree = (tree or b"").strip()
+        self._submodules: dict[str, str] = {}  # the commit of each
         self._blobs = dict(self._listed()) if tree else {}
         self._names = sorted(self._blobs)
         self._copied: set[str] = set()
@@ -66,8 +67,9 @@ class Revision:
 
     def copy_of(self, name: str) -> Path | None:
         """Return a copy of a file or folder, with the files outside of it that it includes or mounts; None if the
-        revision lacks it. Raises PlanError if it is too large."""
-        if not (names := self._below(name)):
+        revision lacks it. Raises PlanError if it is too large, or if the commit of a submodule is missing."""
+        has_submodules = self._copy_submodules(name)
+        if not (names := self._below(name)) and not has_submodules:
             return None
         if name in self._blobs:  # a compose file is completed by its .env
             names += self._below(posixpath.join(posixpath.dirname(name), ".env"))
@@ -94,6 +96,16 @@ class Revision:
             is_inside = not {b"..", b".git", b""} & {*name.split(b"/")}
             if kind == b"blob" and b"\n" not in name and is_inside:
                 yield os.fsdecode(name), _Blob(blob, int(size), mode == _LINK)
+            elif kind == b"commit" and is_inside:
+                self._submodules[os.fsdecode(name)] = blob.decode()
+
+    def _copy_submodules(self, folder: str) -> bool:
+        """Copy the submodules below a folder that the work tree has checked out; return whether there are any."""
+        below = [name for name in self._submodules if Path(name).is_relative_to(folder)]
+        checked_out = [name for name in below if (self.root / name / ".git").exists()]
+        for name in (name for name in checked_out if not (self._target / name).exists()):
+            Revision(self.root / name, self._submodules[name], (self._target / name).parent).copy_of(".")
+        return bool(checked_out)
 
     def _below(self, name: str) -> list[str]:
         """Return a file, or all files below a folder."""

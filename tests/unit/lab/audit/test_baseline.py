@@ -241,6 +241,20 @@ def test_a_removed_client_is_named(answer):
     assert answer(NATS, removed("billing.json")(NATS)) == ("no-less", {"client-removed"})
 
 
+def test_a_submodule_is_compared_with_its_former_commit(tmp_path):
+    def commit(folder):
+        for words in (["init"], ["add", "."], ["-c", "user.name=a", "-c", "user.email=a@b", "commit", "-m", "."]):
+            subprocess.run(["git", "-C", folder, *words], check=True, capture_output=True)
+
+    written(tmp_path, below(events=NATS, log=KAFKA))
+    commit(tmp_path / "conf/events")
+    commit(tmp_path)
+    assert audited(tmp_path, "--baseline", "HEAD")[1]["answer"] == "no-less"
+    written(tmp_path, below(events=NO_FSYNC(NATS)))
+    commit(tmp_path / "conf/events")
+    assert audited(tmp_path, "--baseline", "HEAD")[1]["answer"] == "less"
+
+
 def test_only_what_the_source_refers_to_is_copied(tmp_path):
     compose = "services:\n  n:\n    build: ..\n    volumes: [../shared/nats:/etc/nats]\n"
     files = {
