@@ -345,6 +345,9 @@ class PythonSystem:
     async def hasten_registration(self, node: str) -> None:
         """Have a broker register at the name servers now, while the cluster starts. Ours need no such request."""
 
+    async def warm_up(self, leader: str, group: str) -> None:
+        """Prepare the leader of a group for the first requests of the load. Ours answer those at once."""
+
     async def route(self, namesrv: str, topic: str, asker: str | None = None) -> Mapping[str, Listing] | None:
         """Return the route of the topic (GET_ROUTEINFO_BY_TOPIC) by group."""
         try:

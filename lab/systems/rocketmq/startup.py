@@ -21,6 +21,7 @@ async def set_up(plan: Plan, topology: Topology, nodes: PythonSystem, startup: S
     topics, topic = Topics(plan, nodes), plan.load.topic
     is_appointed = plan.cluster.mode == MASTER_SLAVE  # else groups elect, or a controller appoints
     late = groups_of_faults(plan, Effect.ADDS_GROUP)
+    leaders: dict[str, str] = {}
     for group in (group for group in topology.groups if group.name not in late):
         while True:
             began, made = startup.clock.monotonic(), topics.made
@@ -29,6 +30,7 @@ async def set_up(plan: Plan, topology: Topology, nodes: PythonSystem, startup: S
             if topics.made > made:
                 startup.extend(startup.clock.monotonic() - began)
             if not refusal:
+                leaders[group.name] = leader
                 break
             if topics.made == made:
                 await startup.wait(f"the topic {topic} was not accepted: {refusal}")
@@ -37,6 +39,7 @@ async def set_up(plan: Plan, topology: Topology, nodes: PythonSystem, startup: S
             for group in topology.groups if is_appointed else ():
                 await nodes.hasten_registration(group.master)
             await startup.wait(f"{namesrv} did not learn the route of {topic}")
+    await asyncio.gather(*(nodes.warm_up(leader, name) for name, leader in leaders.items()))
     if not is_appointed:
         await startup.until_ready()
     for group in topology.groups if is_appointed else ():

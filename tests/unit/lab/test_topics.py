@@ -82,7 +82,12 @@ def test_brokers_that_missed_their_registration_are_asked_to_repeat_it_the_maste
     async def wait(complaint):
         assert registered, complaint
 
-    vars(system).update(hasten_registration=hasten_registration, topic_known=topic_known, status=status)
+    async def warm_up(leader, name):
+        assert (leader, name) == (group.master, group.name)
+
+    vars(system).update(
+        warm_up=warm_up, hasten_registration=hasten_registration, topic_known=topic_known, status=status
+    )
     startup = SimpleNamespace(clock=SimpleNamespace(monotonic=lambda: 0.0), wait=wait)
     asyncio.run(set_up(plan, topology, system, startup))
     assert registered == [group.master, *group.slaves]

@@ -30,6 +30,9 @@ from lab.systems.rocketmq.own_nodes import CLUSTER, DELAYED, OPEN_TRANSACTIONS, 
 from lab.systems.rocketmq.send_ok import copies_of
 from lab.systems.rocketmq.setting_values import name_server_settings, settings_of, values_of
 from nemesis.world import LeverError, ProofTimeouts
+from nodes.client.pull_protocol import pull_request
+from nodes.client.queues import MessageQueue
+from nodes.client.subscription import Subscription
 from nodes.config import write_properties
 from nodes.remoting import fastjson
 from nodes.remoting.codes import RequestCode, ResponseCode
@@ -284,6 +287,16 @@ class RocketMQSystem(PythonSystem):
         permission = {PERMISSION: self._settings(node).get(PERMISSION, READ_AND_WRITE)}
         await self._call(node, request(RequestCode.UPDATE_BROKER_CONFIG, body=write_properties(permission).encode()))
         self.prepare(node)  # the broker has replaced its file by one with all its settings
+
+    async def warm_up(self, leader: str, group: str) -> None:
+        """Pull once for the load's consumers, whose group the broker then creates. On a busy CPU a new JVM needs
+        seconds for that, which the run would count as a stall of the consumers."""
+        load = self._plan.load
+        if self._plan.awaits_service and load.consumes and not load.pops:
+            queue = MessageQueue(load.topic, group, 0)
+            pull = pull_request(queue, load.group, 0, 1, Subscription(load.topic), with_subscription=True)
+            await self._call(leader, pull, READ_TIMEOUT_S)
+            await self.committed(leader, load.group, load.topic, 0)
 
     async def held_back(self, master: NodeStatus) -> list[str]:
         """Count open transactions and timers, too. A broker reads its queue of half messages in order and appends the
