@@ -30,13 +30,17 @@ class Demand:
     start_s: float = 1.0  # after this time the measurement shows its start
 
     def after(self, earlier: Sequence[Phases]) -> "Demand":
-        """Return the demand with the CPU time that earlier runs of the same cluster have used, if there are any."""
+        """Return the demand with the CPU time that earlier runs of the same cluster have used, if there are any.
+
+        The average never rises, since the first runs restart all nodes and so use more than the later ones.
+        """
         starts = [phases[Phase.START] for phases in earlier if Phase.START in phases]
         rest = [use for phases in earlier for phase, use in phases.items() if phase is not Phase.START]
         if not starts or not rest:
             return self
         start = sum(starts, Use())
-        return replace(self, cpus=sum(rest, Use()).cpus, start_cpus=start.cpus, start_s=start.s / len(starts))
+        cpus = min(self.cpus, sum(rest, Use()).cpus)
+        return replace(self, cpus=cpus, start_cpus=start.cpus, start_s=start.s / len(starts))
 
 
 class Admission:
