@@ -7,10 +7,12 @@ from checkers.remedy import Remedy
 from checkers.text.formatting import listed
 from lab.events.added_defects import with_caveat
 from lab.events.subject import Subject
-from lab.findings.finding import Location
+from lab.findings.finding import Basis, Location
 from lab.findings.forecast import Forecast
 from lab.findings.rule import Match
+from lab.settings.declared import Scope
 from lab.settings.formats.text_files import Place, places_text
+from lab.systems.reading.inventory import Guess
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +38,19 @@ def at_setting(subject: Subject, problem: str, setting: str = "", remedy: Mappin
     usable_fixes = () if change.needs_other_members else fixes
     advice = with_caveat(listed(phrases), subject.plan, change)
     text = "; ".join(filter(None, (advice, subject.needs_of_clients(change)))) if change else ""
-    return Match(problem, where, location=location, change=text, fixes=usable_fixes)
+    return Match(problem, where, location=location, basis=basis_of(subject, setting), change=text, fixes=usable_fixes)
+
+
+def basis_of(subject: Subject, setting: str) -> Basis:
+    """Return what the value of a setting rests on. Without a setting, the files state the shape of the cluster."""
+    if not setting or subject.given_value(setting) is not None:
+        return Basis.STATED
+    scope = subject.values.declared.scope_of(setting)
+    if scope is Scope.CLIENT:
+        return Basis.ASSUMED_CLIENT if subject.is_assumed(setting) else Basis.LIBRARY_DEFAULT
+    if scope is Scope.TOPIC and Guess.TOPIC in subject.configuration.inventory.guesses:
+        return Basis.ASSUMED_TOPIC
+    return Basis.VENDOR_DEFAULT
 
 
 def at_places(problem: str, places: Iterable[Place], key: str = "") -> Match:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass, replace
-from enum import Enum, IntEnum, auto
+from enum import Enum, IntEnum, StrEnum, auto
 from pathlib import Path
 from typing import Any, Final
 
@@ -64,6 +64,16 @@ class Counted(Enum):
     NEVER = auto()
 
 
+class Basis(StrEnum):
+    """What a finding rests on. The screen folds those that would hold for any cluster or that the lab only assumes."""
+
+    STATED = "stated"  # a line in the owner's files or source code, an option, or the shape of the cluster
+    VENDOR_DEFAULT = "vendor-default"  # of a server, a topic, an image or an operator; no file changes it
+    LIBRARY_DEFAULT = "library-default"  # of a client library that the owner's application is known to use
+    ASSUMED_CLIENT = "assumed-client"  # no file shows such a client, so the lab judges its own
+    ASSUMED_TOPIC = "assumed-topic"  # no file describes a topic, so the lab judges one with the defaults
+
+
 class Severity(IntEnum):
     """What the problem puts at risk, the worst first."""
 
@@ -118,6 +128,7 @@ class Finding:
     replaces: str = ""  # the id of the common rule that it stands in for
     role: str = BROKER  # of the nodes that have it
     counted: Counted = Counted.IF_NEW
+    basis: Basis = Basis.STATED
     extent: Extent = Extent()  # empty if it is about the cluster as a whole
     location: Location | None = None  # the first of its places
     fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make
@@ -183,6 +194,7 @@ class Finding:
             "fixes": [fix.to_json() for fix in self.fixes],
             "command": self.command or None,
             "condition": self.condition or None,
+            "basis": self.basis.value,
             "source": self.source or None,
             "topics": list(self.topics),
             "accepted": self.is_accepted,

@@ -7,7 +7,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from lab.findings.finding import Counted, Extent, Finding, Fix, Location, Severity, Where, level_of
+from lab.findings.finding import Basis, Counted, Extent, Finding, Fix, Location, Severity, Where, level_of
 from lab.findings.forecast import Failure, Service
 from lab.settings.deployment import BROKER
 
@@ -24,6 +24,7 @@ class Match:
     _: KW_ONLY
     location: Location | None = None  # if `place` does not tell it
     severity: Severity | None = None
+    basis: Basis = Basis.STATED
     cost: str = ""
     change: str = ""
     amount: str = ""  # fills {amount} in the cost of the rule
@@ -91,6 +92,7 @@ class Rule(Generic[T]):
             replaces=self.replaces,
             role=match.role,
             counted=self.counted,
+            basis=match.basis,
             extent=match.extent,
             location=location,
             fixes=match.fixes,
