@@ -16,7 +16,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from lab.patches.documents import Revision
-from lab.patches.public_lines import is_public
+from lab.settings.formats.public_lines import is_public
 
 CONTEXT: Final = 3
 _LENGTH_LETTERS: Final = (string.ascii_uppercase + string.ascii_lowercase).encode()

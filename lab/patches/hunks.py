@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from lab.patches.documents import Document, Revision, Splice
-from lab.patches.public_lines import is_public
+from lab.settings.formats.public_lines import is_public
 
 
 @dataclass(frozen=True, slots=True)

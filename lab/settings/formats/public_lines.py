@@ -1,7 +1,7 @@
-"""Decides which lines of a user's file a patch may show.
+"""Decides which lines of a user's file a patch or a finding may show.
 
 A password may stand under any name, in a comment, or alone in its line. So a line is shown only if it is recognized as
-harmless. A wrong "no" only makes the patch harder to read.
+harmless. A wrong "no" only makes the output harder to read.
 """
 
 import re
