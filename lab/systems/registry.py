@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from lab.systems.interface.known_losses import KnownLoss
     from lab.systems.product import Product
     from lab.systems.reading.file_reading import Reader
+    from lab.systems.reading.libraries import Library
 
 
 def product_of(plan: Plan) -> Product:
@@ -54,3 +55,10 @@ def readers() -> Mapping[str, Reader]:
 def recognized_systems(files: Sequence[TextFile]) -> dict[str, list[TextFile]]:
     """Return the names of the systems that have configuration files among these, each with its files."""
     return {name: own for name, reader in readers().items() if (own := reader.recognized(files))}
+
+
+@functools.cache
+def libraries_of(system: str) -> Sequence[Library]:
+    """Return the client libraries that the audit knows for a system with a reader."""
+    libraries: Sequence[Library] = import_module(f"lab.systems.{system}.libraries").LIBRARIES
+    return libraries

@@ -1,0 +1,44 @@
+"""What every kind of build file gives: the packages that an application needs, with their versions and lines."""
+
+import re
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import NamedTuple
+
+from lab.settings.formats.text_files import Place, TextFile
+
+
+class Ecosystem(StrEnum):
+    """Where an application gets its libraries from."""
+
+    MAVEN = "maven"  # also for Gradle
+    GO = "go"
+    NPM = "npm"
+    PYPI = "pypi"
+    GEMS = "gems"
+
+
+class Dependency(NamedTuple):
+    """One package that an application needs when it runs."""
+
+    package: str
+    version: tuple[int, ...]  # empty if the file leaves it open
+    place: Place
+    extras: str = ""  # of a package of Python, as in celery[redis]
+
+
+@dataclass(slots=True)
+class Build:
+    """What one build file says."""
+
+    ecosystem: Ecosystem
+    file: TextFile
+    dependencies: list[Dependency] = field(default_factory=list)
+    boot: Dependency | None = None  # Spring Boot, which chooses the versions that the file leaves open
+    needs: list[str] = field(default_factory=list)  # the names of the other build files whose code is a part of it
+
+
+def version_in(text: str) -> tuple[int, ...]:
+    """Return the first version in a text such as v1.2.3-rc1 or 2.5.6.RELEASE; empty if it has none."""
+    found = re.search(r"\d{1,9}(?:\.\d{1,9}){0,2}", text)
+    return tuple(map(int, found[0].split("."))) if found else ()

@@ -1,0 +1,279 @@
+"""The client libraries of Kafka, with the defaults that their sources have."""
+
+from typing import Final
+
+from lab.settings.formats.dependencies import Ecosystem
+from lab.systems.kafka import source_rules as rules
+from lab.systems.kafka.settings import JAVA
+from lab.systems.reading.libraries import ATTEMPTS, Library, Option, Side, Since
+
+_ACKS, _IDEMPOTENCE, _RETRIES = "acks", "enable.idempotence", "retries"
+_START, _EARLY_STORE = "auto.offset.reset", "enable.auto.offset.store"
+_UNLIMITED: Final = "2147483647"
+_IS: Final = r"""["'\]]*\s*(?:[,:=]|=>|\bto\b)\s*["']?"""
+"""What stands between a key and its value, in a map or in a call."""
+_ALL: Final = rf"(?i)\backs(?:_config)?{_IS}(?:all|-1)\b"
+_EARLIEST: Final = rf"(?i)auto[._]offset[._]reset(?:_config)?{_IS}[\w.]*(?:earliest|smallest|beginning)"
+_IDEMPOTENT: Final = rf"(?i)enable[._]idempotence(?:_config)?{_IS}true"
+
+
+def _acks(default: str | Since | None, fix: str, sign: str = _ALL) -> Option:
+    return Option(Side.PRODUCER, _ACKS, default, fix, signs={sign: "all"})
+
+
+def _idempotence(default: str | Since | None, fix: str, sign: str = _IDEMPOTENT) -> Option:
+    return Option(Side.PRODUCER, _IDEMPOTENCE, default, fix, signs={sign: "true"})
+
+
+def _retries(default: str | Since, sign_of_none: str) -> Option:
+    return Option(Side.PRODUCER, _RETRIES, default, signs={sign_of_none: "0"})
+
+
+def _start(default: str, fix: str, sign: str = _EARLIEST) -> Option:
+    return Option(Side.CONSUMER, _START, default, fix, signs={sign: "earliest"})
+
+
+def _commits_late(fix: str = "") -> Option:
+    return Option(Side.CONSUMER, _EARLY_STORE, "false", fix)
+
+
+_OLD_IDEMPOTENCE: Final = Since({(): "false", (3, 0, 1): None, (3, 1): "false", (3, 1, 1): None})
+"""3.0.0 and 3.1.0 declare it as their default, but enable it only if it is set."""
+
+KAFKA_CLIENTS: Final = Library(
+    name="kafka-clients",
+    ecosystem=Ecosystem.MAVEN,
+    packages=r"org\.apache\.kafka:kafka-clients",
+    cues=("org.apache.kafka.clients", "KafkaProducer", "KafkaConsumer"),
+    produces=r"\bKafkaProducer\b|\bProducerConfig\b",
+    consumes=r"\bKafkaConsumer\b|\bConsumerConfig\b",
+    options=(
+        _acks(Since({(): "1", (3,): "all"}), "acks=all"),
+        _idempotence(_OLD_IDEMPOTENCE, "enable.idempotence=true"),
+        _start("latest", "auto.offset.reset=earliest"),
+    ),
+    rules=(rules.JAVA_ACKS_0, rules.JAVA_ACKS_1, rules.JAVA_SEND_IGNORED),
+    source="kafka-clients, ProducerConfig.java and ConsumerConfig.java",
+    by_boot={(): (2,), (2, 6): (3, 0, 1), (2, 7): (3, 1, 1)},
+    load_client=JAVA,
+    follows_server=True,
+)
+
+_RECOVERS: Final = (
+    r"DeadLetterPublishingRecoverer|@RetryableTopic|RetryTopicConfiguration|(?:Common|Default)ErrorHandler"
+)
+
+SPRING_KAFKA: Final = Library(
+    name="spring-kafka",
+    ecosystem=Ecosystem.MAVEN,
+    packages=r"org\.springframework\.(?:kafka:spring-kafka|boot:spring-boot-starter-kafka)",
+    cues=("org.springframework.kafka", "KafkaTemplate", "KafkaListener"),
+    produces=r"KafkaTemplate\b|\bKafkaOperations\b",
+    consumes=r"@KafkaListener\b|KafkaMessageListenerContainer|ConcurrentMessageListenerContainer",
+    options=(
+        _acks(None, "spring.kafka.producer.acks=all"),
+        _idempotence(None, "spring.kafka.producer.properties.enable.idempotence=true"),
+        _start("latest", "spring.kafka.consumer.auto-offset-reset=earliest"),
+        Option(
+            Side.CONSUMER,
+            ATTEMPTS,
+            Since({(): "1", (2, 5): "10"}),
+            "an error handler with a DeadLetterPublishingRecoverer",
+            signs={f"{_RECOVERS}|SeekToCurrentErrorHandler": None},
+            meaning="the default error handler",
+        ),
+    ),
+    rules=(rules.SPRING_SEND_IGNORED,),
+    source="spring-kafka, SeekUtils.java; kafka-clients, ProducerConfig.java",
+    by_boot={(): (2,), (2, 3): (2, 5), (2, 6): (2, 8)},
+    base=KAFKA_CLIENTS,
+    base_versions={(): (2,), (2, 8): (3, 0, 1)},
+    load_client=JAVA,
+)
+
+CLOUD_STREAM: Final = Library(
+    name="spring-cloud-stream-binder-kafka",
+    ecosystem=Ecosystem.MAVEN,
+    packages=r"org\.springframework\.cloud:spring-cloud-(?:stream-binder|starter-stream)-kafka",
+    cues=(),
+    options=(
+        _acks(Since({(): "1", (5, 0, 2): "all"}), "spring.cloud.stream.kafka.binder.required-acks=all"),
+        _idempotence(None, "spring.cloud.stream.kafka.binder.producer-properties.enable.idempotence=true"),
+        _start("earliest", "a group for the binding, and consumer.start-offset=earliest"),
+    ),
+    source="Spring Cloud Stream, KafkaBinderConfigurationProperties.java and KafkaMessageChannelBinder.java",
+    usual_version=(4,),
+    by_boot={(): (3,), (3,): (4,), (4,): (5,), (4, 1): (5, 0, 2)},
+    base=KAFKA_CLIENTS,
+    load_client=JAVA,
+)
+
+SARAMA: Final = Library(
+    name="sarama",
+    ecosystem=Ecosystem.GO,
+    packages=r"github\.com/(?:IBM|Shopify)/sarama",
+    cues=('/sarama"',),
+    produces=r"\.New(?:Sync|Async)Producer",
+    consumes=r"\.NewConsumerGroup",
+    options=(
+        _acks("1", "config.Producer.RequiredAcks = sarama.WaitForAll", r"\bWaitForAll\b|RequiredAcks\s*=\s*-1"),
+        _idempotence(
+            "false",
+            "config.Producer.Idempotent = true, with WaitForAll and config.Net.MaxOpenRequests = 1",
+            r"\.Idempotent\s*=\s*true",
+        ),
+        _retries("3", r"Producer\.Retry\.Max\s*=\s*0\b"),
+        _start("latest", "config.Consumer.Offsets.Initial = sarama.OffsetOldest", r"\bOffsetOldest\b"),
+        _commits_late(),
+    ),
+    rules=(rules.SARAMA_NO_RESPONSE, rules.SARAMA_WAIT_FOR_LOCAL),
+    source="sarama, config.go",
+    load_client=JAVA,
+)
+
+KAFKA_GO: Final = Library(
+    name="kafka-go",
+    ecosystem=Ecosystem.GO,
+    packages=r"github\.com/segmentio/kafka-go",
+    cues=('segmentio/kafka-go"',),
+    produces=r"\bkafka\.(?:Writer\b|NewWriter\()",
+    consumes=r"\bkafka\.NewReader\(",
+    options=(
+        Option(
+            Side.PRODUCER,
+            _ACKS,
+            "0",
+            "RequiredAcks: kafka.RequireAll",
+            signs={r"\bRequireAll\b|RequiredAcks\s*[:=]\s*-1|\bkafka\.NewWriter\(": "all", r"\bRequireOne\b": "1"},
+        ),
+        Option(Side.PRODUCER, _IDEMPOTENCE, "false", "kafka-go has no idempotence, so let consumers drop duplicates"),
+        _retries("9", r"MaxAttempts\s*[:=]\s*1\b"),
+        Option(
+            Side.CONSUMER,
+            _START,
+            "earliest",
+            "StartOffset: kafka.FirstOffset",
+            signs={r"StartOffset\s*[:=]\s*kafka\.LastOffset": "latest"},
+        ),
+        Option(
+            Side.CONSUMER,
+            _EARLY_STORE,
+            "true",
+            "FetchMessage, and CommitMessages after the handling",
+            signs={r"\.FetchMessage\(": "false"},
+            meaning="ReadMessage commits before it returns",
+        ),
+    ),
+    rules=(rules.KAFKA_GO_NO_ACKS, rules.KAFKA_GO_READ_MESSAGE),
+    source="kafka-go, writer.go and reader.go",
+    load_client=JAVA,
+)
+
+FRANZ_GO: Final = Library(
+    name="franz-go",
+    ecosystem=Ecosystem.GO,
+    packages=r"github\.com/twmb/franz-go",
+    cues=("franz-go/pkg/kgo",),
+    produces=r"\.(?:Try)?Produce(?:Sync)?\(",
+    consumes=r"\bkgo\.ConsumerGroup\(",
+    options=(
+        Option(
+            Side.PRODUCER,
+            _ACKS,
+            "all",
+            "kgo.RequiredAcks(kgo.AllISRAcks())",
+            signs={r"kgo\.AllISRAcks\(": "all", r"kgo\.NoAck\(": "0", r"kgo\.LeaderAck\(": "1"},
+        ),
+        Option(
+            Side.PRODUCER,
+            _IDEMPOTENCE,
+            "true",
+            "leave out kgo.DisableIdempotentWrite()",
+            signs={r"kgo\.DisableIdempotentWrite\(": "false"},
+        ),
+        Option(Side.CONSUMER, _START, "earliest"),
+        _commits_late("leave out kgo.GreedyAutoCommit()"),
+    ),
+    rules=(rules.FRANZ_GREEDY_COMMIT,),
+    source="franz-go, pkg/kgo/config.go",
+    load_client=JAVA,
+)
+
+KAFKAJS: Final = Library(
+    name="kafkajs",
+    ecosystem=Ecosystem.NPM,
+    packages="kafkajs",
+    cues=("kafkajs'", 'kafkajs"'),
+    produces=r"\.producer\(",
+    consumes=r"\.consumer\(",
+    options=(
+        Option(Side.PRODUCER, _ACKS, "all", "acks: -1 in each send"),
+        _idempotence("false", "kafka.producer({ idempotent: true })", r"\bidempotent\s*:\s*true"),
+        _retries("5", r"\bretries\s*:\s*0\b"),
+        _start("latest", "fromBeginning: true in subscribe", r"\bfromBeginning\s*:\s*true"),
+        _commits_late(),
+    ),
+    rules=(rules.KAFKAJS_ACKS_0, rules.KAFKAJS_ACKS_1),
+    source="kafkajs, src/producer and src/consumer/index.js",
+    load_client=JAVA,
+)
+
+KAFKA_PYTHON: Final = Library(
+    name="kafka-python",
+    ecosystem=Ecosystem.PYPI,
+    packages="kafka-python",
+    cues=("from kafka ", "from kafka.", "import kafka"),
+    produces=r"\bKafkaProducer\(",
+    consumes=r"\bKafkaConsumer\(",
+    options=(
+        _acks(Since({(): "1", (3,): "all"}), 'KafkaProducer(acks="all")', f"{_ALL}|{_IDEMPOTENT}"),
+        _idempotence(Since({(): "false", (3,): None}), "KafkaProducer(enable_idempotence=True), from 2.2 on"),
+        _retries(Since({(): "0", (2, 2): _UNLIMITED}), r"\bretries\s*=\s*0\b"),
+        _start("latest", 'KafkaConsumer(auto_offset_reset="earliest")'),
+        _commits_late(),
+    ),
+    rules=(rules.PYTHON_ACKS_0, rules.PYTHON_ACKS_1),
+    source="kafka-python, producer/kafka.py and consumer/group.py",
+    load_client=JAVA,
+)
+
+_OF_LIBRDKAFKA: Final = (
+    Option(Side.PRODUCER, _ACKS, "all", "acks=all", signs={rf"\backs{_IS}0\b": "0", rf"\backs{_IS}1\b": "1"}),
+    _idempotence("false", "enable.idempotence=true"),
+    _retries(_UNLIMITED, rf"\bretries{_IS}0\b"),
+    _start("latest", "auto.offset.reset=earliest"),
+    Option(
+        Side.CONSUMER,
+        _EARLY_STORE,
+        "true",
+        "enable.auto.offset.store=false, and store each offset after the handling",
+        signs={rf"(?i)enable\.auto\.(?:offset\.store|commit){_IS}false": "false"},
+    ),
+)
+
+CONFLUENT_PYTHON: Final = Library(
+    name="confluent-kafka",
+    ecosystem=Ecosystem.PYPI,
+    packages="confluent-kafka",
+    cues=("confluent_kafka",),
+    produces=r"Producer\(",
+    consumes=r"Consumer\(",
+    options=_OF_LIBRDKAFKA,
+    source="librdkafka, CONFIGURATION.md",
+)
+
+CONFLUENT_GO: Final = Library(
+    name="confluent-kafka-go",
+    ecosystem=Ecosystem.GO,
+    packages=r"github\.com/confluentinc/confluent-kafka-go(?:/v\d+)?",
+    cues=("confluent-kafka-go",),
+    produces=r"\.NewProducer\(",
+    consumes=r"\.NewConsumer\(",
+    options=_OF_LIBRDKAFKA,
+    source="librdkafka, CONFIGURATION.md",
+)
+
+LIBRARIES: Final = (
+    KAFKA_CLIENTS, SPRING_KAFKA, CLOUD_STREAM, SARAMA, KAFKA_GO, FRANZ_GO, CONFLUENT_GO, KAFKAJS, KAFKA_PYTHON,
+    CONFLUENT_PYTHON,
+)  # fmt: skip

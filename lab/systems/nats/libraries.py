@@ -1,0 +1,72 @@
+"""The client libraries of NATS, with the defaults that their sources have, and the code that makes them unsafe."""
+
+from typing import Final
+
+from lab.settings.formats.dependencies import Ecosystem
+from lab.systems.reading.libraries import Library, Option, Side, SourceRule
+from lab.systems.reading.source_queries import GO, Query, call, node, part
+
+AWAITS_ACK: Final = "client.awaits_ack"
+"""Whether producers publish through JetStream. Only the audit knows this setting."""
+_CORE: Final = "Conn.Publish of Core NATS"
+_THROUGH_JETSTREAM: Final = r"(?i:\b(?:js\w*|\w*jetstream\w*)(?:\(\))?)\.Publish|\.Publish\w*\((?:ctx|context\.)"
+
+
+def _option_or_field(function: str, field: str) -> dict[str, Query]:
+    """Return the query for a choice that the older interface makes by a function, and the newer one in a struct."""
+    return {GO: {"any": [call(rf"^nats\.{function}$"), node("keyed_element", rf"^\w+\s*:\s*\w+\.{field}$")]}}
+
+
+CORE_PUBLISH: Final = SourceRule(
+    "nats-core-publish",
+    Side.PRODUCER,
+    AWAITS_ACK,
+    "false",
+    {
+        GO: {
+            "kind": "call_expression",
+            "all": [part("function", r"(?i)(^|\.)(nc|(nats)?conn(ection)?)\.Publish(Msg)?$")],
+        }
+    },
+    unless=_THROUGH_JETSTREAM,
+    meaning=_CORE,
+)
+NO_ACKNOWLEDGEMENT: Final = SourceRule(
+    "nats-ack-none",
+    Side.CONSUMER,
+    "client.ack_policy",
+    "none",
+    _option_or_field("AckNone", "AckNonePolicy"),
+    fix="AckExplicitPolicy, and Ack after the handling",
+)
+DELIVERS_NEW: Final = SourceRule(
+    "nats-deliver-new",
+    Side.CONSUMER,
+    "client.deliver_policy",
+    "new",
+    _option_or_field("DeliverNew", "DeliverNewPolicy"),
+    fix="DeliverAllPolicy",
+)
+
+NATS_GO: Final = Library(
+    name="nats.go",
+    ecosystem=Ecosystem.GO,
+    packages=r"github\.com/nats-io/nats\.go",
+    cues=("nats-io/nats.go",),
+    produces=r"\.Publish\w*\(",
+    consumes=r"\.(?:\w*Subscribe\w*|Consume|Fetch|\w*Consumer)\(",
+    options=(
+        Option(
+            Side.PRODUCER,
+            AWAITS_ACK,
+            "false",
+            "JetStream's Publish, and check its error",
+            signs={_THROUGH_JETSTREAM: None},
+            meaning=_CORE,
+        ),
+    ),
+    rules=(CORE_PUBLISH, NO_ACKNOWLEDGEMENT, DELIVERS_NEW),
+    source="nats.go, nats.go and js.go",
+)
+
+LIBRARIES: Final = (NATS_GO,)

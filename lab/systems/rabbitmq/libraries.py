@@ -1,0 +1,160 @@
+"""The client libraries of RabbitMQ, with the defaults that their sources have."""
+
+from typing import Final
+
+from lab.settings.formats.dependencies import Ecosystem
+from lab.systems.rabbitmq import source_rules as rules
+from lab.systems.rabbitmq.source_rules import AUTO_ACK, CONFIRMS
+from lab.systems.reading import celery_brokers as celery
+from lab.systems.reading.libraries import Library, Option, Side
+
+DEAD_LETTERS: Final = r"(?i)dead[-_]?letter[-_]?exchange|MessageRecoverer"
+"""Source code with which a rejected message may be kept."""
+
+
+def _no_confirms(fix: str, sign: str) -> Option:
+    return Option(Side.PRODUCER, CONFIRMS, "false", fix, signs={sign: None})
+
+
+def _transient(fix: str, sign: str) -> Option:
+    return Option(Side.PRODUCER, "client.delivery_mode", "1", fix, signs={sign: None})
+
+
+def _acknowledges_late(fix: str) -> Option:
+    return Option(Side.CONSUMER, AUTO_ACK, None, fix)
+
+
+_PERSISTENT_IN_PYTHON: Final = r"(?i)delivery_mode\W{1,6}(?:2|[\w.]*persistent)"
+
+AMQP_CLIENT: Final = Library(
+    name="amqp-client",
+    ecosystem=Ecosystem.MAVEN,
+    packages=r"com\.rabbitmq:amqp-client",
+    cues=("com.rabbitmq.client",),
+    produces=r"\.basicPublish\(",
+    consumes=r"\.basic(?:Consume|Get)\(",
+    options=(
+        _no_confirms("channel.confirmSelect(), and waitForConfirmsOrDie", r"\.(?:confirm|tx)Select\("),
+        _transient("MessageProperties.PERSISTENT_BASIC", r"\bPERSISTENT|[dD]eliveryMode\(2"),
+        _acknowledges_late("autoAck false, and basicAck after the handling"),
+    ),
+    rules=(rules.JAVA_AUTO_ACK,),
+    source="RabbitMQ, Java Client API Guide",
+)
+
+SPRING_AMQP: Final = Library(
+    name="spring-amqp",
+    ecosystem=Ecosystem.MAVEN,
+    packages=r"org\.springframework\.(?:amqp:spring-rabbit|boot:spring-boot-starter-amqp)",
+    cues=("org.springframework.amqp", "RabbitTemplate", "RabbitListener"),
+    produces=r"\b(?:Rabbit|Amqp)(?:Messaging)?Template\b",
+    consumes=r"@RabbitListener\b|MessageListenerContainer\b",
+    options=(
+        _no_confirms(
+            "spring.rabbitmq.publisher-confirm-type=correlated",
+            r"setPublisherConfirm(?:s|Type)\(|setChannelTransacted\(true",
+        ),
+        _acknowledges_late("AcknowledgeMode.AUTO, which acknowledges after the listener"),
+    ),
+    rules=(rules.SPRING_NO_ACKNOWLEDGEMENT,),
+    source="Spring Boot, RabbitProperties.java",
+)
+
+CLOUD_STREAM: Final = Library(
+    name="spring-cloud-stream-binder-rabbit",
+    ecosystem=Ecosystem.MAVEN,
+    packages=r"org\.springframework\.cloud:spring-cloud-(?:stream-binder|starter-stream)-rabbit",
+    cues=(),
+    source="Spring Cloud Stream, RabbitConsumerProperties.java",
+    base=SPRING_AMQP,
+)
+
+AMQP091_GO: Final = Library(
+    name="amqp091-go",
+    ecosystem=Ecosystem.GO,
+    packages=r"github\.com/(?:rabbitmq/amqp091-go|streadway/amqp)",
+    cues=('rabbitmq/amqp091-go"', 'streadway/amqp"'),
+    produces=r"\w\.Publishing\b",
+    consumes=r"\.Consume(?:WithContext)?\(",
+    options=(
+        _no_confirms("channel.Confirm(false), and wait for each confirmation", rules.CONFIRMS_IN_GO),
+        _transient("DeliveryMode: amqp.Persistent", r"DeliveryMode\s*[:=]\s*(?:2|\w+\.Persistent)"),
+        _acknowledges_late("autoAck false, and delivery.Ack after the handling"),
+    ),
+    rules=(rules.GO_AUTO_ACK, rules.GO_NO_CONFIRMS),
+    source="amqp091-go, channel.go and types.go",
+)
+
+PIKA: Final = Library(
+    name="pika",
+    ecosystem=Ecosystem.PYPI,
+    packages="pika",
+    cues=("import pika", "from pika"),
+    produces=r"\.basic_publish\(",
+    consumes=r"\.(?:basic_consume|basic_get|consume)\(",
+    options=(
+        _no_confirms("channel.confirm_delivery()", rules.CONFIRMS_IN_PIKA),
+        _transient("pika.BasicProperties(delivery_mode=2)", _PERSISTENT_IN_PYTHON),
+        _acknowledges_late("auto_ack=False, and basic_ack after the handling"),
+    ),
+    rules=(rules.PYTHON_AUTO_ACK, rules.PIKA_NO_CONFIRMS),
+    source="pika, adapters/blocking_connection.py",
+)
+
+AIO_PIKA: Final = Library(
+    name="aio-pika",
+    ecosystem=Ecosystem.PYPI,
+    packages="aio-pika",
+    cues=("aio_pika",),
+    produces=r"\.publish\(",
+    consumes=r"\.(?:consume|iterator)\(",
+    options=(
+        Option(
+            Side.PRODUCER, CONFIRMS, "true", "publisher_confirms=True", signs={r"publisher_confirms=False": "false"}
+        ),
+        _transient("Message(…, delivery_mode=DeliveryMode.PERSISTENT)", _PERSISTENT_IN_PYTHON),
+        _acknowledges_late("no_ack=False, and acknowledge after the handling"),
+    ),
+    rules=(rules.PYTHON_AUTO_ACK,),
+    source="aio-pika, connection.py and message.py",
+)
+
+CELERY: Final = Library(
+    name="celery",
+    ecosystem=Ecosystem.PYPI,
+    packages="celery",
+    cues=celery.CELERY_CUES,
+    produces=celery.CELERY_PRODUCES,
+    consumes=celery.CELERY_CONSUMES,
+    options=(
+        _no_confirms('broker_transport_options={"confirm_publish": True}', r"confirm_publish\W{1,6}True"),
+        Option(
+            Side.CONSUMER,
+            AUTO_ACK,
+            "true",
+            celery.TO_ACK_LATE,
+            signs={celery.ACKS_LATE: None},
+            meaning=celery.ACKS_EARLY,
+        ),
+    ),
+    source="Celery, app/defaults.py; py-amqp, connection.py",
+    fits=lambda has: celery.celery_transport(has) == "amqp",
+)
+
+AMQPLIB: Final = Library(
+    name="amqplib",
+    ecosystem=Ecosystem.NPM,
+    packages="amqplib",
+    cues=("amqplib",),
+    produces=r"\.(?:publish|sendToQueue)\(",
+    consumes=r"\.consume\(",
+    options=(
+        _no_confirms("createConfirmChannel(), and waitForConfirms", rules.CONFIRMS_IN_AMQPLIB),
+        _transient("{ persistent: true } in each publish", r"\b(?:persistent|deliveryMode)\s*:\s*(?:true|2)"),
+        _acknowledges_late("noAck: false, and channel.ack after the handling"),
+    ),
+    rules=(rules.AMQPLIB_AUTO_ACK,),
+    source="amqplib, lib/api_args.js",
+)
+
+LIBRARIES: Final = (AMQP_CLIENT, SPRING_AMQP, CLOUD_STREAM, AMQP091_GO, PIKA, AIO_PIKA, CELERY, AMQPLIB)

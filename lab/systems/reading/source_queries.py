@@ -1,0 +1,57 @@
+"""Builds the rules of ast-grep for each `SourceRule`. They are plain values, so this needs no parser."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+Query = Mapping[str, Any]
+
+GO, JAVA, PYTHON = "go", "java", "python"
+JAVASCRIPT, TYPESCRIPT = "javascript", "typescript"
+DISCARDED: Final[Query] = {"inside": {"kind": "expression_statement"}}
+"""A call whose result nothing takes."""
+
+
+def node(kind: str, regex: str) -> Query:
+    """Return the query for a node whose text has a pattern."""
+    return {"kind": kind, "regex": regex}
+
+
+def part(name: str, regex: str) -> Query:
+    """Return the condition that the text of a node's named part has a pattern."""
+    return {"has": {"field": name, "regex": regex}}
+
+
+def argument(position: int, regex: str) -> Query:
+    """Return the condition on the argument of a call at a position, counted from 1 and without comments."""
+    nth = {"position": position, "ofRule": {"not": {"regex": r"^(/[/*]|#)"}}}
+    return {"has": {"field": "arguments", "has": {"nthChild": nth, "regex": regex}}}
+
+
+def containing(query: Query) -> Query:
+    """Return the condition that a node has another one at any depth."""
+    return {"has": {**query, "stopBy": "end"}}
+
+
+def keyword(regex: str) -> Query:
+    """Return the condition that a call in Python has such a keyword argument."""
+    return {"has": {"field": "arguments", "has": node("keyword_argument", regex)}}
+
+
+def call(callee: str, *conditions: Query) -> Query:
+    """Return the query for a call in Go, JavaScript or TypeScript."""
+    return {"kind": "call_expression", "all": [part("function", callee), *conditions]}
+
+
+def python_call(callee: str, *conditions: Query) -> Query:
+    """Return the query for a call in Python."""
+    return {"kind": "call", "all": [part("function", callee), *conditions]}
+
+
+def java_call(method: str, *conditions: Query) -> Query:
+    """Return the query for a call in Java."""
+    return {"kind": "method_invocation", "all": [part("name", method), *conditions]}
+
+
+def in_scripts(query: Query) -> dict[str, Query]:
+    """Return one query for JavaScript and TypeScript."""
+    return {JAVASCRIPT: query, TYPESCRIPT: query}

@@ -1,0 +1,154 @@
+"""The client libraries of RocketMQ, with the defaults that their sources have, and the code that makes them unsafe."""
+
+from typing import Final
+
+from lab.settings.formats.dependencies import Ecosystem
+from lab.systems.reading.libraries import ATTEMPTS, CHECKS_RESULT, RESENDS, Library, Option, Side, SourceRule
+from lab.systems.reading.source_queries import DISCARDED, GO, JAVA, argument, call, java_call, node, part
+
+START: Final = "client.consumeFromWhere"
+CONSUME_TIMEOUT: Final = "client.consumeTimeout"  # in minutes
+"""Only the audit knows these two settings."""
+FIRST, LAST = "CONSUME_FROM_FIRST_OFFSET", "CONSUME_FROM_LAST_OFFSET"
+BROADCASTS: Final = "a broadcasting consumer"
+TO_CLUSTER: Final = "MessageModel.CLUSTERING, or handle each failure in the listener"
+ONE_WAY: Final = "a one-way send has no result"
+_DISCARDS: Final = "the SendStatus is discarded"
+_SENDER: Final = part("object", r"(?i)(mq\w*template|producer)$")
+_NO_CALLBACK: Final = {"not": {"any": [{"regex": "(?i)callback"}, {"has": {"field": "arguments", "regex": "->"}}]}}
+
+STATUS_IGNORED: Final = SourceRule(
+    "rocketmq-status-ignored",
+    Side.PRODUCER,
+    CHECKS_RESULT,
+    "false",
+    {JAVA: java_call("^(syncSend(Orderly)?|convertAndSend|send)$", _SENDER, _NO_CALLBACK, DISCARDED)},
+    meaning=_DISCARDS,
+)
+SENDS_ONE_WAY: Final = SourceRule(
+    "rocketmq-one-way",
+    Side.PRODUCER,
+    CHECKS_RESULT,
+    "false",
+    {JAVA: java_call("^sendOne[Ww]ay(Orderly)?$"), GO: call(r"\.SendOneWay$")},
+    meaning=ONE_WAY,
+)
+STARTS_AT_END: Final = SourceRule(
+    "rocketmq-last-offset",
+    Side.CONSUMER,
+    START,
+    LAST,
+    {
+        JAVA: java_call("^setConsumeFromWhere$", argument(1, f"{LAST}$")),
+        GO: call(r"\.WithConsumeFromWhere$", argument(1, "ConsumeFromLastOffset$")),
+    },
+)
+BROADCASTING: Final = SourceRule(
+    "rocketmq-broadcasting",
+    Side.CONSUMER,
+    ATTEMPTS,
+    "1",
+    {
+        JAVA: {
+            "any": [
+                java_call("^setMessageModel$", argument(1, "BROADCASTING$")),
+                node("element_value_pair", r"^messageModel\s*=.*BROADCASTING$"),
+            ]
+        }
+    },
+    fix=TO_CLUSTER,
+    meaning=BROADCASTS,
+)
+SHORT_TIMEOUT: Final = SourceRule(
+    "rocketmq-short-consume-timeout",
+    Side.CONSUMER,
+    CONSUME_TIMEOUT,
+    "1",
+    {
+        JAVA: {
+            "any": [
+                java_call("^setConsumeTimeout$", argument(1, "^1L?$")),
+                node("element_value_pair", r"^consumeTimeout\s*=\s*1L?$"),
+            ]
+        }
+    },
+    fix="a consumeTimeout above your slowest handling, in minutes",
+)
+
+ROCKETMQ_CLIENT: Final = Library(
+    name="rocketmq-client",
+    ecosystem=Ecosystem.MAVEN,
+    packages=r"org\.apache\.rocketmq:rocketmq-client",
+    cues=("org.apache.rocketmq.client.producer", "MQPushConsumer", "MQProducer(", "DefaultLitePullConsumer"),
+    produces=r"\b(?:Default|Transaction)MQProducer\b",
+    consumes=r"\bDefault(?:MQPush|LitePull)Consumer\b",
+    options=(
+        Option(Side.PRODUCER, CHECKS_RESULT, None, "count a message as sent only if getSendStatus() is SEND_OK"),
+        Option(Side.PRODUCER, RESENDS, "2", signs={r"setRetryTimesWhenSendFailed\(0\)": "0"}),
+        Option(Side.CONSUMER, START, LAST, f"consumer.setConsumeFromWhere({FIRST})", signs={FIRST: FIRST}),
+    ),
+    rules=(STATUS_IGNORED, SENDS_ONE_WAY, STARTS_AT_END, BROADCASTING, SHORT_TIMEOUT),
+    source="RocketMQ, DefaultMQProducer.java and DefaultMQPushConsumer.java",
+)
+
+ROCKETMQ_SPRING: Final = Library(
+    name="rocketmq-spring",
+    ecosystem=Ecosystem.MAVEN,
+    packages=r"org\.apache\.rocketmq:rocketmq-spring-boot(?:-starter)?",
+    cues=("org.apache.rocketmq.spring", "RocketMQTemplate", "RocketMQMessageListener"),
+    produces=r"\bRocketMQTemplate\b",
+    consumes=r"@RocketMQMessageListener\b",
+    options=(
+        Option(
+            Side.PRODUCER,
+            CHECKS_RESULT,
+            "false",
+            "syncSend, and count a message as sent only if getSendStatus() is SEND_OK",
+            signs={r"\bSEND_OK\b|\.(?:a?syncSend|sendMessageInTransaction)\w*\(": None},
+            meaning="send and convertAndSend discard the SendStatus",
+        ),
+        Option(
+            Side.CONSUMER,
+            START,
+            LAST,
+            f"setConsumeFromWhere({FIRST}) in prepareStart of a RocketMQPushConsumerLifecycleListener",
+            signs={FIRST: FIRST},
+        ),
+    ),
+    source="rocketmq-spring, RocketMQTemplate.java and RocketMQProperties.java",
+    base=ROCKETMQ_CLIENT,
+)
+
+CLOUD_STREAM: Final = Library(
+    name="spring-cloud-starter-stream-rocketmq",
+    ecosystem=Ecosystem.MAVEN,
+    packages=r"com\.alibaba\.cloud:spring-cloud-(?:stream-binder|starter-stream)-rocketmq",
+    cues=(),
+    options=(Option(Side.CONSUMER, START, LAST, f"consumer.consume-from-where={FIRST} for the binding"),),
+    source="Spring Cloud Alibaba, RocketMQProducerProperties.java and RocketMQConsumerProperties.java",
+    base=ROCKETMQ_CLIENT,
+)
+
+CLIENT_GO: Final = Library(
+    name="rocketmq-client-go",
+    ecosystem=Ecosystem.GO,
+    packages=r"github\.com/apache/rocketmq-client-go(?:/v\d+)?",
+    cues=("apache/rocketmq-client-go",),
+    produces=r"\.New(?:Default|Transaction)?Producer\(",
+    consumes=r"\.New(?:Push|Pull)Consumer\(",
+    options=(
+        Option(Side.PRODUCER, CHECKS_RESULT, None, "SendSync, and check that the Status is primitive.SendOK"),
+        Option(Side.PRODUCER, RESENDS, "3", signs={r"\.WithRetry\(0\)": "0"}),
+        Option(
+            Side.CONSUMER,
+            START,
+            LAST,
+            "consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)",
+            signs={r"\bConsumeFromFirstOffset\b": FIRST},
+        ),
+    ),
+    rules=(SENDS_ONE_WAY, STARTS_AT_END),
+    source="rocketmq-client-go, internal/client.go and consumer/consumer.go",
+)
+
+LIBRARIES: Final = (ROCKETMQ_CLIENT, ROCKETMQ_SPRING, CLOUD_STREAM, CLIENT_GO)

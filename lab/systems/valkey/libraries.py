@@ -1,0 +1,99 @@
+"""The libraries that send messages through Valkey or Redis, with the defaults that their sources have."""
+
+from typing import Final
+
+from lab.settings.formats.dependencies import Ecosystem
+from lab.systems.reading import celery_brokers as celery
+from lab.systems.reading.libraries import RESENDS, Library, Option, Side, SourceRule
+from lab.systems.reading.source_queries import call, in_scripts
+from lab.systems.valkey.settings import BRPOP, RECEIVE
+
+_NO_WAIT: Final = Option(Side.PRODUCER, "wait", "0")
+_RESENDS_OF_IOREDIS: Final = Option(
+    Side.PRODUCER,
+    RESENDS,
+    "20",
+    "autoResendUnfulfilledCommands: false",
+    signs={r"autoResendUnfulfilledCommands\s*:\s*false": "0"},
+    meaning="autoResendUnfulfilledCommands: true",
+)
+
+POPS: Final = SourceRule(
+    "ioredis-pop",
+    Side.CONSUMER,
+    RECEIVE,
+    BRPOP,
+    in_scripts(call(r"\.b[lr]pop$")),
+    fix="blmove to a list of the consumer, and lrem after the handling",
+)
+
+IOREDIS: Final = Library(
+    name="ioredis",
+    ecosystem=Ecosystem.NPM,
+    packages="ioredis|iovalkey",
+    cues=("ioredis", "iovalkey"),
+    produces=r"\.xadd\(",
+    consumes=r"\.(?:xreadgroup|b[lr]pop|blmove|brpoplpush)\(",
+    options=(
+        Option(Side.PRODUCER, "wait", "0", "redis.wait(1, TIMEOUT) after each send", signs={r"\.wait\(": None}),
+        _RESENDS_OF_IOREDIS,
+    ),
+    rules=(POPS,),
+    source="ioredis, RedisOptions.ts",
+    is_general=True,
+)
+
+BULLMQ: Final = Library(
+    name="bullmq",
+    ecosystem=Ecosystem.NPM,
+    packages="bullmq",
+    cues=("bullmq",),
+    produces=r"\bnew (?:Queue|FlowProducer)\b|@InjectQueue\b",
+    consumes=r"\bnew Worker\b|@Processor\b",
+    options=(_NO_WAIT, _RESENDS_OF_IOREDIS, Option(Side.CONSUMER, "client.noack", "false")),
+    source="BullMQ, classes/worker.ts; ioredis, RedisOptions.ts",
+)
+
+CELERY: Final = Library(
+    name="celery",
+    ecosystem=Ecosystem.PYPI,
+    packages="celery",
+    cues=celery.CELERY_CUES,
+    produces=celery.CELERY_PRODUCES,
+    consumes=celery.CELERY_CONSUMES,
+    options=(
+        _NO_WAIT,
+        Option(
+            Side.CONSUMER,
+            RECEIVE,
+            BRPOP,
+            celery.TO_ACK_LATE,
+            signs={celery.ACKS_LATE: None},
+            meaning=celery.ACKS_EARLY,
+        ),
+    ),
+    source="Celery, app/defaults.py; kombu, transport/redis.py",
+    fits=lambda has: celery.celery_transport(has) == "redis",
+)
+
+SIDEKIQ: Final = Library(
+    name="sidekiq",
+    ecosystem=Ecosystem.GEMS,
+    packages="sidekiq",
+    cues=("Sidekiq", ":sidekiq"),
+    produces=r"\.perform_(?:async|in|at|later)\b",
+    consumes=r"\bSidekiq::(?:Job|Worker)\b|\bSidekiq\.configure_server|:sidekiq\b",
+    options=(
+        _NO_WAIT,
+        Option(
+            Side.CONSUMER,
+            RECEIVE,
+            BRPOP,
+            "config.super_fetch! of Sidekiq Pro, or another fetcher that keeps a job until it is done",
+            signs={r"super_fetch!|reliable_fetch": None},
+        ),
+    ),
+    source="Sidekiq, lib/sidekiq/fetch.rb",
+)
+
+LIBRARIES: Final = (IOREDIS, BULLMQ, CELERY, SIDEKIQ)
