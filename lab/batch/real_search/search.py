@@ -165,8 +165,9 @@ class Search:
             what = f"{outcome.symptom.category} after {render_span(run.ended_s)}, with seed {run.seed}"
             told = outcome.why[:2] if outcome.symptom.category is Category.LOSS else outcome.evidence[:1]
             self._show.line(f"FOUND a {what}: {clipped(' '.join(told or outcome.why))}")
-            for sentence in outcome.sentences_of(SentenceKind.TOPIC_GONE)[:1]:
-                self._show.line(sentence.text)
+            for kind in (SentenceKind.TOPIC_GONE, SentenceKind.KNOWN_DEFECT):
+                for sentence in outcome.sentences_of(kind)[:1]:
+                    self._show.line(sentence.text)
             if outcome.report:
                 self._show.line(f"its report: {outcome.report}")
         else:

@@ -12,6 +12,7 @@ from checkers.node_logs.traces import LOST, NEVER_HANDLED, UNREACHABLE, LossTrac
 from lab.stored.known_defects import recognizer_for
 
 S = 10**9
+SHRINK = "controller-unapproved-shrink"
 KILL, POWER = {Effect.ENDS_PROCESS}, {Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED}
 
 
@@ -51,6 +52,7 @@ TAKES_OVER = "35 INFO Begin to change to master, brokerName:g, replicas:b:10911,
 DEPOSED = "20 INFO Begin to change to slave, brokerName=g, brokerId=1, newMasterBrokerId=2, newMasterEpoch=2"
 SHRUNK = loss(claims=Claims(replicas=2, all_in_sync=True), logs=logs(a=[*LEADS, DROPS], b=[FOLLOWS, TAKES_OVER]))
 SKIPPED = replace(SHRUNK, outcome=NEVER_HANDLED, cause="position-reused", acknowledgers={"b"}, last_ack=40 * S)
+TRANSFERRED = replace(SHRUNK, logs=logs(a=[*LEADS, DEPOSED, DROPS], b=[FOLLOWS, TAKES_OVER.replace("35", "20")]))
 WITH_MINIMUM = Claims(replicas=2, all_in_sync=True, min_in_sync=2)
 LONE = replace(SHRUNK, claims=WITH_MINIMUM, logs=logs(a=[*LEADS, DROPS, APPROVED], b=[FOLLOWS]))
 
@@ -58,9 +60,9 @@ LONE = replace(SHRUNK, claims=WITH_MINIMUM, logs=logs(a=[*LEADS, DROPS, APPROVED
 @pytest.mark.parametrize(
     ("trace", "defects"),
     [
-        (SHRUNK, ["controller-unapproved-shrink"]),
-        (replace(SHRUNK, claims=WITH_MINIMUM), ["controller-unapproved-shrink"]),
-        (SKIPPED, ["controller-unapproved-shrink"]),
+        (SHRUNK, [SHRINK]),
+        (replace(SHRUNK, claims=WITH_MINIMUM), [SHRINK]),
+        (SKIPPED, [SHRINK]),
         (replace(SKIPPED, cause="consumer-killed"), []),
         (replace(SHRUNK, claims=Claims(replicas=2)), []),  # one copy was enough anyway
         (replace(SHRUNK, first_sent=10 * S, last_ack=12 * S), []),
@@ -69,6 +71,12 @@ LONE = replace(SHRUNK, claims=WITH_MINIMUM, logs=logs(a=[*LEADS, DROPS, APPROVED
         (replace(SHRUNK, logs=logs(a=[*LEADS, DROPS, DEPOSED], b=[FOLLOWS, TAKES_OVER])), []),  # as in every failover
         (replace(SHRUNK, logs=logs(a=[*LEADS, DROPS], b=[FOLLOWS.replace("Id=2", "Id=3"), TAKES_OVER])), []),
         (replace(SHRUNK, logs={}), []),
+        (TRANSFERRED, [SHRINK]),
+        (replace(TRANSFERRED, faults=(fault(POWER, "a", 30, 31), fault(KILL, "b", 30, 31))), [SHRINK]),
+        (replace(TRANSFERRED, faults=(fault(POWER, "b", 30, 31),)), []),  # the successor may have had them
+        (replace(TRANSFERRED, first_sent=18 * S, last_ack=19 * S), []),
+        (replace(TRANSFERRED, claims=Claims(replicas=2)), []),
+        (replace(TRANSFERRED, logs={**TRANSFERRED.logs, **logs(a=[*LEADS[:2], DEPOSED, DROPS])}), []),  # b was behind
         (LONE, ["controller-lone-master"]),
         (replace(LONE, claims=SHRUNK.claims), []),
         (replace(LONE, first_sent=10 * S, last_ack=12 * S), []),

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Final
 
+from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, LossTrace
 
@@ -34,6 +35,8 @@ class _Term:
     approvals: list[tuple[int, frozenset[int], LogEntry]] = field(default_factory=list)
     dropped: dict[int, tuple[int, LogEntry]] = field(default_factory=dict)
     """The slaves that it had taken out of its set in the end, and that the controllers still counted as in sync."""
+    last_drop: LogEntry | None = None
+    """The line in which it took itself for the whole set, when it was deposed and closed its slaves' connections."""
 
     def covers(self, trace: LossTrace) -> bool:
         """Tell whether the node acknowledged messages of the trace in this term."""
@@ -46,15 +49,33 @@ def unapproved_shrink(trace: LossTrace) -> Sequence[LogEntry] | None:
     acknowledged the lost messages after that, or consumers read others at the offsets of the successor's messages."""
     terms = sorted(_terms(trace), key=lambda term: term.epoch)
     for term, successor in pairwise(terms):
-        if successor.node == term.node or successor.broker_id not in term.dropped:
+        if successor.node == term.node or successor.broker_id is None:
             continue
-        assert successor.broker_id is not None
-        dropped_at, drop = term.dropped[successor.broker_id]
-        was_alone = trace.claims.all_in_sync and term.covers(trace) and dropped_at <= trace.last_ack
-        is_lost = trace.outcome == LOST and was_alone and successor.node not in trace.copies
-        if is_lost or (trace.cause == "position-reused" and successor.covers(trace)):
-            return drop, successor.appointment
+        is_promised = trace.outcome == LOST and trace.claims.all_in_sync and term.covers(trace)
+        is_lost = is_promised and successor.node not in trace.copies
+        if successor.broker_id in term.dropped:
+            dropped_at, drop = term.dropped[successor.broker_id]
+            is_skipped = trace.cause == "position-reused" and successor.covers(trace)
+            if (is_lost and dropped_at <= trace.last_ack) or is_skipped:
+                return drop, successor.appointment
+        if is_lost and term.last_drop is not None and _was_acknowledged_in_handover(trace, term, successor):
+            return term.last_drop, successor.appointment
     return None
+
+
+def _was_acknowledged_in_handover(trace: LossTrace, term: _Term, successor: _Term) -> bool:
+    """Tell whether a master confirmed its waiting sends at the moment when a slave of its approved set replaced it.
+
+    Every deposed master drops its slaves, so that explains a loss only if no fault can have taken the messages from the
+    successor.
+    """
+    if term.end is None or not term.approvals or successor.broker_id not in term.approvals[-1][1]:
+        return False
+    is_at_handover = 0 <= trace.last_ack - term.end <= _SLACK_NS and abs(successor.begin - term.end) <= _SLACK_NS
+    later_faults = (
+        fault for fault in trace.faults if successor.node in fault.targets and fault.end >= trace.first_sent
+    )
+    return is_at_handover and all(fault.effects.isdisjoint((*LOSES_DATA, *HARMS_STORE)) for fault in later_faults)
 
 
 def waiting_sends_confirmed(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -86,9 +107,23 @@ def _terms_of(trace: LossTrace, node: str) -> list[_Term]:
             broker_id = int(match["id"])
         elif match.re is _TO_MASTER:
             terms.append(_Term(node, int(match["epoch"]), broker_id, entry, time))
-        elif current is not None:
-            _change_set(current, time, frozenset(map(int, re.findall(r"\d+", match["ids"]))), entry, match.re)
+        elif terms:
+            ids = frozenset(map(int, re.findall(r"\d+", match["ids"])))
+            note_set = _change_set if current is not None else _change_set_in_handover
+            note_set(terms[-1], time, ids, entry, match.re)
     return terms
+
+
+def _change_set_in_handover(
+    term: _Term, time: int, ids: frozenset[int], entry: LogEntry, pattern: re.Pattern[str]
+) -> None:
+    """Note a line that follows the end of a term. The controllers approved nothing after that end, so an approval with
+    the same second came before it."""
+    assert term.end is not None
+    if pattern is _APPROVED and time == term.end:
+        term.approvals.append((time, ids, entry))
+    elif pattern is _PROPOSED and len(ids) == 1 and time - term.end <= _SLACK_NS:
+        term.last_drop = entry
 
 
 def _change_set(term: _Term, time: int, ids: frozenset[int], entry: LogEntry, pattern: re.Pattern[str]) -> None:
